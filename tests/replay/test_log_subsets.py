@@ -166,7 +166,7 @@ def test_corosync_is_unknown_before_an_unexplained_fencing_without_witnesses() -
 
 
 def test_all_nodes_without_a_log_are_named() -> None:
-    assert "no log provided (also none for node 3)" in draw_lanes(replay(*WITHOUT_3))
+    assert "no log provided (nor for node 3)" in draw_lanes(replay(*WITHOUT_3))
 
 
 def test_shutdown_without_quorum_does_not_repair_links() -> None:

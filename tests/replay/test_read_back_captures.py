@@ -670,7 +670,7 @@ def test_all_nodes_rejoin_after_a_switch_failure() -> None:
 
 def test_stop_of_a_peer_leaves_its_restart_and_the_quorum_open() -> None:
     timeline = read_without_knet(3, 1, "stop_services node=2 at=4s")
-    assert "stopped, then not heard" in draw_lanes(timeline)
+    assert "stopped, no packets since" in draw_lanes(timeline)
     assert "quorum unknown" in draw_cluster(timeline, 6)
 
 

@@ -289,7 +289,7 @@ def _is_ring_event(step: IncidentStep) -> bool:
 
 
 def _is_side_effect(step: IncidentStep) -> bool:
-    """Return whether a step is a refusal, an unexplained change of the HA master, or an unforced retransmit."""
+    """Return whether a step is a rejected command, an unexplained HA master change, or a spontaneous retransmit."""
     if step.kind == "command_failed":
         return step.root.is_ineffective
     if step.kind == "master_changed":

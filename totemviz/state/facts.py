@@ -358,7 +358,7 @@ def read_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
         status = Status.STALLED if silence == ev.STALLED else Status.SILENT
         return Fact(status, name=reason, is_inferred=state.is_from_logs and status is Status.SILENT)
     if node.state_text == LEFT_CLEANLY:
-        return Fact(Status.STOPPED, name="" if state.is_from_logs else "then not heard", is_inferred=True)
+        return Fact(Status.STOPPED, name="" if state.is_from_logs else "no packets since", is_inferred=True)
     return _read_running_corosync(state, node, now_ns)
 
 

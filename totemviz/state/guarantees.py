@@ -109,7 +109,7 @@ def _find_differing_databases(state: ClusterData) -> tuple[int, ...]:
     newest = max([nodes[nodeid].version for nodeid in running] or compared.values(), default=0)
     differing = {nodeid for nodeid, version in compared.items() if version != newest}
     differing |= {nodeid for nodeid, version in offline.items() if version > newest}
-    for write in state.files.stored.values():  # The running nodes can reach a higher version without a write.
+    for write in state.files.stored.values():  # A node with a higher version can still lack this write.
         if running and running.isdisjoint(write.holders):
             differing |= write.holders
     return tuple(sorted(differing))

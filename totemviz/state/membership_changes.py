@@ -119,7 +119,7 @@ class MembershipChanges:
         if nodeid in rejoined and all(peer.is_inferred for peer in peers):
             self.departed |= self._former_members - {*body.members}
         if body.joined[1:] and any(node.unseen_absence for key, node in state.nodes.items() if key in rejoined):
-            return {*(rejoined if body.left else body.members)} - {*body.joined}  # The other side can be much older.
+            return {*(rejoined if body.left else body.members)} - {*body.joined}  # Peers might have rejoined earlier.
         return rejoined
 
     def _add_unnoticed_departure(self, state: ClusterState, nodeid: int, body: MembershipInstalled) -> None:

@@ -396,7 +396,7 @@ def _infer_absence(state: ClusterData, event: ev.Event, body: MembershipInstalle
         peer.forget_waits()
         _forget_lost_qdevice(state, peer)
     if peer.state not in ("DOWN", "STARTING") and (peer.state or not peer.state_text):
-        shutdown_since_ns = -1 if reason else peer.shutdown_since_ns  # A minority doesn't show that it has left.
+        shutdown_since_ns = -1 if reason else peer.shutdown_since_ns  # The peer might still be shutting down.
         forget_membership(state, peer, event.time_ns, reason)
         peer.shutdown_since_ns = shutdown_since_ns
 

@@ -718,7 +718,7 @@ def test_same_files_leave_out_the_offline_node_that_lacks_a_write() -> None:
 
 def test_order_log_of_two_nodes_shows_that_they_were_apart() -> None:
     picture = draw(simulate(20, *cut_power(2), do.StartNode(at=at(12), node=2), nodes=2), 200, 50)
-    assert re.search("on B .*┇ B +┃ A B", picture) and "came along" not in picture
+    assert re.search("on B .*┇ B +┃ A B", picture) and "previous ring" not in picture and "old peers" not in picture
 
 
 def test_writer_of_a_long_line_does_not_read_as_its_subject() -> None:

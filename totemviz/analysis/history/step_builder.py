@@ -253,7 +253,7 @@ class StepBuilder:
     def _on_intervened(self, event: ev.Event, body: ev.Intervened) -> None:
         if body.action in ROUTINE_ACTIONS:
             return
-        if body.has_no_effect and body.action not in REPAIR_ACTIONS:  # A repair has its own words for that.
+        if body.has_no_effect and body.action not in REPAIR_ACTIONS:  # Unneeded repairs get their own text.
             nodes = [event.node] if event.node else []
             name = body.action.replace("_", " ")
             subject = f"{name} on {self._data.format_nodes(nodes)}" if nodes else name

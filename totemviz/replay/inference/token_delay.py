@@ -676,7 +676,7 @@ class TokenDelayDetector:
         first = next((ring for time_ns, ring in self._own_rings[node] if until_ns <= time_ns <= limit_ns), ring_id)
         if (first.seq - ring_id.seq) % RING_SEQ_STEP or has_restarted:
             return "ended"
-        # A later ring shows that the node still had some contact, or that it formed long after the silence began.
+        # A higher ring number means that the node still had contact, or that the ring formed late in the silence.
         was_alone = first.seq == ring_id.seq + RING_SEQ_STEP and not facts.has_token_on_wire(first)
         late_ns, is_slow = self._late_pongs.get(node, (0, False))
         was_alone &= not (is_slow and late_ns >= until_ns)  # A slow link hides the late pongs that end a pause.

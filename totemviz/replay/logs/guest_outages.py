@@ -382,7 +382,7 @@ def find_node_down_time(history: LogHistory, name: str, after_ns: int, before_ns
         is_dated = last is not None and is_failure_dated(history, name, missed_ns)
         # If the log never resumes, it might be an excerpt from a node that was only isolated.
         is_dated &= host.entries.find_first_since(missed_ns + SECOND) is not None
-        is_dated &= last is None or last.time_ns < missed_ns + 2 * SECOND  # Otherwise, the node outlived the contact.
+        is_dated &= last is None or last.time_ns < missed_ns + 2 * SECOND  # Otherwise, the node kept running.
         return _DownTime(missed_ns, is_dated and not host.is_stopping(missed_ns))  # Guests can outlive corosync.
     if boot_ns != NO_TIME and last is not None:
         return _DownTime(last.time_ns, False)

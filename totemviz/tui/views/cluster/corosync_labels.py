@@ -327,7 +327,7 @@ def label_ring(
     if (
         Layer.QUORUM in layers
         and witness.quorate is not None
-        and (witness.quorum_ring_id == witness.ring_id or (is_split and not state.is_simulated))  # Only changes show.
+        and (witness.quorum_ring_id == witness.ring_id or (is_split and not state.is_simulated))  # Recorded on change.
         and (witness.members == ring.nodeids or not state.is_simulated)  # A member might have restarted unnoticed.
         and is_of_interest
         # The QDevice's vote can reach the members of a ring seconds apart.

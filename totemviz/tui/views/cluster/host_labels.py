@@ -161,7 +161,7 @@ def _label_leaving_guest(guest: GuestSnapshot, others: list[GuestSnapshot]) -> L
 
 
 def _list_written_wordings(line: str) -> list[str]:
-    """Return the wordings of the line that a client writes. A short value needs its arrow, or it numbers the client."""
+    """Return the wordings of the line that a client writes. Without an arrow, a short value looks like a client ID."""
     _, *values = list_line_wordings(line)
     return [line, *(f"→ {value}" for value in values), *(value for value in values if len(value) > 2)]
 

@@ -311,7 +311,7 @@ class LaneRows:
             rows[:0] = self._summarize_troubled([node for node in nodes if node in troubled])
         if unlogged:
             others = sorted(self._data.names.keys() - {*self._data.logged_nodes, *unlogged})
-            labels = [f"no log provided (also none for {self._data.format_nodes(others)})"] if others else []
+            labels = [f"no log provided (nor for {self._data.format_nodes(others)})"] if others else []
             state = LaneState(LaneSeverity.INACTIVE, (*labels, "no log provided"))
             rows.append(self._create_summary_row(unlogged, state))
         return rows

@@ -32,8 +32,8 @@ def _conclude(scene: ClusterScene, table: CommitTable) -> tuple[str, Tone]:
         if len(lacking) > 1:
             return f"{names} reported a lower aru, so they missed old messages.", Tone.HEAD
         # The aru doesn't show which of the later messages the node has.
-        return f"{names} is behind in its old ring and missed {lacking[0].lacks[0]}.", Tone.HEAD
-    return "No member is behind another from its old ring.", Tone.DIM
+        return f"{names} missed message {lacking[0].lacks[0]} of its old ring.", Tone.HEAD
+    return "The members that shared an old ring are in sync.", Tone.DIM
 
 
 def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:

@@ -371,7 +371,7 @@ class _BlockPainter:
             if item not in self._table.columns[-2:] or self._block.membership is None:
                 return []
             if item.is_transitional:
-                return ["from the same old ring", "same old ring", "old peers"]
+                return ["from the same previous ring", "previous ring", "old peers"]
             is_current = self._state.is_membership_current(self._block.membership.ring_id)
             return ["the members now", "members"] if is_current else ["the last known members", "last known"]
         if self._is_lost(item):
