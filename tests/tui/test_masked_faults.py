@@ -69,6 +69,12 @@ def test_a_changed_token_timeout_mentions_the_coefficient() -> None:
     timeline = read_timeline(simulate(30, "set_timeout key=token value=1000 at=5s", ha=False))
     assert "set to 1000 ms" in timeline
     assert "token timeout 1.125 s, including token_coefficient" in timeline
+    settings = "set_timeout key=token_coefficient value=0 at=4s", "set_timeout key=token value=1000 at=5s"
+    assert "including" not in read_timeline(simulate(30, *settings, ha=False))
+
+
+def test_a_harmless_action_does_not_make_the_causes_uncertain() -> None:
+    assert "likely" not in read_timeline(simulate(20, "drop_token at=5s", "power_loss node=3 at=12s", ha=False))
 
 
 def test_a_forecast_leaves_room_for_the_second_fault() -> None:

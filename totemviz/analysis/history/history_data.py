@@ -105,6 +105,8 @@ class HistoryData:
         self.log_event_ids: list[int] = []
         self.logged_nodes: set[int] = set()
         self.corosync_logged_nodes: set[int] = set()
+        self.extended_timeouts_ms: set[int] = set()
+        """The token timeouts that `token_coefficient` has made longer than the value that the user set."""
         self.timeout_changes = [TimeoutChange(0, self.start.timeouts_ms)]
 
     @property

@@ -132,6 +132,7 @@ class StepType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         is_outcome: Whether the step belongs in a one-line summary of the run.
         also_about: A component other than `place` that the step's finding says something about, or "".
         has_no_effect: Whether the step changes nothing, so that "Explain why" doesn't choose it as its topic.
+        is_harmless: Whether the step is an action that counts as a fault only if it is a known cause of a problem.
         subject_has_verb: Whether the words after `{nodes}` in `subject` are a verb instead of a component.
     """
 
@@ -148,6 +149,7 @@ class StepType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     also_about: str = ""
     process: str = ""
     has_no_effect: bool = False
+    is_harmless: bool = False
     subject_has_verb: bool = False
 
 

@@ -387,6 +387,12 @@ class PlotBuilder:
             self._data.gap_ends_ns.append(event.time_ns + body.lasted_ns)
 
     def _on_timeouts_changed(self, event: ev.Event, body: ev.TimeoutsChanged) -> None:
+        action = self._data.chain.find_causing_action(event)
+        setting = (
+            self._data.graph.timeline[event.cause].body.arguments if action and action.kind == "set_timeout" else {}
+        )
+        if setting.get("key") in ("token", "totem.token") and setting["value"] != body.timeouts_ms["token"]:
+            self._data.extended_timeouts_ms.add(body.timeouts_ms["token"])
         if self._data.facts.state.is_simulated:
             self._update_timeouts(event.time_ns)
         else:

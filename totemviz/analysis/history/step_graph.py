@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
+from totemviz.analysis.history.incident_steps import IncidentStep, StepRole, collect_origins
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -59,7 +59,9 @@ def list_uncertain_effects(steps: list[IncidentStep]) -> list[IncidentStep]:
 
     The causes of a step show what triggered it. Only a rerun can show which of several faults were needed.
     """
+    origins = collect_origins(step for step in steps if step.is_problem)
     actions = (step for step in steps if step.type.role is StepRole.ACTION)
+    actions = (step for step in actions if step in origins or not step.type.is_harmless)
     faults = [step for step in actions if not (step.is_recovery or step.has_no_effect)]
     return [step for step in steps if faults[1:] and step.is_problem and step.order > faults[1].order]
 

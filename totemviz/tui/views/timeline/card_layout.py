@@ -63,10 +63,8 @@ _BEFORE_FENCING = frozenset({"watchdog_warned", "watchdog_expired"})
 _COMMANDS = frozenset({"expected_votes", "ha_manager", "reload_conf"})
 """The actions that run a command, which can fail."""
 
-_HARMLESS_ACTIONS = frozenset(
-    {"ha_manager", "migrate_guest", "repair_guest", "duplicate", "drop_message", "drop_token", "reload_conf"}
-)
-"""The actions that are unlikely to cause a problem. Without a known effect, they give way to the other cards."""
+_MIN_WIDTH_FOR_LIKELY = 100
+"""In a narrower single row of cards, `≈` marks a likely cause, because the word would displace a card."""
 
 _UNNUMBERED_BADGES = {"no_timeout": "✓", "watchdog_due": "?"}
 """The badges of cards that aren't steps of the run, by kind. Any other such card gets a bullet."""
@@ -89,7 +87,7 @@ class StepCard:
         width: The number of columns.
         x: The canvas column of the left edge.
         is_gray: Whether both runs of a comparison share the step, or it is a recovery that didn't last.
-        is_cause_certain: False if several faults precede the step, so that its causes are only likely ones.
+        cause_label: The words in front of the numbers of `named_causes`.
         folded: The cards that this one stands for if it shows only their numbers, and otherwise empty.
         causes: The cards that are the nearest causes of this one.
         named_causes: The causes that are named in front of the card, because one of them has no room for an arrow.
@@ -105,7 +103,7 @@ class StepCard:
     width: int
     x: int = 0
     is_gray: bool = False
-    is_cause_certain: bool = True
+    cause_label: str = "due to"
     folded: list[StepCard] = field(default_factory=list)
     causes: list[StepCard] = field(default_factory=list)
     named_causes: list[StepCard] = field(default_factory=list)
@@ -120,11 +118,6 @@ class StepCard:
     def is_action(self) -> bool:
         """Whether the step is something that the user or the scenario did."""
         return self.step.type.role is StepRole.ACTION
-
-    @property
-    def cause_label(self) -> str:
-        """The words in front of the numbers of `named_causes`."""
-        return "due to" if self.is_cause_certain else "likely due to"
 
     def format_named_causes(self, hidden: Collection[IncidentStep] = ()) -> str:
         """Return the numbers of `named_causes`, such as `2,4`, or `2,…` if some of their steps are `hidden`."""
@@ -150,7 +143,8 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
         _make_card(surface, panel, step, height) for step in (*panel.card_steps, *_confirm_no_timeout(surface, panel))
     ]
     uncertain = set(list_uncertain_effects(panel.steps))
-    cards = [replace(card, is_cause_certain=card.step not in uncertain) for card in cards]
+    label = "≈ due to" if height == 1 and surface.canvas.width < _MIN_WIDTH_FOR_LIKELY else "likely due to"
+    cards = [replace(card, cause_label=label) if card.step in uncertain else card for card in cards]
     shared = {card.step: card for card in make_shared_cards(surface, panel)}
 
     def lay_out(opened: set[StepCard], gap: int, *, merges: bool) -> tuple[list[StepCard], list[int], bool]:
@@ -243,7 +237,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     # The other causes stay open first, or else the root cause would appear to be the only one.
     roots = (*_list_further_causes(worst, cards), *roots)
     actions = [card for card in cards if card.is_action or card.step.kind == "links_restored"]
-    actions = [card for card in actions if effect_counts[card.step] or card.step.kind not in _HARMLESS_ACTIONS]
+    actions = [card for card in actions if effect_counts[card.step] or not card.step.type.is_harmless]
     own_actions = _list_actions_behind_forecast(cards, actions)
     forecast = (cards[-1], *own_actions) if {*own_actions} - {roots[0]} else ()
     is_ending_first = not surface.data.is_simulation or cards[-1].step.kind == "watchdog_due"

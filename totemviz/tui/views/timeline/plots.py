@@ -308,8 +308,8 @@ class TokenPlot:
         labels: tuple[str, ...] = (f"token timeout {limit}", f"timeout {limit}", f"limit {limit}")
         if earlier_ns not in (0, timeout_ns):
             labels = (*(f"{label}, earlier {earlier_ns / SECOND:g} s" for label in labels), *labels)
-        elif columns.start and surface.data.is_simulation and len(surface.data.names) > 2:
-            labels = (f"{labels[0]}, including token_coefficient", *labels)  # It differs from the value that was set.
+        elif timeout_ns // MS in surface.data.extended_timeouts_ms:
+            labels = (f"{labels[0]}, including token_coefficient", *labels)
         if self._is_shortest[columns.start]:
             labels = self._list_labels_with_nodes(timeout_ns, columns.start)
         if self._is_assumed[columns.start]:

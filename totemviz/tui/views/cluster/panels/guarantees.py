@@ -67,7 +67,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     if any(write.failed for write in scene.state.writes.values()):
         wordings[Status.HOLDING] = _WORDINGS_AFTER_FAILURE
     if Guarantee.NOTHING_LOST in pending and any(node.is_offline for node in scene.nodes.values()):
-        wordings[Status.HOLDING] = _WORDINGS | {Guarantee.SAME_FILES: ("same files on online nodes", "online files")}
+        wordings[Status.HOLDING] = _WORDINGS | {Guarantee.SAME_FILES: ("same files on online nodes", "same if online")}
     # The guarantees that aren't broken are the first to be shortened, and then the first to be dropped.
     attempts = [(each, statuses) for each in ((), pending, intact, statuses)]
     for shortened, shown in *attempts, (statuses, broken or pending or statuses):
