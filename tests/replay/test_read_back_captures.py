@@ -708,7 +708,7 @@ def test_failed_switch_is_recognized_if_one_node_never_returns() -> None:
     assert list_cards(read_random_run(61149, 5, 46), "node_isolated") == [[1, 2, 3, 4, 5]]
 
 
-@pytest.mark.parametrize("words", ["node 2 rebooted or", "a lone node sends no token"])
+@pytest.mark.parametrize("words", ["node 2 rebooted or", "a lone node's token isn't captured"])
 def test_outage_of_the_only_peer_is_explained(words: str) -> None:
     assert words in draw_lanes(read_without_knet(2, 1, "power_loss node=2 at=4s", "restart node=2 at=30s"))
 

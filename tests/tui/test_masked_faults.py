@@ -158,3 +158,25 @@ def test_a_fault_is_not_a_possible_cause_of_a_recovery() -> None:
 def test_a_write_is_not_applied_if_pmxcfs_fails_just_after_its_delivery() -> None:
     outcomes = find_unapplied_packets(play(make_varied_run(63015), 36).cursor.state)
     assert [outcome for (_, *key), outcome in outcomes.items() if key == [132, 1]] == [Absence.NOT_APPLIED]
+
+
+def test_a_forecast_names_every_node_whose_resync_is_blocked() -> None:
+    assert "will fence A, B, C and E in" in read_headline(play(make_random_run(64002), 39.4))
+    assert "will fence A, B, C and D in" in read_headline(play(make_random_run(64052), 48.5))
+
+
+def test_setting_the_state_of_an_unknown_guest_fails() -> None:
+    session = simulate(8, "ha_manager node=1 command='set vm:999 --state stopped' at=5s")
+    assert "no such resource 'vm:999'" in read_headline(session)
+    assert list_known_causes(session, "command_failed")[-1] == "ha-manager on A fails: no such resource"
+
+
+def test_the_verdict_on_the_files_is_limited_while_most_nodes_are_offline() -> None:
+    session = simulate(8, "power_loss node=1 at=5s", "power_loss node=2 at=5s", ha=False)
+    assert "same files on online nodes" in read_cluster(session)
+
+
+def test_a_blocked_pmxcfs_does_not_explain_a_rejoin() -> None:
+    history = index_world(play(make_random_run(64036), 198).world)
+    rejoin = history.data.chain.get_latest("rejoined")
+    assert "pmxcfs_blocked" not in [step.kind for step in history.explain(rejoin.event_id, "")]

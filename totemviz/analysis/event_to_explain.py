@@ -68,6 +68,7 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
     if loss := _find_recent_loss(earlier, current.time_ns):
         return loss.event_id
     steps = [step.event_id for step in earlier if not (history.data.is_simulation and _is_side_effect(step))]
+    steps = steps or [step.event_id for step in earlier if step.kind == "command_failed"]
     latest_id = _find_latest(history, current, steps)
     if latest_id < 0:
         return current_id

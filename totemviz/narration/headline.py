@@ -381,7 +381,9 @@ def _select_causes_of_split(
 
 def _select_flapping_nics(partitions: list[quorum.ClusterPartitioned], bad_links: list[Statement]) -> list[Statement]:
     """Return the statement about flapping NICs during a split, because a repair of the links doesn't end the fault."""
-    return [each for each in bad_links if partitions and isinstance(each, ring.NicsFlapping)]
+    flapping = [each for each in bad_links if partitions and isinstance(each, ring.NicsFlapping)]
+    # A NIC alone would seem to explain a split that the switch has caused.
+    return [*(each for each in bad_links if flapping and isinstance(each, ring.SwitchFailed)), *flapping]
 
 
 def _add_logged_lock_losses(partitions: Sequence[Statement], at_risk: Sequence[Statement]) -> list[Statement]:

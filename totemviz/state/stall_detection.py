@@ -128,3 +128,11 @@ def is_token_lost_between_running_nodes(state: ClusterData) -> bool:
     ends = [state.nodes.get(nodeid) for nodeid in (state.token.node, state.token.target)]
     is_lost = state.is_simulated and state.token.status == "lost"
     return is_lost and all(node is not None and "corosync" not in node.waits for node in ends)
+
+
+def is_sync_blocked(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether a simulated node's resync waits for a member whose pmxcfs is paused or waits for a hung disk."""
+    if node.dcdb_mode != "START_SYNC" or node.state != "OPERATIONAL" or not state.is_simulated:
+        return False
+    peers = (peer for peer in map(state.nodes.__getitem__, node.members) if peer is not node and "pmxcfs" in peer.waits)
+    return any(not peer.waits["pmxcfs"].is_for_disk or peer.is_disk_hung(now_ns) for peer in peers)

@@ -259,6 +259,7 @@ def has_command_failed(body: ev.ToolAnswered, words: re.Match[str]) -> bool:
         "lock error": body.answer.startswith("cfs-lock"),
         "write error": body.command == "ha-manager" and not body.answer.startswith("cfs-lock"),
         "no config": body.answer.endswith("does not exist"),
+        "no such resource": body.answer.startswith("no such resource"),
         "no corosync": body.answer == "LIBRARY",
     }
     return body.command == words["command"] and is_true[words["reason"]]

@@ -19,7 +19,9 @@ def _build_graph(steps: Iterable[IncidentStep], *, includes_ended: bool = False)
     graph.add_nodes_from(pending)
     while pending:
         effect = pending.pop()
-        causes = [*effect.causes, effect.ends] if includes_ended and effect.ends else effect.causes
+        # One repair can end several blocks, and `ends` has only the first, which later steps might not depend on.
+        is_repaired = effect.kind == "resumed" and effect.causes and graph.out_degree(effect)
+        causes = [*effect.causes, effect.ends] if includes_ended and effect.ends and not is_repaired else effect.causes
         pending += [cause for cause in causes if cause not in graph]
         graph.add_edges_from((cause, effect) for cause in causes)
     return graph

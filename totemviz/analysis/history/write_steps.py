@@ -36,6 +36,7 @@ _FAILURE_VERBS = {
     "lock_error": "fails: lock error",
     "write_error": "fails: write error",
     "no_config": "fails: no config",
+    "no_resource": "fails: no such resource",
     "LIBRARY": "fails: no corosync",
 }
 """The verb for a command that has failed, by its `ToolAnswered.reason` or else by corosync's result code."""

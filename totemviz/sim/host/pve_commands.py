@@ -17,6 +17,7 @@ from collections.abc import Callable, Generator
 from typing import NamedTuple, TypeAlias
 
 from totemviz.ha.cluster_fs import LOCK_DIRECTORY
+from totemviz.ha.file_formats import parse_resources
 from totemviz.pmxcfs.linux_errno import Errno, strerror
 from totemviz.pmxcfs.vmlist import DIRECTORY_BY_GUEST_TYPE
 from totemviz.units import SECOND
@@ -255,15 +256,22 @@ def run_with_lock(read_file: ReadFile, name: str, protected: ClientProgram, tool
     return result
 
 
-def edit_ha_file(process: ClientProcess, path: str, transform: Callable[[bytes], bytes]) -> ClientProgram:
+def edit_ha_file(
+    process: ClientProcess, path: str, transform: Callable[[bytes], bytes], required_sid: str = ""
+) -> ClientProgram:
     """Apply `transform` to an HA configuration file under the HA domain lock, as `ha-manager` does.
 
     `transform` receives the old content of `path`, which is empty if the file is missing, and returns the new content.
-    The generator yields each system call, and returns a negative errno on failure.
+    The generator yields each system call, and returns a negative errno on failure. It fails if `required_sid` names an
+    HA resource that isn't in the file (`PVE/HA/Config.pm: update_resources_config`).
     """
 
     def edit() -> ClientProgram:
-        result = yield from file_set_contents(process, path, transform(process.read_file(path) or b""))
+        content = process.read_file(path) or b""
+        if required_sid and required_sid not in parse_resources(content):
+            yield ErrorMessage("ha-manager", f"no such resource '{required_sid}'", "no_resource")
+            return -Errno.ENOENT
+        result = yield from file_set_contents(process, path, transform(content))
         if result < 0:
             yield ErrorMessage("ha-manager", strerror(result), "write_error")
         return result

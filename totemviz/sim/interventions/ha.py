@@ -60,15 +60,18 @@ class RunHaManager(Intervention, frozen=True, kw_only=True, tag="ha_manager"):
         assert self._command_match is not None
         arguments = self._command_match.groupdict()
         path, transform = file_formats.CRM_COMMANDS_PATH, _make_line_appender(arguments.get("queued") or "")
+        required_sid = ""
         if arguments.get("switch"):
             transform = _make_line_appender(f"{arguments['switch']}-node-maintenance {arguments['node']}")
         elif verb := arguments.get("verb"):
             sid = arguments["sid"] if ":" in arguments["sid"] else f"vm:{arguments['sid']}"
+            required_sid = sid if verb == "set" else ""
             path, transform = (
                 file_formats.RESOURCES_PATH,
                 _make_resource_editor(verb, sid, arguments.get("state") or "started"),
             )
-        program = pve_commands.edit_ha_file(world.hosts[self.node].processes.make_client_process(), path, transform)
+        process = world.hosts[self.node].processes.make_client_process()
+        program = pve_commands.edit_ha_file(process, path, transform, required_sid)
         world.clients.run(self.node, path, program, event)
         world.start_ha(event)
 

@@ -288,7 +288,9 @@ class TokenPlot:
         if data.source is TimelineSource.CAPTURE and (lane := data.lanes.get(MEMBERSHIP_KEY)):
             facts = (lane.get_state(start_ns).fact for start_ns, _ in self._columns)
             alone = [fact is not None and {*map(len, fact.memberships)} == {1} for fact in facts]
-            _annotate(self._surface, self._top + self._height - 1, alone, ["a lone node sends no token"], Tone.FAINT)
+            _annotate(
+                self._surface, self._top + self._height - 1, alone, ["a lone node's token isn't captured"], Tone.FAINT
+            )
 
     def _label_forming_periods(self) -> None:
         """If a bar exceeds the timeout but no timeout occurred, label it with the reason that there is no token."""

@@ -234,7 +234,7 @@ class TimelineScene:
 
     @cached_property
     def _has_later_fault(self) -> bool:
-        """Whether a shown problem, outcome, or token event goes back to an intervention after the first step.
+        """Whether a shown problem, outcome, or effect of a fault goes back to an intervention after the first step.
 
         This is also the case if one of two simulations begins with a later intervention than the other.
         """
@@ -243,7 +243,7 @@ class TimelineScene:
             (run, step.root)
             for run, steps in zip(self.runs, self.steps, strict=True)
             for step in steps
-            if step.is_problem or step.type.is_outcome or (step.causes and step.type.role is StepRole.TOKEN)
+            if step.is_problem or step.type.is_outcome or (step.causes and not step.root.is_recovery)
         )
         return any(
             root.type.role is StepRole.ACTION and root.time_ns - run.origin_ns > self.fault_ns
