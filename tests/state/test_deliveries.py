@@ -208,3 +208,11 @@ def test_a_write_that_half_of_the_votes_have_is_not_at_risk():
     )
     assert run.state.writes[2].changes[-1].applied.keys() == {1, 2} and not run.state.nodes[1].quorate
     assert run.verdicts[Guarantee.NOTHING_LOST].status is Status.HOLDING
+
+
+def test_a_write_is_at_risk_if_the_other_half_has_lowered_the_expected_votes():
+    kills = (do.KillProcess(at=at(3), node=nodeid, process="pmxcfs") for nodeid in (3, 4))
+    split = do.CutLinks(at=at(6), nodes=(3, 4)), do.SetExpectedVotes(at=at(20), node=3, votes=2)
+    run = Run(21, *kills, write(5, 1, 4096), *split, cluster=ClusterSpec(nodes=4))
+    assert run.state.nodes[3].quorate and not run.state.nodes[1].quorate
+    assert run.verdicts[Guarantee.NOTHING_LOST].status is Status.PENDING

@@ -12,6 +12,7 @@ from itertools import combinations
 from typing import TYPE_CHECKING, NamedTuple
 
 from totemviz.state.files import StoredWrite
+from totemviz.state.votes import might_reach_quorum
 from totemviz.totem.config import TOTEM_KEYS
 
 if TYPE_CHECKING:
@@ -163,12 +164,9 @@ def _outlasts_any_merge(state: ClusterData, write: StoredWrite) -> bool:
     """Return whether the nodes that have a write are part of every quorum, and have newer versions than the others."""
     holders = [node for nodeid, node in state.nodes.items() if nodeid in write.holders]
     others = [node for nodeid, node in state.nodes.items() if nodeid not in write.holders]
-    if others and state.qdevice is not None:
-        return False  # With the QDevice's votes, even a single node can have quorum.
-    lead = sum(node.info.votes for node in holders) - sum(node.info.votes for node in others)
-    can_half_win = len(state.nodes) == 2 or state.run is None or "auto_tie_breaker" in state.run.quorum_options
-    are_needed = lead > 0 or (lead == 0 and not can_half_win)
-    return are_needed and all(other.version < holder.version for other in others for holder in holders)
+    if not holders or (others and might_reach_quorum(state, state.nodes.keys() - write.holders)):
+        return False
+    return all(other.version < holder.version for other in others for holder in holders)
 
 
 def _check_guests(state: ClusterData) -> Verdict:

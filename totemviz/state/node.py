@@ -272,9 +272,9 @@ class NodeSnapshot(msgspec.Struct):
     """In a recording, the last ring for which the node logged that its services had synchronized."""
     quorate: bool | None = None
     is_quorum_inferred: bool = False
+    """Whether a recording only implies the node's latest change of quorum."""
     was_isolated: bool = False
     """Whether the node's latest long silence in a capture was an isolation."""
-    """Whether a recording only implies the node's latest change of quorum."""
     reported_quorate: bool | None = None
     """In a recording, the node's own latest report, which applies again if it logs a membership but no other report."""
     votes: int = ev.UNKNOWN
