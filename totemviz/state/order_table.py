@@ -142,6 +142,9 @@ class OrderTable:
 
     def __init__(self, state: ClusterData, block: OrderBlock) -> None:
         self._state = state
+        self._unapplied_packets = find_unapplied_packets(state)
+        simulated = block.nodeids if state.is_simulated else ()
+        self._unreceived = {nodeid: state.deliveries.list_unreceived(nodeid) for nodeid in simulated}
         self._places: dict[Item, _Place] = {}
         logs = {nodeid: state.deliveries.list_deliveries(nodeid) for nodeid in block.nodeids}
         for log in logs.values():
@@ -220,6 +223,14 @@ class OrderTable:
         is_last = self._state.deliveries.find_message(message.membership.ring_id, message.seq + 1) is None
         has_missed = any(following in cells and message not in cells for cells in self._cells.values())
         return is_next and is_last and has_missed and following.membership == message.membership
+
+    def get_outcome(self, nodeid: int, column: Item) -> Item | Absence:
+        """Return the same as `get_cell`, but for a message that pmxcfs didn't apply, return what became of it."""
+        cell = self.get_cell(nodeid, column)
+        if isinstance(cell, Message):
+            default = Absence.NOT_APPLIED if cell in self._unreceived.get(nodeid, ()) else cell
+            return self._unapplied_packets.get((cell.membership.ring_id, cell.seq, nodeid), default)
+        return cell
 
     def get_cell(self, nodeid: int, column: Item) -> Item | Absence:
         """Return what a node delivered in the place of one of the `columns`, or why it has nothing there."""

@@ -29,9 +29,23 @@ def find_process_stall(node: NodeSnapshot, process: str, now_ns: int) -> Process
         now_ns: The current virtual time.
     """
     wait = node.waits.get(process)
-    if wait is None or (now_ns - wait.since_ns <= STALL_NS and not (wait.is_for_disk and node.is_disk_hung(now_ns))):
+    if wait is None:
         return None
-    return wait
+    waited_ns = now_ns - wait.since_ns
+    is_stalled = is_disk_stall(node, waited_ns, now_ns) if wait.is_for_disk else waited_ns > STALL_NS
+    return wait if is_stalled else None
+
+
+def is_disk_stall(node: NodeSnapshot, waited_ns: int, now_ns: int) -> bool:
+    """Return whether a wait for a node's disk that has lasted `waited_ns` at the virtual time `now_ns` is a stall."""
+    return waited_ns > STALL_NS or node.is_disk_hung(now_ns)
+
+
+def is_paused_or_stalled(node: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether any process on a node is paused, or is stalled by the disk."""
+    if node.fsync_since_ns >= 0 and is_disk_stall(node, now_ns - node.fsync_since_ns, now_ns):
+        return True
+    return any(not wait.is_for_disk or find_process_stall(node, name, now_ns) for name, wait in node.waits.items())
 
 
 def list_disk_users(node: NodeSnapshot, now_ns: int) -> list[str]:

@@ -357,3 +357,16 @@ def test_an_fsync_is_red_only_if_it_stalls(is_hung: bool):
     cells = (canvas.get_cell(x, y) for x in range(120) for y in range(60))
     colors = {cell[1].tint for cell in cells if cell[0] == "▒"}
     assert colors and (Tone.PROBLEM in colors) == is_hung
+
+
+@pytest.mark.parametrize("is_hung", [False, True])
+@pytest.mark.parametrize(
+    "wait", [ev.FsyncStarted("pmxcfs", "config.db"), ev.ProcessBlocked(("pmxcfs",), "writing", "fails")]
+)
+def test_a_disk_wait_has_the_color_of_its_lifeline(wait: ev.Body, is_hung: bool):
+    builder = RowBuilder(ClusterState())
+    builder.add_events(simulate(2).timeline)
+    for body in [ev.DiskFaulted("stuck")] * is_hung + [wait]:
+        builder.add_events([ev.Event(id=builder.end, time_ns=2 * SECOND, node=2, cause=ev.NO_CAUSE, body=body)])
+    row = builder.rows[-1]
+    assert (row.tone is Tone.PROBLEM) == row.lifelines[2].is_stalled == is_hung

@@ -24,7 +24,7 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.cluster import ClusterState
 from totemviz.state.kept_copies import find_message_at_stake
 from totemviz.state.multicasts import NO_ARU
-from totemviz.state.stall_detection import STALL_NS, find_process_stall
+from totemviz.state.stall_detection import is_disk_stall, is_paused_or_stalled
 from totemviz.state.token import is_duplicate_token
 from totemviz.state.watched_line import read_watched_value
 from totemviz.totem import effects as totem
@@ -205,7 +205,7 @@ class RowBuilder:
             nodeid: Lifeline(
                 node.state,
                 node.is_blocked or node.fsync_since_ns >= 0,
-                _is_stalled(self._state, nodeid),
+                is_paused_or_stalled(node, self._state.time_ns),
                 nodeid in lacking,
             )
             for nodeid, node in self._state.nodes.items()
@@ -422,33 +422,28 @@ def _label_token(token: wire.Token, previous: wire.Token) -> list[tuple[str, Emp
     ]
 
 
-def _is_stalled(state: ClusterState, nodeid: int) -> bool:
-    node = state.nodes[nodeid]
-    waits = node.waits.items()
-    return any(not wait.is_for_disk or find_process_stall(node, process, state.time_ns) for process, wait in waits)
-
-
 def _name_processes(processes: tuple[str, ...]) -> str:
     """Name the blocked processes. It matters which they are, because a blocked pmxcfs doesn't stop the token."""
     return " and ".join(processes) if len(processes) <= 2 else f"{len(processes)} processes"
 
 
 def _label_wait(state: ClusterState, event: ev.Event) -> Span | None:
-    """Label the start of a wait, which is an `FsyncStarted` or a `ProcessBlocked` event.
+    """Label the start of a wait, which is an `FsyncStarted` or a `ProcessBlocked` event, or the end of a slow fsync.
 
-    Only the longer fsyncs have both events. To make all of them look alike, their `ProcessBlocked` gets no label.
+    Only the longer fsyncs have both start events. To make them all look alike, their `ProcessBlocked` gets no label.
     """
     body: Any = event.body
+    node, waited_ns = state.nodes[event.node], body.took_ns if isinstance(body, ev.FsyncFinished) else 0
+    tone = Tone.PROBLEM if is_disk_stall(node, waited_ns, event.time_ns) else Tone.TEXT
+    if isinstance(body, ev.FsyncFinished):
+        return (f"fsync took {format_duration(waited_ns)}", tone) if waited_ns > SLOW_FSYNC_NS else None
     if isinstance(body, ev.FsyncStarted):
         is_shared = state.run is not None and state.run.host_model == "article"
         waiting = "corosync and pmxcfs wait" if is_shared else f"{body.process} waits"
-        return f"{waiting} for fsync of {body.file}", Tone.TEXT
-    if body.disk and state.nodes[event.node].fsync_since_ns == event.time_ns:
+        return f"{waiting} for fsync of {body.file}", tone
+    if body.disk and node.fsync_since_ns == event.time_ns:
         return None
-    return (
-        f"{_name_processes(body.processes)} blocked: {body.reason}",
-        Tone.TEXT if body.disk == "works" else Tone.PROBLEM,
-    )
+    return f"{_name_processes(body.processes)} blocked: {body.reason}", tone if body.disk else Tone.PROBLEM
 
 
 def _label_finished_write(body: ev.WriteFinished) -> Span | None:
@@ -493,7 +488,7 @@ _OUTCOME_TYPES = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.Datagram
 _FAULT_TYPES = ev.NodeFenced, ev.NodePoweredOff, ev.NodeBooted, ev.NicChanged, ev.HostLinkChanged
 _STATEFUL_LABELS: dict[type, Callable[[ClusterState, Event], Span | None]] = {
     **dict.fromkeys((totem.MembershipInstalled, corosync.QuorumChanged, *_FAULT_TYPES), _label_with_state),
-    **dict.fromkeys((ev.FsyncStarted, ev.ProcessBlocked), _label_wait),
+    **dict.fromkeys((ev.FsyncStarted, ev.FsyncFinished, ev.ProcessBlocked), _label_wait),
 }
 _LABELS: dict[type, Callable[[Any], Span | None]] = {
     ev.Intervened: lambda body: None if body.action.startswith("write") else (f"▲ {body.text}", Tone.HEAD),
@@ -502,11 +497,6 @@ _LABELS: dict[type, Callable[[Any], Span | None]] = {
     ev.ProcessResumed: lambda body: (
         (f"{_name_processes(body.processes)} resumed after {format_duration(body.blocked_ns)}", Tone.TEXT)
         if body.blocked_ns > SLOW_FSYNC_NS
-        else None
-    ),
-    ev.FsyncFinished: lambda body: (
-        (f"fsync took {format_duration(body.took_ns)}", Tone.PROBLEM if body.took_ns > STALL_NS else Tone.TEXT)
-        if body.took_ns > SLOW_FSYNC_NS
         else None
     ),
     ev.TimerExpired: lambda body: (

@@ -22,7 +22,6 @@ from totemviz.state.order_table import (
     OrderBlock,
     OrderTable,
     find_rejected_packets,
-    find_unapplied_packets,
     summarize_order_inputs,
 )
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
@@ -108,9 +107,6 @@ class _BlockPainter:
         self._has_footer, self._line_count = has_footer, region.height - 1 - has_footer
         self._table = OrderTable(scene.state, block)
         self._wordings: dict[Message, tuple[str, ...]] = {}
-        self._unapplied_packets = find_unapplied_packets(scene.state)
-        simulated = block.nodeids if scene.state.is_simulated else ()
-        self._unreceived = {nodeid: scene.state.deliveries.list_unreceived(nodeid) for nodeid in simulated}
         self._rejected_packets = find_rejected_packets(scene.state)
         lost = find_displayed_loss(scene.state)
         self._lost_place = lost and (lost.membership, scene.state.writes[lost.write].changes[lost.change].seq)
@@ -123,7 +119,7 @@ class _BlockPainter:
         longest_name = max(cell_len(self._scene.nodes[nodeid].short_name) for nodeid in nodeids)
         name_width = min(12, max(len(_TITLE), longest_name + 3 if self._line_count >= len(nodeids) else 12))
         columns = self._place_columns(region.x + name_width + 2)
-        cells = {nodeid: tuple(self._get_cell(nodeid, each.item) for each in columns) for nodeid in nodeids}
+        cells = {nodeid: tuple(self._table.get_outcome(nodeid, each.item) for each in columns) for nodeid in nodeids}
         contents = {nodeid: (cells[nodeid], self._scene.nodes[nodeid].is_offline) for nodeid in nodeids}
         lines = group_nodes(contents, self._line_count)
         draw_node_names(canvas, self._scene, lines, Region(region.x + 1, region.y + 1, name_width, len(lines)), "on ")
@@ -141,13 +137,6 @@ class _BlockPainter:
             if line.are_alike:
                 self._label_earlier_absence(columns, cells[line.nodeids[0]], line.nodeids, y)
         self._draw_notes(columns, self._draw_aru(columns, len(lines)))
-
-    def _get_cell(self, nodeid: int, column: Item) -> Item | Absence:
-        cell = self._table.get_cell(nodeid, column)
-        if isinstance(cell, Message):
-            default = Absence.NOT_APPLIED if cell in self._unreceived.get(nodeid, ()) else cell
-            return self._unapplied_packets.get((cell.membership.ring_id, cell.seq, nodeid), default)
-        return cell
 
     def _label_earlier_absence(
         self, columns: list[_Column], cells: tuple[Item | Absence, ...], nodeids: Sequence[int], y: int
