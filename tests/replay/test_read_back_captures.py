@@ -13,9 +13,11 @@ from tests.replay.exported_runs import choose_options
 from tests.replay.read_back_captures import find_false_claims
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
+from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.history import History
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.conf import parse
+from totemviz.corosync.effects import QuorumChanged
 from totemviz.diagnosis.report import render_text
 from totemviz.narration.formatting import format_node
 from totemviz.narration.headline import render_headline
@@ -25,7 +27,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_corosync, read_pmxcfs
 from totemviz.totem.effects import StateEntered
 from totemviz.totem.states import GatherReason
-from totemviz.trace.events import UNKNOWN, NodeSilent
+from totemviz.trace.events import NO_CAUSE, UNKNOWN, NodeSilent, QdeviceVoted
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.svg.timeline import build_incident_scene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
@@ -720,3 +722,11 @@ def test_compact_rows_name_the_place_of_the_token_and_have_no_empty_column() -> 
 
 def test_stop_that_explains_a_gap_stays_open() -> None:
     assert "┃stops cleanly" in draw_lanes(read_random_run(61339, 1, 30))
+
+
+def test_later_vote_does_not_change_the_causes_of_a_quorum_loss() -> None:
+    timeline = read_random_run(54139, 1, -60)
+    losses = [event for event in timeline if isinstance(event.body, QuorumChanged) and not event.body.quorate]
+    causes = [*map(CausalGraph(timeline).find_causes, losses)]
+    timeline.append(timeline[-1].time_ns, 1, NO_CAUSE, QdeviceVoted("granted", 5))
+    assert causes == [*map(CausalGraph(timeline).find_causes, losses)]

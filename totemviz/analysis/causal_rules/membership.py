@@ -418,7 +418,8 @@ class MembershipRules(NetworkRules):
             device_votes = max(1, body.expected_votes - sum(self._votes.values()))
             is_decisive = is_current and (not self._is_simulated or body.votes + device_votes >= body.quorum)
             if self.timeline[voted].body.vote == "missing" and body.members:  # A capture has no vote counts.
-                answers = (self.timeline[each].body for each in self._event_ids[ev.QdeviceVoted, event.node])
+                vote_ids = self._event_ids[ev.QdeviceVoted, event.node]
+                answers = (self.timeline[each].body for each in vote_ids if each <= voted)
                 is_decisive = 2 * len(body.members) + max(1, *(each.votes for each in answers)) > len(self._votes)
             yield from [voted] if is_decisive and self._find_outage((event.node, ev.WORLD), event) < voted else []
         if not body.quorate and self._is_simulated:
