@@ -24,6 +24,7 @@ import msgspec
 
 from totemviz.corosync.wire import PREFIX_SERVICES, ReloadConfig
 from totemviz.replay.capture import knet
+from totemviz.replay.inference.capture_gaps import CAPTURE_GAP_NS
 from totemviz.replay.inference.flow_routes import FlowRoute, Viewpoint, find_route_at
 from totemviz.replay.inference.link_state import LinkObserver
 from totemviz.replay.inference.message_table import MessageTable
@@ -35,7 +36,6 @@ from totemviz.replay.inference.quorum_state import QuorumObserver
 from totemviz.replay.inference.retransmit_requests import RetransmitRequestLog
 from totemviz.replay.inference.ring_facts import RingFacts
 from totemviz.replay.inference.token_delay import (
-    CAPTURE_GAP_NS,
     FOREVER_NS,
     TIMING_TOLERANCE_NS,
     CaptureAnomaly,

@@ -11,7 +11,7 @@ import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.replay.capture.pcap import Capture
-from totemviz.replay.inference.token_delay import CAPTURE_GAP_NS
+from totemviz.replay.inference.capture_gaps import CAPTURE_GAP_NS
 from totemviz.replay.inference.traffic_collector import TrafficCollector
 from totemviz.totem.config import PROCESSOR_COUNT_MAX
 from totemviz.trace.events import UNKNOWN

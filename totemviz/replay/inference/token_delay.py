@@ -21,6 +21,7 @@ from itertools import product, takewhile
 from typing import NamedTuple
 
 from totemviz.replay.capture import knet
+from totemviz.replay.inference.capture_gaps import CAPTURE_GAP_NS, GapDetector
 from totemviz.replay.inference.flow_routes import FlowRoute, Viewpoint, find_route_at
 from totemviz.replay.inference.message_table import MessageTable
 from totemviz.replay.inference.ring_facts import RingFacts
@@ -39,11 +40,6 @@ MIN_RECURRING_HOLDS = 3
 """The number of equal waits at the representative that indicate an idle ring with a longer token timeout."""
 MAX_PONG_DELAY_NS = 250 * MS
 """Longest time that a running node takes to answer a ping."""
-CAPTURE_GAP_NS, MAX_PACKETS_WHILE_HUNG = 2 * SECOND, 3
-"""The silence that indicates a capture gap, unless the node sent at most this many packets.
-
-A running knet node is never silent for this long. If it sent almost nothing, the node itself was hung.
-"""
 REJOIN_WINDOW_NS = 120 * SECOND
 """How long after a node returns its messages still count as evidence about its absence."""
 FOREVER_NS = 1 << 62
@@ -129,13 +125,8 @@ class TokenDelayDetector:
         self._waits: list[_TokenWait] = []
         self._losses_ns: list[int] = []
         """When each wait for a lost token ended."""
-        self._gap_candidates = [(0, 0)]
-        self._gaps: list[tuple[int, int]] = []
+        self._gaps = GapDetector(self._retransmit_ns, self._token_ns + MAX_PONG_DELAY_NS)
         self._highest_ring_seq = self._node_count = 0
-        self._uncommitted_rings_ns: list[int] = []
-        """When the token of a new ring first appeared although its commit token wasn't captured."""
-        self._overdue_resends_ns: list[int] = []
-        """The times at which a node resent the token later than a running node would have."""
         self._heard: dict[Viewpoint, int] = {}
         self._asked: dict[Viewpoint, int] = {}
         self._silent_periods: defaultdict[Viewpoint, list[_SilentPeriod]] = defaultdict(list)
@@ -165,7 +156,7 @@ class TokenDelayDetector:
             if time_ns <= done_ns or (route := find_route_at(routes[flow], time_ns)).source == UNKNOWN:
                 continue
             if time_ns - self._now_ns > CAPTURE_GAP_NS and self._now_ns:
-                self._gap_candidates.append((self._now_ns, time_ns))
+                self._gaps.record_silence(self._now_ns, time_ns)
             self._now_ns = time_ns
             for viewpoint in route.viewpoints:
                 if viewpoint in asked and time_ns - (asked_ns := asked.pop(viewpoint)) > MAX_PONG_DELAY_NS:
@@ -198,8 +189,8 @@ class TokenDelayDetector:
         self._last_knet_seqs[route.source] = seq, time_ns
         if sent >= 0x8000 and (seq <= knet.MAX_STARTUP_SEQ or knet.is_restart(before, seq)):
             self._restart_times_ns[route.source].append(time_ns)
-        elif sent <= MAX_PACKETS_WHILE_HUNG and route.captured_at_source and pinged_ns <= self._gap_candidates[-1][0]:
-            self._gap_candidates.pop()  # The node sent nothing in that time, so it was hung and the capture has no gap.
+        elif route.captured_at_source:
+            self._gaps.record_ping(pinged_ns, sent)
 
     def _handle_late_pong(self, time_ns: int, node: int) -> None:
         """Record the end of a pause, after which a node answers all pings at once. A slow link delays each of them."""
@@ -223,7 +214,7 @@ class TokenDelayDetector:
             ring_id = wire.decode_ring_id(ring)
             self._check_for_resume(time_ns, route.source, ring_id.seq)
             if ring_id.seq > self._highest_ring_seq and ring_id not in self._committed_members:
-                self._uncommitted_rings_ns.append(time_ns)
+                self._gaps.record_uncommitted_ring(time_ns)
             elif ring_id.seq > self._highest_ring_seq and not self._last_knet_seqs:
                 self._forget_slow_replies(ring_id, time_ns)
             self._highest_ring_seq = max(self._highest_ring_seq, ring_id.seq)
@@ -234,9 +225,8 @@ class TokenDelayDetector:
                 is_canceled = time_ns - self._hold_canceled_ns < TIMING_TOLERANCE_NS
                 if not (is_canceled and time_ns - last.released_ns > 2 * self._retransmit_ns):
                     self._resent_ns = time_ns
-                    begun_ns, ended_ns = self._gap_candidates[-1]
-                    if time_ns == ended_ns > begun_ns + 2 * self._retransmit_ns and not route.captured_at_target:
-                        self._overdue_resends_ns.append(time_ns)
+                    if not route.captured_at_target:
+                        self._gaps.record_resend(time_ns)
                 if route.captured_at_target and not last.captured_at_target:
                     is_late = time_ns - last.released_ns > self._token_ns // LATE_TOKEN_DIVISOR
                     if is_late:  # The first copy was lost, so the target has had the token only since now.
@@ -370,10 +360,16 @@ class TokenDelayDetector:
         anomalies: dict[object, CaptureAnomaly] = {}
         possible_holds: dict[object, int] = {}
         self._node_count = len(nodes)
-        self._confirm_gaps(until_ns)
+        gaps = self._gaps.collect_gaps(
+            until_ns,
+            (wait.until_ns for wait in self._waits if wait.hops > len(nodes)),
+            has_pings=bool(self._last_knet_seqs),
+            # With two nodes, a capture on one of them looks like a capture of the whole network.
+            is_from_node=len(nodes) == 2 or any(is_captured for _, is_captured in self._heard),
+        )
         for wait in (_name_target(each, facts) for each in self._waits):
             members = facts.list_possible_members(wire.decode_ring_id(wait.last.ring), nodes)
-            is_fully_captured = not any(wait.last.time_ns <= begun_ns < wait.until_ns for begun_ns, _ in self._gaps)
+            is_fully_captured = not any(wait.last.time_ns <= begun_ns < wait.until_ns for begun_ns, _ in gaps)
             if (
                 wait.hops <= len(members)
                 and is_fully_captured
@@ -387,13 +383,13 @@ class TokenDelayDetector:
                     possible_holds[key] = body.lasted_ns
         holds = _find_holds(possible_holds)
         anomalies = {key: anomaly for key, anomaly in anomalies.items() if key not in holds}
-        for begun_ns, ended_ns in dict.fromkeys(self._gaps):
+        for begun_ns, ended_ns in dict.fromkeys(gaps):
             # A gap begins after the last packet, whose effects would otherwise seem to last throughout the gap.
             anomalies[begun_ns] = CaptureAnomaly(begun_ns + 1, ended_ns, CaptureGap(ended_ns - begun_ns))
         found = [*anomalies.values()]
         if until_ns == FOREVER_NS:  # In a live capture, a late token might still explain them.
             self._add_other_silences(found, facts, nodes, epoch_ns)
-        self._waits, self._gaps, self._collected_ns = [], [], self._now_ns
+        self._waits, self._collected_ns = [], self._now_ns
         return sorted(found, key=lambda anomaly: anomaly.time_ns)
 
     def _add_other_silences(
@@ -435,26 +431,6 @@ class TokenDelayDetector:
         # A token that is in flight when its ring ends is recorded as another first hop.
         since_ns = next(hop.time_ns for hop in self._first_hops if hop.ring == ring)
         return any(since_ns < time_ns < until_ns for time_ns in self._leave_times_ns[node])
-
-    def _confirm_gaps(self, until_ns: int) -> None:
-        """Decide which periods without packets before a Unix time are gaps.
-
-        Without pings, a stopped ring is just as silent, so the next token must prove that packets are missing. In a
-        capture from one node, a silence beyond the token timeout is also a gap, because a running node sends packets.
-        """
-        skips_ns = [wait.until_ns for wait in self._waits if wait.hops > self._node_count] + self._uncommitted_rings_ns
-        # With two nodes, a capture on one of them looks like a capture of the whole network.
-        if self._node_count == 2 or any(is_captured for _, is_captured in self._heard):
-            limit_ns = self._token_ns + MAX_PONG_DELAY_NS
-            skips_ns += {end_ns for start_ns, end_ns in self._gap_candidates if end_ns - start_ns > limit_ns}
-            skips_ns += self._overdue_resends_ns
-        self._gaps += [
-            (begun_ns, ended_ns)
-            for begun_ns, ended_ns in self._gap_candidates[1:]
-            if ended_ns < until_ns
-            if self._last_knet_seqs or any(0 <= time_ns - ended_ns < CAPTURE_GAP_NS for time_ns in skips_ns)
-        ]
-        self._gap_candidates[1:] = [gap for gap in self._gap_candidates[1:] if gap[1] >= until_ns]
 
     def _explain_wait(
         self, wait: _TokenWait, facts: RingFacts, members: Sequence[int], epoch_ns: int
