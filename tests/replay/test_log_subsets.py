@@ -242,3 +242,17 @@ def test_node_that_kept_its_lock_after_a_clean_stop_might_be_fenced() -> None:
         "02:35 pve1 pve-ha-crm[7]: fencing: acknowledged - got agent lock for node 'pve3'",
     )
     assert "might be fenced" in draw_lanes(timeline)
+
+
+def test_much_later_expiry_does_not_interrupt_a_shutdown() -> None:
+    (host,) = diagnose(*FORMED, f"00:20 {SHUTDOWN}", EXPIRED.replace("01:20", "50:00")).history.hosts
+    assert host.is_stopping(host.stops[0].time_ns)
+
+
+def test_link_that_comes_up_after_a_much_later_boot_ends_an_isolation() -> None:
+    lines = *FORMED, *cut("00:25", 1, 2, 3), *form("00:30", "1", "left: 2 3"), *form("00:30", "2 3", "left: 1", 2)
+    boot = f"40:00 {START.format(5).replace('pve3', 'pve1')}", *form("40:00", "1", "joined: 1")
+    ups = (f"45:00 pve1 corosync[5]: [KNET  ] rx: host: {peer} link: 0 is up" for peer in (2, 3))
+    timeline = replay(*lines, RESET, *boot, *ups, "46:00 pve1 pmxcfs[6]: [dcdb] notice: all data is up to date")
+    (isolation,) = (event.body for event in timeline if getattr(event.body, "silence_kind", "") == "cut off")
+    assert not isolation.is_ongoing_at(timeline[len(timeline) - 1].time_ns)

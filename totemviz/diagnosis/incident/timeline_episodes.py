@@ -423,8 +423,12 @@ class EpisodeBuilder:
         return sign.order if sign else None, True
 
     def _find_repaired_link(self, nodes: Sequence[int], since_ns: int) -> DraftEvent | None:
-        """Return the first link since a time that came up from any of the nodes to another node."""
-        links = self._links[bisect_left(self._links, (since_ns, -1), key=BY_ORDER) :]
+        """Return the first link since a time that came up from any of the nodes to another node.
+
+        A boot doesn't end the search, because a fenced node can still be isolated when it is back.
+        """
+        first = bisect_left(self._links, (since_ns, -1), key=BY_ORDER)
+        links = (self._links[index] for index in range(first, len(self._links)))
         outward = (link for link in links if link.node in nodes and getattr(link.body, "host", 0) not in nodes)
         return next((link for link in outward if getattr(link.body, "change", "") == "up"), None)
 

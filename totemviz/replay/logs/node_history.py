@@ -63,6 +63,8 @@ _BOOT_SEQUENCE_S = 120
 """The longest time from the first line of a boot to the start of corosync."""
 _MAX_GAP_BEFORE_BOOT_NS = 600 * SECOND
 """If a log excerpt has a longer gap before a boot, the excerpt might end before the node went down."""
+_LONGEST_SHUTDOWN_NS = 600 * SECOND
+"""A shutdown can wait minutes for its guests. After this time, a log excerpt has more likely omitted its end."""
 MASTER_TAKEOVER_S = 131
 """Time that the next HA master needs to detect a failed node, if that node was the master."""
 
@@ -143,6 +145,8 @@ class HostLog(msgspec.Struct, dict=True):
         stop = self.stops.find_last_before(time_ns + 1)
         expiry = stop and self.select(*catalog.WATCHDOG_EXPIRED).find_first_since(stop.time_ns)
         if not (stop and expiry and self.rings) or stop.process != "pve-ha-lrm":
+            return False
+        if expiry.time_ns - stop.time_ns > _LONGEST_SHUTDOWN_NS:
             return False
         until_s = (max(expiry.time_ns, time_ns) - stop.time_ns) / SECOND
         return not any(lines.has_any_within(stop.time_ns + 1, 0, until_s) for lines in (self.starts, self.stops))
