@@ -185,6 +185,24 @@ class Actual(NamedTuple):
         """The version of /etc/pve that the node would load after a power failure."""
         return self.read_durable_version("__version__")
 
+    def identify_file(self, path: str) -> tuple[int, int, int] | None:
+        """Return a file's inode, version, and writer in pmxcfs or, if that isn't running, in `config.db`."""
+        if self.host.pmxcfs is not None:
+            entry = self.host.pmxcfs.memdb.lookup(path)
+            return entry and (entry.inode, entry.version, entry.writer)
+        files = self.host.disk._build_page_cache() if self.is_powered else self.host.disk._durable
+        disk = Disk(self.host.disk.profile, Random(0), files)
+        try:
+            connection, row = disk.connect("config.db"), (0, 0, 0)
+            query = "SELECT inode, version, writer FROM tree WHERE parent = ? AND name = ?"
+            for name in path.split("/"):
+                row = row and connection.execute(query, (row[0], name)).fetchone()
+        except apsw.SQLError:  # The first transaction of a new node hasn't reached the disk yet.
+            return None
+        finally:
+            disk.close()
+        return row
+
     def read_durable_version(self, name: str) -> int:
         """Return the latest version of a file with this name that would survive a power failure, or 0 if none would."""
         disk = Disk(self.host.disk.profile, Random(0), self.host.disk._durable)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from tests.oracle.actual import Actual
 from tests.oracle.checks.card_words import check_card_words
-from tests.oracle.checks.data import check_guarantees_are_true
+from tests.oracle.checks.data import check_guarantees_are_true, has_stranded_write
 from tests.oracle.checks.details import find_false_fields
 from tests.oracle.checks.ha_sentences import check_ha_sentences_are_true
 from tests.oracle.checks.headline import check_statements_are_true
@@ -218,3 +219,11 @@ def test_a_stopping_pmxcfs_does_not_count_as_running() -> None:
     run = make_run(15, (12, "Pause corosync", 2, "8s"), (13, "Run any", 2, "action=stop_services"))
     *_, sample = take_samples(run)
     assert list_daemon_statuses(sample.actual[2], "pmxcfs") == {Status.STOPPING}
+
+
+def test_a_stranded_write_is_found_without_the_holders_in_the_state() -> None:
+    kills = ((14, "Run any", node, f"action=kill node={node} process=pmxcfs") for node in (1, 2))
+    *_, sample = take_samples(make_run(15, (3, "Isolate", 3), (13, "Run any", 1, "action=write node=1"), *kills))
+    stored = sample.state.files.stored
+    stored.update({number: replace(write, holders=frozenset()) for number, write in stored.items()})
+    assert has_stranded_write(sample)

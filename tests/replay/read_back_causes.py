@@ -175,6 +175,12 @@ def _check_guest_lanes(run: ExportedRun, history: History, offset_s: float) -> I
             yield f"lane {change.fact.status}: {change.key.owner} at {time_s:.0f} s"
 
 
+def _find_latest_start_s(run: ExportedRun, guest: str, time_s: float) -> float:
+    """Return when a guest last started, or 0. A start at about `time_s` doesn't count, because it reveals the crash."""
+    starts_s = (start_s for start_s, _ in run.periods.get((guest, "starts on a node"), ()))
+    return max((start_s for start_s in starts_s if start_s < time_s - TOLERANCE_S), default=0)
+
+
 def _check_card(run: ExportedRun, history: History, step: IncidentStep, offset_s: float) -> Iterator[str]:
     time_s = step.time_ns / SECOND + offset_s
     ids = {node: int(match[0]) for node, name in history.data.names.items() if (match := re.search(r"\d+", name))}
@@ -188,7 +194,8 @@ def _check_card(run: ExportedRun, history: History, step: IncidentStep, offset_s
     is_assignment = step.kind == "guest_restarted" and history.timeline[step.event_id].inferred
     for guest in step.guests if step.kind in GUEST_CLAIMS and not is_assignment else ():
         conditions, before_s, after_s = GUEST_CLAIMS[step.kind]
-        before_s = time_s if might_be_older(history.timeline[step.event_id].body) else before_s  # The card says "by."
+        if might_be_older(history.timeline[step.event_id].body):  # The card says "by."
+            before_s = time_s - _find_latest_start_s(run, guest, time_s)
         claim = ", ".join(conditions.format(node=node) for node in nodes or [0]), before_s, after_s
         if not _is_true(run, claim, guest, time_s, time_s + step.spread_ns / SECOND):
             yield f"card {step.kind}: {guest} at {time_s:.0f} s"

@@ -53,6 +53,18 @@ def have_same_files(sample: Sample, read: Callable[[TreeEntry], object] = lambda
     return len({frozenset((path, read(entry)) for path, entry in each.memdb.walk()) for each in running}) < 2
 
 
+def has_stranded_write(sample: Sample) -> bool:
+    """Return whether every running pmxcfs lacks a recent write that is in the `config.db` of another node."""
+    running = [node for node in sample.actual.values() if node.host.pmxcfs is not None]
+    stopped = [node for node in sample.actual.values() if node.host.pmxcfs is None]
+    for write in sample.state.files.stored.values() if running else ():
+        results = {entry and (entry.inode, entry.version, entry.writer) for entry in write.entries}
+        is_missing = all(node.identify_file(write.path) not in results for node in running)
+        if is_missing and any(node.identify_file(write.path) in results for node in stopped):
+            return True
+    return False
+
+
 def has_differing_database(sample: Sample) -> bool:
     """Return whether an online node without pmxcfs has another version, or an offline disk has more than the others."""
     events = sample.list_events(ev.NodeBooted, ev.ProcessStarted)
@@ -62,14 +74,10 @@ def has_differing_database(sample: Sample) -> bool:
     changes = sample.list_events(TreeLoaded, ChangeApplied, ChangeCommitted) if stopped else ()
     last_versions = {event.node: event.body.version for event in changes}
     versions = {node.host.pmxcfs.memdb.version for node in sample.actual.values() if node.host.pmxcfs is not None}
-    has_stranded_write = bool(versions) and any(
-        write.holders and all(sample.actual[nodeid].host.pmxcfs is None for nodeid in write.holders)
-        for write in sample.state.files.stored.values()
-    )
     versions |= {last_versions.get(nodeid, -1) for nodeid in stopped}
     on_disks = {node.durable_version for node in sample.actual.values() if not node.is_powered}
     has_newer_disk = bool(on_disks) and max(on_disks) > min(versions or on_disks)
-    return (bool(stopped) and len(versions) > 1) or has_newer_disk or has_stranded_write
+    return (bool(stopped) and len(versions) > 1) or has_newer_disk or has_stranded_write(sample)
 
 
 def has_skipped_recovery(sample: Sample) -> bool:
