@@ -144,7 +144,7 @@ def is_token_lost_between_running_nodes(state: ClusterData) -> bool:
     return is_lost and all(node is not None and "corosync" not in node.waits for node in ends)
 
 
-def is_sync_blocked(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
+def is_sync_blocked(state: ClusterData, node: NodeSnapshot, now_ns: int) -> bool:
     """Return whether a simulated node's resync waits for a member whose pmxcfs is paused or waits for a hung disk."""
     if node.dcdb_mode != "START_SYNC" or node.state != "OPERATIONAL" or not state.is_simulated:
         return False
