@@ -14,7 +14,6 @@ import msgspec
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guest import STOPPED_STATES, GuestSnapshot
 from totemviz.state.node import LEFT_CLEANLY, UNJOINED_MODES, NodeSnapshot, ProcessWait
-from totemviz.state.stall_detection import is_sync_blocked
 from totemviz.state.votes import can_keep_reforming
 from totemviz.state.watchdog import PASSING_CAUSES, WatchdogState, explain_late_update, read_watchdog
 from totemviz.trace import events as ev
@@ -257,7 +256,7 @@ def read_watchdog_fact(state: ClusterState, node: NodeSnapshot, now_ns: int) -> 
     second case, a forecast can name both nodes.
     """
     watchdog = read_watchdog(node, now_ns)
-    if watchdog.risk or (is_sync_blocked(state, node, now_ns) and watchdog.state is WatchdogState.ARMED):
+    if watchdog.risk:
         return Fact(Status.NOT_UPDATED, is_inferred=watchdog.is_inferred)
     if watchdog.state is WatchdogState.ARMED and watchdog.is_late(now_ns):
         can_last = explain_late_update(node, now_ns) not in PASSING_CAUSES or can_keep_reforming(state)

@@ -16,7 +16,7 @@ from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guest_recovery import find_guest_wait
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.stall_detection import find_process_stall, is_sync_blocked
+from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
     can_keep_quorum,
     count_votes,
@@ -215,27 +215,21 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
         return []
     last_ns = max(dog.reset_ns for dog in watchdogs.values() if dog.is_counting_down)
     causes.add(FenceCause.PAUSED)  # A node whose pause has made an update overdue isn't safe either.
+    if any(state.nodes[nodeid].is_sync_blocked and dog.risk for nodeid, dog in watchdogs.items()):
+        causes.add(FenceCause.SYNCING)
     if state.is_simulated and has_partial_cut(state):
         causes.add(FenceCause.NO_MEMBERSHIP)
     forecasts = [
         _forecast_reset(state, nodeid, dog, cause, now_ns)
         for nodeid, dog in watchdogs.items()
-        if (cause := explain_missing_update(state, nodeid, now_ns))
+        if (cause := explain_late_update(state.nodes[nodeid], now_ns))
         if dog.reset_ns >= 0
-        if cause in causes
-        or (dog.risk and (dog.is_late(now_ns) or dog.reset_ns < last_ns))
-        or is_sync_blocked(state, state.nodes[nodeid], now_ns)
+        if cause in causes or (dog.risk and (dog.is_late(now_ns) or dog.reset_ns < last_ns))
         if dog.is_counting_down or cause is not FenceCause.NO_MEMBERSHIP or not _is_in_sound_majority(state, nodeid)
     ]
     if len(forecasts) == 1 and _is_repair_early(state, forecasts[0], now_ns):
         return [forecasts[0]._replace(is_repair_early=True)]
     return sorted(forecasts, key=lambda forecast: forecast.due_ns)
-
-
-def explain_missing_update(state: ClusterState, nodeid: int, now_ns: int) -> FenceCause | None:
-    """Return why a node's watchdog gets no updates, including a stalled pmxcfs on another node, or else None."""
-    cause = explain_late_update(state.nodes[nodeid], now_ns)
-    return cause or (FenceCause.SYNCING if is_sync_blocked(state, state.nodes[nodeid], now_ns) else None)
 
 
 def _is_in_sound_majority(state: ClusterState, nodeid: int) -> bool:

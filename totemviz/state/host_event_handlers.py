@@ -22,6 +22,7 @@ from totemviz.state.guest import GuestSnapshot
 from totemviz.state.ha_event_handlers import end_outage, on_guest_stopped, reset_ha, update_guest
 from totemviz.state.multicasts import MulticastTracker
 from totemviz.state.node import HA_DAEMONS, JOINED_MODES, LEFT_CLEANLY, MAX_STARTUP_NS, REMOVED, NodeSnapshot
+from totemviz.state.stall_detection import is_sync_blocked
 from totemviz.state.token import TokenPosition
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -454,6 +455,8 @@ def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmM
     """Record the mode of pmxcfs on the event's node. If it has failed, an uncommitted change stays only in memory."""
     node = state.get_or_add_node(event)
     node.on_dfsm_mode_changed(event, body)
+    if body.machine == "dcdb":
+        node.is_sync_blocked = is_sync_blocked(state, node, event.time_ns)
     if (body.machine, body.mode) == ("dcdb", "ERROR"):
         state.write_tracker.record_commit_failed(event, node.committed_version)
 

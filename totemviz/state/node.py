@@ -145,6 +145,8 @@ class NodeSnapshot(msgspec.Struct):
     """
     pmxcfs_alive: bool = False
     is_pmxcfs_stopping: bool = False
+    is_sync_blocked: bool = False
+    """Whether pmxcfs began its current resync while that of another member was paused or waited for a hung disk."""
     command_started_ns: int = -1
     """When the user last ran `ha-manager` on this node, or -1. The command's write begins only once it has a lock."""
     has_pmxcfs_traffic: bool = False

@@ -148,5 +148,7 @@ def is_sync_blocked(state: ClusterData, node: NodeSnapshot, now_ns: int) -> bool
     """Return whether a simulated node's resync waits for a member whose pmxcfs is paused or waits for a hung disk."""
     if node.dcdb_mode != "START_SYNC" or node.state != "OPERATIONAL" or not state.is_simulated:
         return False
-    peers = (peer for peer in map(state.nodes.__getitem__, node.members) if peer is not node and "pmxcfs" in peer.waits)
+    peers = (
+        peer for peer in filter(None, map(state.nodes.get, node.members)) if peer is not node and "pmxcfs" in peer.waits
+    )
     return any(not peer.waits["pmxcfs"].is_for_disk or peer.is_disk_hung(now_ns) for peer in peers)

@@ -182,7 +182,8 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     if is_urgent or is_prevented or has_begun or is_waiting_for_hung_disk(node, now_ns):
         return Watchdog(WatchdogState.COUNTING, reset_ns, _refine_cause(node, report, cause, now_ns), is_inferred)
     is_pmxcfs_paused = "pmxcfs" in node.waits and cause is FenceCause.PAUSED and not node.waits["pmxcfs"].is_for_disk
-    is_sync_stuck = is_missed and cause is FenceCause.SYNCING and now_ns >= node.state_since_ns + MAX_SYNC_NS
+    is_sync_late = is_missed and now_ns >= node.state_since_ns + MAX_SYNC_NS
+    is_sync_stuck = (is_sync_late or node.is_sync_blocked) and cause is FenceCause.SYNCING
     cannot_renew = cause in _LASTING_CAUSES or node.dcdb_mode in UNJOINED_MODES or is_sync_stuck
     is_at_risk = (cannot_renew or has_lost_lock or is_pmxcfs_paused) and not is_inferred
     return Watchdog(WatchdogState.ARMED, reset_ns, None, is_inferred, cause if is_at_risk else None)

@@ -9,7 +9,7 @@ from totemviz.narration.statements import Statement
 from totemviz.narration.statements.guests import SHOW_RECOVERY_NS
 from totemviz.narration.statements.ring import find_peers_with_node_as_member
 from totemviz.state.cluster import ClusterState
-from totemviz.state.forecasts import Condition, Forecast, explain_missing_update, forecast_fencing
+from totemviz.state.forecasts import Condition, Forecast, forecast_fencing
 from totemviz.state.guest_recovery import find_master
 from totemviz.state.host_status import is_lock_overdue
 from totemviz.state.rings import was_removed
@@ -19,6 +19,7 @@ from totemviz.state.watchdog import (
     URGENT_NS,
     FenceCause,
     WatchdogState,
+    explain_late_update,
     list_fatal_kills,
     list_paused_ha_daemons,
     read_watchdog,
@@ -197,7 +198,7 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
     for group in filter(None, groups):
         by_cause: dict[FenceCause, tuple[int, ...]] = {}
         for forecast in group:
-            cause = explain_missing_update(state, forecast.node, now_ns) or FenceCause.UNKNOWN
+            cause = explain_late_update(state.nodes[forecast.node], now_ns) or FenceCause.UNKNOWN
             if cause is FenceCause.NEXT_ROUND and was_removed(state, forecast.node, now_ns):
                 cause = FenceCause.UNKNOWN  # The node only believes that it still has quorum.
             by_cause[cause] = tuple(sorted((*by_cause.get(cause, ()), forecast.node)))

@@ -9,7 +9,7 @@ from totemviz.narration.formatting import format_count, format_duration, format_
 from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_corosync, read_guest_fact, read_pmxcfs, read_watchdog_fact
-from totemviz.state.forecasts import Forecast, explain_missing_update
+from totemviz.state.forecasts import Forecast
 from totemviz.state.guest import GuestSnapshot
 from totemviz.state.guest_recovery import (
     RecoveryObstacle,
@@ -38,6 +38,7 @@ from totemviz.state.watchdog import (
     FULL_COUNTDOWN_NS,
     FenceCause,
     WatchdogState,
+    explain_late_update,
     list_fatal_kills,
     list_paused_ha_daemons,
     read_watchdog,
@@ -207,9 +208,7 @@ class HostLabels:
         self._state, self._node, self._now_ns, self._write = state, node, now_ns, write
         self._nodeid, self._watched = node.info.nodeid, watched
         self._watchdog = read_watchdog(node, now_ns)
-        self._threat = (
-            explain_missing_update(self._state, node.info.nodeid, now_ns) if forecast else self._watchdog.cause
-        )
+        self._threat = explain_late_update(node, now_ns) if forecast else self._watchdog.cause
         self._early_repair = forecast if forecast is not None and forecast.is_repair_early else None
         self._slack_ns = 0 if forecast is None else forecast.slack_ns
         self._pmxcfs_stall = find_process_stall(node, "pmxcfs", now_ns)
