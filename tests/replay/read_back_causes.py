@@ -107,7 +107,7 @@ CARD_CLAIMS: dict[str, Claim] = {
 }
 GUEST_CLAIMS: dict[str, Claim] = {
     "guest_restarted": ("starts on {node}", 0, 0),
-    "guest_crashed": ("stops: crashed", 0, 10),
+    "guest_crashed": ("stops: crashed", 0, 0),
 }
 _ONSETS = ("node_silent", "node_isolated", "node_stalled", "corosync_exited", "powered_off")
 _RECOVERIES = ("rejoined", "quorum_regained", "booted", "guest_restarted")

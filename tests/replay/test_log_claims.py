@@ -727,7 +727,7 @@ GUEST_ON_SILENT_NODE = (
 def test_guest_of_a_silent_node_might_be_down_before_ha_logs_it() -> None:
     timeline = replay(*GUEST_ON_SILENT_NODE)
     assert "might be down" in draw_lanes(timeline)
-    assert "? VM 105 might be down" in draw_cluster(timeline, 80, width=160)
+    assert " VM 105 might be down" in draw_cluster(timeline, 80, width=160)
 
 
 @pytest.mark.parametrize(

@@ -877,3 +877,56 @@ def test_repeated_memberships_are_outdated_once_a_node_is_fenced() -> None:
 def test_pmxcfs_that_is_killed_during_the_removal_of_another_node_is_missing() -> None:
     run = export_run(choose_options(62187), 5)
     assert "left its CPG group" in draw_cluster(run.open_logs(run.nodes).timeline, 50)
+
+
+def test_stalled_resync_points_to_the_node_that_joined_it_late() -> None:
+    faults = "pause node=3 duration=40s process=pmxcfs at=10s", "partition nodes=1 at=20s"
+    run = export_run(ClusterOptions(nodes=4, fault=faults, seed=1), 35)
+    history = History(run.open_logs(run.nodes).timeline)
+    history.update()
+    (cause,) = next(step for step in history.steps if step.kind == "finding:pmxcfs_blocked").causes
+    assert (cause.kind, list(cause.nodes)) == ("finding:resync_delayed", [3])
+    assert history.timeline[cause.event_id].inferred
+    assert not re.search("pve3.*no local fault", draw_lanes(history.timeline))
+    assert "delays" not in draw_lanes(run.open_logs((1, 2, 4)).timeline)
+
+
+def test_guest_crash_is_dated_at_its_first_sign() -> None:
+    history = read_history(
+        "00:00 pve1 pve-ha-lrm[8]: service status vm:100 started",
+        "00:01 pve1 pve-ha-crm[7]: service 'vm:100': state changed from 'request_start' to 'started'  (node = pve1)",
+        "02:00 pve1 pve-ha-lrm[8]: starting service vm:100",
+        "02:04 pve1 pve-ha-lrm[8]: service status vm:100 started",
+    )
+    crash = next(step for step in history.steps if step.kind == "guest_crashed")
+    assert history.steps[-1].time_ns - crash.time_ns == 4 * SECOND
+    assert might_be_older(history.timeline[crash.event_id].body)
+    assert "down for at least 2" in draw_cluster(history.timeline, crash.time_ns / SECOND + 2)
+
+
+def test_shutdown_is_marked_in_the_lane_of_the_host() -> None:
+    history = replay_faults(3, 30, "shutdown node=1 at=20s")
+    assert next(step for step in history.steps if step.kind == "finding:node_left_in_order").type.place == "host"
+
+
+def test_link_that_only_the_peer_still_reports_down_is_attributed_to_the_peer() -> None:
+    timeline = replay(
+        *PEER_ISOLATED[:2],
+        f"00:05 {COROSYNC} [KNET  ] link: host: 3 link: 0 is down",
+        f"00:05 {COROSYNC} [KNET  ] host: host: 3 has no active links",
+        "00:05 pve2 corosync[6]: [KNET  ] link: host: 3 link: 0 is down",
+        "00:05 pve2 corosync[6]: [KNET  ] host: host: 3 has no active links",
+        *PEER_ISOLATED[2:],
+        *(f"00:20 {PEER} [KNET  ] rx: host: {peer} link: 0 is up" for peer in (1, 2)),
+        f"00:22 {COROSYNC} [KNET  ] rx: host: 3 link: 0 is up",
+    )
+    text = draw_cluster(timeline, 21, 200)
+    assert "no link to" not in text
+    assert "link down" in text
+
+
+def test_guest_that_might_be_down_has_one_question_mark() -> None:
+    timeline = replay_faults(3, 25, "power_loss node=3 at=20s", logs=(1, 2)).timeline
+    text = "".join(draw_cluster(timeline, 40, width) for width in (80, 100, 120))
+    assert "130 down?" in text
+    assert not re.search(r"\? ?(VM )?130 down\?", text)

@@ -319,13 +319,13 @@ def test_a_capture_dates_two_stops_separately_and_does_not_announce_a_rejoin(tmp
     assert "rejoin" not in pause.body.description
 
 
-def test_the_downtime_after_a_logged_crash_is_an_upper_bound() -> None:
+def test_the_downtime_after_a_logged_crash_is_a_lower_bound() -> None:
     faults = "shutdown node=1 policy=migrate at=20s", "crash_guest node=3 at=70s can_start=elsewhere"
     session = export_run(ClusterOptions(ha=True, fault=faults, seed=10568), 90).open_logs([1, 2, 3]).open_session()
     crash = next(event for event in session.timeline if getattr(event.body, "reason", "") == "crashed")
-    now_ns = crash.time_ns + 20 * SECOND
+    now_ns = crash.time_ns + 10 * SECOND
     session.cursor.move_to(session.timeline.position_at(now_ns))
-    assert "down for at most 20 s" in render_headline(session.cursor.state, now_ns)
+    assert "down for at least 10 s" in render_headline(session.cursor.state, now_ns)
 
 
 def test_a_node_whose_sync_waits_for_a_paused_peer_is_at_risk() -> None:

@@ -193,8 +193,7 @@ def list_node_guests(state: ClusterState, nodeid: int) -> list[GuestSnapshot]:
 
 
 def _find_last_known_home(state: ClusterState, guest: GuestSnapshot) -> int:
-    # In logs, a crash gets the earliest possible timestamp, so only a failed start proves that the guest is down.
-    has_failed = guest.stop_reason == "host" or (guest.stop_reason == "crashed" and guest.problem)
+    has_failed = guest.stop_reason in ("host", "crashed")
     if state.is_from_logs and (has_failed or (guest.stop_reason, guest.state) == ("stopped", "freeze")):
         return guest.previous_node  # Logs don't show where the configuration is.
     if state.is_simulated and guest.home and guest.state == "ignored":  # Without HA, the file decides who owns a guest.

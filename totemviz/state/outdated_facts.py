@@ -190,7 +190,7 @@ def apply_planned_stop(state: ClusterData, event: ev.Event, body: ev.ProblemRepo
     """Forget the network faults and the lack of quorum of a node that is being stopped, because its log might end."""
     node = state.get_or_add_node(event)
     node.failed_nics, node.is_stop_logged = {}, True
-    if body.also_about == "host" and state.is_from_logs and node.members and not node.is_inferred:
+    if body.lane == "host" and state.is_from_logs and node.members and not node.is_inferred:
         node.shutdown_since_ns = event.time_ns  # The log of corosync will show when the node leaves.
     elif node.quorate is False and node.state == "OPERATIONAL":
         forget_membership(state, node, event.time_ns)

@@ -17,7 +17,7 @@ from totemviz.diagnosis.incident.rules.membership.departures import (
     find_unclean_leavers,
     has_only_unannounced_stops,
 )
-from totemviz.diagnosis.incident.rules.pmxcfs import find_next_pmxcfs_start
+from totemviz.diagnosis.incident.rules.pmxcfs import find_late_sync_members, find_next_pmxcfs_start
 from totemviz.diagnosis.incident.rules.start_failures_and_exits import measure_corosync_uptime_ms
 from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
@@ -74,6 +74,13 @@ _ISOLATION_SYMPTOMS = (
 )
 _PMXCFS_RESTARTED = ev.ProblemReported(
     "pmxcfs_restarted", "{node} pmxcfs", "restarts", "pmxcfs", True, description="pmxcfs on {node} is being restarted"
+)
+_RESYNC_DELAYED = ev.ProblemReported(
+    "resync_delayed",
+    "{node} pmxcfs",
+    "delays resync",
+    "pmxcfs",
+    description="the resync is probably waiting for {node}",
 )
 
 
@@ -201,7 +208,7 @@ def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
     text = "{node} is shutting down cleanly" if is_host else "corosync on {node} is being stopped cleanly"
     # The report dates a long shutdown by its end.
     summary = "begins shutdown" if finding.earlier_ms or stops[-1].process == "pve-ha-lrm" else "shuts down"
-    words = {"subject": "{node}", "summary": summary, "also_about": "host"} if is_host else {}
+    words = {"subject": "{node}", "summary": summary, "lane": "host", "also_about": "corosync"} if is_host else {}
     card.body = replace(card.body, description=text, **words)  # The finding's own text would reveal how the stop ended.
     episodes.add_episode(finding, [card])
     for entry in stops:
@@ -544,6 +551,20 @@ def _add_blocked_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
                 episodes.add_card(finding, replace(finding, case="retries"), text)
             else:
                 episodes.add_card(finding)
+    if finding.case == "sync_stalled":
+        _add_late_sync_members(episodes, finding)
+
+
+def _add_late_sync_members(episodes: EpisodeBuilder, finding: Finding) -> None:
+    """Add the nodes that a stalled synchronization probably waited for, as the cause of its cards."""
+    events, start = episodes.events, finding.evidence[0]
+    for card in episodes.by_finding.get(finding, ()):
+        for host in find_late_sync_members(episodes.history, start):
+            node = events.node_ids[host.name]
+            shown = (each for each in events.drafts if each.body is _RESYNC_DELAYED and each.node == node)
+            cause = next((each for each in shown if abs(card.time_ns - each.time_ns) < episodes.change_ns), None)
+            cause = cause or events.add_at(card.time_ns, card.position - 0.25, node, _RESYNC_DELAYED)
+            card.cause = cause if cause.order < card.order else card.cause
 
 
 def _add_brief_pmxcfs_stops(episodes: EpisodeBuilder, host: HostLog) -> None:

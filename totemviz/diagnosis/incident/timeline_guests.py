@@ -80,7 +80,7 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
             if reason == "host" and not outage.is_start_certain and (is_undated or outage.cause is OutageCause.FENCED):
                 reason = "unreachable"
             time_ns, position = (outage.since_ns, 0) if onset is None else onset.order
-            is_late = reason == "crashed" and not onset and outage.evidence[0].time_ns - time_ns > LRM_INTERVAL_NS
+            is_late = reason == "crashed" and onset is None  # The first sign is that HA starts the guest again.
             time_ns = outage.evidence[0].time_ns if is_late else time_ns
             events.add_at(time_ns, position + 0.1, node, ev.GuestStopped(outage.guest, reason, is_late)).cause = onset
         for change in events.find_stated(outage.evidence, ev.HaStateChanged):

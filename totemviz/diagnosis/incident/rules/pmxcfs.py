@@ -202,6 +202,24 @@ def _find_stalled_sync(host: HostLog) -> list[LogEntry]:
     return []
 
 
+def find_late_sync_members(history: LogHistory, start: LogEntry) -> list[HostLog]:
+    """Return the nodes that noticed the members of a stalled synchronization only when it was about to complete."""
+
+    def select(host: HostLog, *templates: str) -> TimeIndexedList[LogEntry]:
+        return TimeIndexedList(entry for entry in host.iter_entries(*templates) if entry.tag == start.tag)
+
+    own = history.find_host(start.node)
+    if own is None or (done := select(own, *catalog.DATA_SYNCED).find_first_since(start.time_ns)) is None:
+        return []
+    members = [line.values for line in select(own, *catalog.PMXCFS_MEMBERS).find_within(start.time_ns, 1, 0)]
+    return [
+        host
+        for host in history.hosts
+        if (line := select(host, *catalog.PMXCFS_MEMBERS).find_first_since(start.time_ns - SAME_MOMENT_S * SECOND))
+        if line.values in members and abs(done.time_ns - line.time_ns) <= SAME_MOMENT_S * SECOND
+    ]
+
+
 def _find_failed_connects(host: HostLog) -> list[LogEntry]:
     """Return pmxcfs's repeated failures to connect to corosync. One or two are normal at startup."""
     tries = list(host.iter_entries(*catalog.NO_COROSYNC))

@@ -269,9 +269,10 @@ class HostLabels:
         if state.is_simulated:
             return self._label_known_guests(guests)
         if not guests and (unreachable := find_unreachable_guests(state, self._nodeid)):
-            long = "  ".join(f"? {format_guest(guest.name)}" for guest in unreachable)
-            short = " ".join(f"?{guest.vmid}" for guest in unreachable)
-            wordings = f"{long} might be down", f"{long} down?", f"{short} down?", short, f"{len(unreachable)} down?"
+            long = ", ".join(format_guest(guest.name) for guest in unreachable)
+            short = ", ".join(str(guest.vmid) for guest in unreachable)
+            marks = " ".join(f"?{guest.vmid}" for guest in unreachable)
+            wordings = f"{long} might be down", f"{long} down?", f"{short} down?", marks, f"{len(unreachable)} down?"
             return _mark_as_incomplete(create_label("guests_unreachable", Tone.PROBLEM, *wordings))
         return _mark_as_incomplete(self._label_known_guests(guests)) if guests else create_not_recorded_label(state)
 

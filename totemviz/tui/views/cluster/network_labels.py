@@ -256,11 +256,16 @@ class NetworkLabels:
         )
 
     def _label_cut(self, nodeid: int, sources: list[int]) -> Label:
-        state = self._state
+        state, node = self._state, self._state.nodes[nodeid]
         is_isolated = len(sources) == len(state.nodes) - 1 > 1
         peers = "any node" if is_isolated else format_nodes(state, sources)
-        if state.is_from_logs and state.nodes[nodeid].state_text == REMOVED and not is_isolated:
-            # A peer that has restarted no longer reports the link, which isn't a repair.
+        # A peer that has restarted no longer reports the link, which isn't a repair.
+        is_incomplete = node.state_text == REMOVED and not is_isolated
+        is_one_sided = (
+            node.state == "OPERATIONAL" and not node.is_inferred and self._cuts.isdisjoint(product([nodeid], sources))
+        )
+        if state.is_from_logs and (is_incomplete or is_one_sided):
+            peers = format_nodes(state, sources)
             wordings = [f"✕ {peers} logged link down", f"✕ link down ({peers})", f"✕ to {peers}", "✕ link down"]
         elif is_isolated and not state.is_simulated:
             wordings = [f"✕ no link to {peers}", "✕ no links"]
