@@ -56,6 +56,7 @@ STORIES = {
         packets lost > token resent
         links from C 50% loss > knet on A B C marks a link down
         packets lost > token timeout
+        knet on A B C marks a link down > token timeout
         token timeout > C removed
         C removed > C no quorum
         C no quorum > C HA lock renewal fails

@@ -64,7 +64,7 @@ def test_every_label_of_a_one_way_cut_keeps_its_direction():
 
 
 def test_the_network_is_not_blamed_for_a_node_that_all_peers_have_lost():
-    assert describe(Fact(Status.KNET_LINK_DOWN)).labels[1] == "unreachable"
+    assert describe(Fact(Status.KNET_LINK_DOWN)).labels[1] == "no reply"
 
 
 def test_only_the_host_lane_counts_an_offline_node_as_a_problem():

@@ -157,7 +157,7 @@ def test_disk_that_made_pmxcfs_fail_is_named_next() -> None:
 
 def test_advice_tells_offline_nodes_from_stopped_services() -> None:
     faults = do.StopClusterServices(at=seconds(10), node=1), do.CutPower(at=seconds(10), node=4)
-    assert "To restore quorum, start D or corosync on A." in read(simulate(31, *faults, nodes=4), 30)
+    assert "To restore quorum, start D or pmxcfs and corosync on A." in read(simulate(31, *faults, nodes=4), 30)
 
 
 def test_requested_migration_is_reported() -> None:

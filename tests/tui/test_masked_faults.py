@@ -124,7 +124,7 @@ def test_a_full_disk_is_blamed_only_for_the_guest_on_its_node() -> None:
 
 def test_a_disk_that_blocks_corosync_outlasts_a_switch_failure() -> None:
     session = play(make_random_run(60042), 114)
-    assert list_known_causes(session, "pmxcfs_blocked")[-2] == "B corosync blocked"
+    assert list_known_causes(session, "corosync_blocked") == ["B disk hangs", "B corosync blocked"]
     assert "B disk hangs" in list_known_causes(session, "fenced")
 
 

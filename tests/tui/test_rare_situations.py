@@ -188,7 +188,8 @@ def test_a_daemon_that_blocks_again_immediately_is_not_shown_as_running() -> Non
     session = Simulation(*build_scenario(options))
     session.advance(20 * SECOND)
     assert "blocked 181 ms" in read_cluster(session)
-    assert ("now: running" in read_timeline(session), "had resumed" in read_timeline(session)) == (False, True)
+    assert "now: running" not in read_timeline(session)
+    assert re.search("resumes +blocked *\n", read_timeline(session))
 
 
 def test_ownership_is_at_risk_while_two_partitions_have_quorum() -> None:

@@ -83,7 +83,7 @@ def test_a_fencing_is_explained_although_its_guest_had_already_crashed() -> None
 
 def test_a_folded_watchdog_warning_names_its_cause() -> None:
     history = index_world(simulate(133, *PAUSE_AND_CRASH, nodes=4, seed=31046).world)
-    assert "due to  …" in get_text(draw_timeline(show(history), 120, 34).canvas)
+    assert "likely  …" in get_text(draw_timeline(show(history), 120, 34).canvas)
 
 
 @pytest.mark.parametrize(("repair_s", "is_needed"), [(10, True), (30, False)])

@@ -20,6 +20,7 @@ from totemviz.totem.effects import Log, MembershipInstalled, RingId, TokenReceiv
 from totemviz.totem.wire import Mcast, WireError, decode
 from totemviz.trace.events import (
     DatagramSent,
+    DiskFaulted,
     Event,
     Intervened,
     NodeAdded,
@@ -38,7 +39,7 @@ OMITTED_FIELDS = {
     *((WriteStarted, "content"), (Intervened, "is_scripted"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
     *((Intervened, "arguments"), (QuorumChanged, "is_undated"), (MembershipInstalled, "is_undated")),
     (QdeviceVoted, "is_undated"),
-    *((Intervened, "has_no_effect"), (WatchdogChanged, "timeout_ns")),
+    *((Intervened, "has_no_effect"), (DiskFaulted, "might_be_older"), (WatchdogChanged, "timeout_ns")),
 }
 """The (body type, field) pairs that transcripts omit.
 

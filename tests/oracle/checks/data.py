@@ -190,7 +190,8 @@ def check_unapplied_writes(sample: Sample) -> Iterator[str]:
     """Compare "not applied", "copied later", and "overwritten" in the order log with the file on the node."""
     for nodeid, node in sample.actual.items():
         is_synced = node.pmxcfs_mode == "SYNCED" and node.is_operational and not node.is_blocked("pmxcfs")
-        if is_synced and sample.state.deliveries.list_unreceived(nodeid):
+        # A lone pmxcfs synchronizes without a message, so the latest ones can be those that it has really missed.
+        if is_synced and node.ring.members[1:] and sample.state.deliveries.list_unreceived(nodeid):
             yield f"the latest messages are shown as not applied on {nodeid}, although its pmxcfs is in sync"
     outcomes = find_unapplied_packets(sample.state)
     for write in sample.state.writes.values():

@@ -495,7 +495,7 @@ def test_a_named_cause_does_not_skip_the_folded_fencing_of_another_node():
 def test_a_card_that_names_a_cause_also_names_the_cause_that_has_an_arrow():
     outages = do.CutPower(at=seconds(16), node=1), do.CutPower(at=seconds(19), node=3)
     history = simulate(220, *outages, do.SetExpectedVotes(at=seconds(43), node=2, votes=1), ha=HA, seed=6730)
-    assert re.search(r" 1,3 ▶ +found to be expired", draw(history, width=100, height=25))
+    assert re.search(r"due to +found to be expired.*\n.* 1,3 ▶", draw(history, width=100, height=25))
 
 
 def test_a_list_of_causes_shows_that_it_is_incomplete():

@@ -205,8 +205,7 @@ class WatchdogRules(MembershipRules, WriteRules):
         # The LRM can report the loss a round after the first renewal has failed.
         losses = (self._find_latest(kind, [node], overdue, LRM_OVERDUE_NS) for kind in _LOCK_LOSSES)
         lost = min((loss for loss in losses if loss >= 0), default=overdue.id)
-        # A single failure that outlasts the first fault is enough to keep the lock lost.
-        joint = self._list_joint_failures(node, obstacle, last_chance) if obstacle[1:] else obstacle
+        joint = self._list_joint_failures(node, obstacle, last_chance)
         if not self._is_inquorate_after_partial_link_failure(node, obstacle, self.timeline[lost]):
             yield from (self._resolve_to_fault(start) for start in obstacle if start > lost or start in joint)
         keys = [(name, "fence") for name, nodeid in self._node_ids.items() if nodeid == node]
@@ -266,6 +265,8 @@ class WatchdogRules(MembershipRules, WriteRules):
 
         The exit of a peer makes no difference if the link to that peer is cut too.
         """
+        if len(failures) == 1 and self.timeline[failures[0]].node != node:
+            return failures  # It might have outlasted the fault that the main chain shows.
         cut = {peer for peer in self._votes if self._find_outage((node, peer), before) >= 0}
         if cut >= self._votes.keys() - {node} or len({self.timeline[each].time_ns for each in failures}) == 1:
             return []

@@ -226,7 +226,9 @@ class StepBuilder:
             shown = next((step for step in stalls if abs(step.last_ns - began_ns) < REPEAT_WINDOW_NS), None)
             chain.by_event[event.id] = shown or chain.add("node_stalled", event, [event.node], time_ns=began_ns)
         elif new in BLOCKED_STATUSES and new is not Status.PAUSED:  # A pause has the step of its intervention.
-            self._add_block(change, event)
+            # In the article model, one event blocks both daemons, and either of them can have made the request.
+            pmxcfs_block = chain.by_event.get(event.id) if new is Status.BLOCKED_BY_PMXCFS else None
+            chain.add_on_node(f"{daemon}_blocked", event, None if pmxcfs_block is None else [pmxcfs_block])
         elif change.old_fact.status in BLOCKED_STATUSES and isinstance(event.body, ev.ProcessResumed):
             block = change.old_event
             origin = None if block is None else chain.by_event.get(block.id) or chain.find_causing_action(block)
@@ -236,17 +238,6 @@ class StepBuilder:
             # A repetition keeps the process name. Otherwise, the card would move to the corosync lane.
             is_only_daemon = len(event.body.processes) == 1 and (step.event_id == event.id or step.process == daemon)
             step.process = daemon if is_only_daemon else ""
-
-    def _add_block(self, change: FactChange, event: ev.Event) -> None:
-        """Add the step for a blocked daemon. In the article model, one event blocks both, and pmxcfs comes first."""
-        chain, kind = self._chain, f"{change.key.component}_blocked"
-        first = chain.by_event.get(event.id)
-        if change.fact.status is Status.BLOCKED_BY_COROSYNC:
-            first = first or chain.add_on_node("corosync_blocked", event)
-            chain.add_on_node(kind, event, [first])
-            chain.by_event[event.id] = first
-        elif first is None or first.kind != kind:
-            chain.add_on_node(kind, event, None if first is None else [first])
 
     # Interventions
 

@@ -392,7 +392,7 @@ class EventBuilder:
         This requires a single capturing node. Returns the index after the run, or `index` if no run starts there.
         """
         node, first = self._capturing_node, messages.data[index]
-        is_token = len(first) == wire.TOKEN_SIZE and first[3] == wire.ORF_TOKEN
+        is_token = first[3] == wire.ORF_TOKEN and len(first) == wire.TOKEN_SIZE
         if node == UNKNOWN or not is_token or self._flow_senders[messages.flows[index]] in (UNKNOWN, node):
             return index
         if not self._observers[node].is_expecting(wire.decode_token(first)):

@@ -246,10 +246,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     anchors = [*(cards[index] for index in selected), *forecast, *roots, *endings, cards[0], *neighbors, *actions]
     essential = [card for card in dict.fromkeys(anchors) if card.is_selected or not card.step.is_ineffective]
     matched = {*scene.matches, *scene.matches.values()}
-    fences = (card.step for card in worst if card.step.kind == "fenced")
-    reasons = {step for fence in fences for step in trace_ancestors(fence) if step.kind in _REASONS_FOR_FENCING}
-    gaps = ((card.step, later.step) for card, later in pairwise(cards) if later.step.kind == "capture_gap")
-    reasons |= {step for step, gap in gaps if gap.time_ns - step.time_ns < SECOND}
+    reasons = _collect_key_reasons(cards)
 
     def get_importance(card: StepCard) -> int:
         step, weight = card.step, card.step.type.weight
@@ -271,6 +268,14 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         return weight - 2 if is_side_effect else weight
 
     return essential, sorted((card for card in cards if card not in essential), key=get_importance, reverse=True)
+
+
+def _collect_key_reasons(cards: list[StepCard]) -> set[IncidentStep]:
+    """Return the steps without which a fencing or a gap in a capture would be unexplained."""
+    fences = (card.step for card in cards if card.step.kind == "fenced")
+    reasons = {step for fence in fences for step in trace_ancestors(fence) if step.kind in _REASONS_FOR_FENCING}
+    gaps = ((card.step, later.step) for card, later in pairwise(cards) if later.step.kind == "capture_gap")
+    return reasons | {step for step, gap in gaps if gap.time_ns - step.time_ns < SECOND}
 
 
 def _list_actions_behind_forecast(cards: list[StepCard], actions: list[StepCard]) -> list[StepCard]:

@@ -43,7 +43,7 @@ _READING_NOTICES = "Still reading the events…", "Reading…"
 _OVERLAP_NOTICES = (
     "With several faults, the arrows show likely causes and might omit others",
     "With several faults, the arrows show likely causes",
-    "Arrows show likely causes",
+    "Arrows are likely causes",
 )
 _MIN_WIDTH_FOR_NOTICE = 80
 """From this width, the summary of the outcomes leaves room for such a notice."""
