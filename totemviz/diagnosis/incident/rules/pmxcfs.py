@@ -211,7 +211,8 @@ def find_late_sync_members(history: LogHistory, start: LogEntry) -> list[HostLog
     own = history.find_host(start.node)
     if own is None or (done := select(own, *catalog.DATA_SYNCED).find_first_since(start.time_ns)) is None:
         return []
-    members = [line.values for line in select(own, *catalog.PMXCFS_MEMBERS).find_within(start.time_ns, 1, 0)]
+    reports = select(own, *catalog.PMXCFS_MEMBERS).find_within(start.time_ns, SAME_MOMENT_S, 0)
+    members = [line.values for line in reports]
     return [
         host
         for host in history.hosts
