@@ -78,7 +78,8 @@ class Run:
         hosts, changes = self.world.hosts, (TreeLoaded, ChangeApplied, ChangeCommitted)
         last = {event.node: event.body.version for event in self.world.timeline if isinstance(event.body, changes)}
         versions = {host.pmxcfs.memdb.version for host in hosts.values() if host.pmxcfs is not None}
-        stopped = (nodeid for nodeid, host in hosts.items() if host.pmxcfs is None and host.processes.powered)
+        stopped = [nodeid for nodeid, host in hosts.items() if host.pmxcfs is None and host.processes.powered]
+        versions = versions or {last[each] for each in stopped}  # Without any pmxcfs, only the databases are compared.
         are_same = all(tree == entries[0] for tree in entries) and all(versions == {last[each]} for each in stopped)
         assert (self.verdicts[FILES].status is Status.HOLDING) == are_same
         if self.verdicts[FILES].status is Status.BROKEN:
