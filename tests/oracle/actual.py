@@ -301,7 +301,8 @@ class Actual(NamedTuple):
             return {"idle"}
         # Updates come every 10 s.
         silent_s = self.host.processes.wall_s - min(client.last_keepalive_s for client in mux._clients.values())
-        may_warn = silent_s > 10 or (self.is_blocked("pmxcfs") and self.is_disk_hung)
+        is_skipped = silent_s == 10 and self.has_lost_ha_lock  # watchdog-mux counts whole seconds.
+        may_warn = silent_s > 10 or is_skipped or (self.is_blocked("pmxcfs") and self.is_disk_hung)
         return {"counting"} if silent_s > 25 else {"armed", "counting"} if may_warn else {"armed"}
 
     @property
