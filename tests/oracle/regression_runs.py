@@ -635,6 +635,12 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     ),
     "an edit of corosync.conf shares a packet with HA": (make_random_run(224097)._replace(duration_s=48),),
     "a copy of a lost token arrives before another fault": (make_busy_run(224056), check_lost_tokens),
+    "the LRM gives up its lock in the round after an update": (make_random_run(225089)._replace(duration_s=117),),
+    "a write fails between the renewals of two nodes": (
+        make_varied_run(222914)._replace(duration_s=50),
+        check_order_of_cards,
+    ),
+    "two nodes freeze briefly": (make_run(40, (10, "Freeze", 2, "5s"), (11, "Freeze", 3, "6s"), nodes=5),),
     "commands wait for a lock": (
         make_run(
             20,

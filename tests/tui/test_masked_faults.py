@@ -267,3 +267,33 @@ async def test_a_lane_does_not_call_a_later_event_of_the_same_instant_current() 
 def test_a_longer_token_timeout_is_not_blamed_for_a_lossy_link() -> None:
     arrows = list_arrows(index_world(play(make_varied_run(75005), 135).world))
     assert not any(arrow.startswith("totem.token set to 10000 ms > knet") for arrow in arrows)
+
+
+def test_a_migration_that_waited_for_its_node_is_attributed_to_the_command() -> None:
+    arrows = list_arrows(index_world(play(make_random_run(79016), 147).world))
+    assert "ha-manager migrate vm:110 pve2 > VM 110 move requested by HA" in arrows
+
+
+def test_why_explains_the_fencing_in_the_headline_instead_of_the_new_master() -> None:
+    session = play(make_random_run(79022), 136)
+    topic = session.timeline[find_event_to_explain(index_world(session.world), session.cursor.state)]
+    assert isinstance(topic.body, ev.NodeFenced)
+
+
+def test_an_exit_of_corosync_folds_before_a_fencing() -> None:
+    history = index_world(play(make_random_run(79036), 180).world)
+    key = get_text(draw_timeline(show(history), 120, 36).canvas)
+    assert "18 node C fenced" not in key
+
+
+@pytest.mark.parametrize(
+    "faults", [("drop_message target=1 at=15s",), ("skew_clock node=1 offset=1s at=15s", "reload_conf node=1 at=17s")]
+)
+def test_cards_have_no_offsets_if_their_origin_would_be_unclear(faults: tuple[str, ...]) -> None:
+    assert not re.search(r"\+\d+\.\d s", read_timeline(simulate(25, *faults)))
+
+
+def test_two_brief_freezes_are_not_announced_as_a_fencing() -> None:
+    faults = (f"pause node={node} process=host duration=5s at=10s" for node in (2, 3))
+    session = simulate(11, *faults, nodes=5)
+    assert "will fence" not in read_headline(session)

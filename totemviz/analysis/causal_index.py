@@ -268,6 +268,7 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
         event.node if body.new == "lost_agent_lock" else (body.new, event.node),
     ),
     ev.Intervened: _get_intervention_keys,
+    ev.HaCommandIgnored: lambda event, body, _: tuple(body.command.split()[1:2]),
     totem.MembershipInstalled: lambda event, body, _: (
         event.node,
         (event.node, body.ring_id),

@@ -138,6 +138,7 @@ def _prefer_headline(history: History, state: ClusterState, steps: list[Incident
     actions = [event_id for root, event_id in roots.items() if isinstance(timeline[root].body, ev.Intervened)]
     is_outcome = is_fencing or isinstance(statements[0], guests.GuestsRecovered)
     is_aftereffect = is_write or (is_outcome and step is not None and _is_ring_event(step))
+    is_aftereffect |= is_fencing and step is not None and step.kind == "master_changed"
     is_same_problem = trace_back(topic_id)[-1][0].id in roots and not is_aftereffect
     return topic_id if is_same_problem else max(actions, default=topic_id)
 

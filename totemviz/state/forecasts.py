@@ -233,7 +233,8 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
         if dog.is_counting_down or cause is not FenceCause.NO_MEMBERSHIP or not _is_in_sound_majority(state, nodeid)
     ]
     candidates = [each for each in forecasts if state.nodes[each.node].is_frozen or each.unless is None] or forecasts
-    early = candidates if len(candidates) == 1 and _is_repair_early(state, candidates[0], now_ns) else []
+    is_one_kind = len(candidates) == 1 or all(state.nodes[each.node].is_frozen for each in candidates)
+    early = candidates if is_one_kind and all(_is_repair_early(state, each, now_ns) for each in candidates) else []
     threats = sorted((each for each in forecasts if each not in early), key=lambda forecast: forecast.due_ns)
     return [*threats, *(each._replace(is_repair_early=True) for each in early)]
 

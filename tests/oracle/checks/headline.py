@@ -425,6 +425,7 @@ def check_visible_headline(sample: Sample) -> Iterator[str]:
     warnings = " ".join(
         re.findall(r"will (?:fence|reset) (.*?) in ", visible)
         + re.findall(r"(\w) (?:will be fenced|is counting down)", visible)
+        + re.findall(r"watchdogs on (.*?) are counting down", visible)
     )
     for nodeid, node in sample.actual.items():
         has_countdown = sample.scene.nodes[nodeid].watchdog.kind == "watchdog_fences" and not is_token_overdue

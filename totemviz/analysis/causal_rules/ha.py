@@ -318,17 +318,27 @@ class HaRules(WatchdogRules):
         return Cause(change, "so") if is_maintenance else None
 
     def _find_reason_to_move(self, event: Event, body: ev.HaStateChanged, previous: int) -> Cause | None:
-        """Find why the HA master moves a guest without a command. `previous` is the guest's last change of state."""
+        """Find why the HA master moves a guest without a recent command. `previous` is its last change of state."""
         if (failure := self._find_previous(ev.GuestStartFailed, body.name, event)) > previous:
             return Cause(failure, "the guest can't start on its node")
         if body.old == "started" and (removal := self._find_removal_of_config(event, body.name)):
             return removal
         if (missed := self._find_previous(ev.GuestNotFound, body.name, event)) > previous:
             return Cause(missed, "the HA master reads the result")
+        if (request := self._find_request_to_move(event, body)) > previous:
+            return Cause(request, "the HA master reads the request")
         change = self._find_latest(ev.HaStateChanged, [AVAILABILITY_KEY], event, HA_DELAY_NS)
         # At the cluster's first start, the nodes come online before the HA master knows any guest.
         is_relevant = change >= 0 and self._find_previous(ev.HaStateChanged, body.name, self.timeline[change]) >= 0
         return Cause(change, "so") if is_relevant else None
+
+    def _find_request_to_move(self, event: Event, body: ev.HaStateChanged) -> int:
+        """Return the ID of the latest command to migrate or relocate a guest, or -1 if the HA master ignored it."""
+        keys = [(action, body.name.partition(":")[2]) for action in ("ha_manager", "migrate_guest")]
+        request = self._find_latest(ev.Intervened, keys, event, event.time_ns)
+        if request <= self._find_previous(ev.HaCommandIgnored, body.name, event):
+            return -1
+        return request if body.new in self.timeline[request].body.arguments.get("command", "migrate").split() else -1
 
     def _find_removal_of_config(self, event: Event, guest: str) -> Cause | None:
         """Find the intervention that removed a guest's configuration file from its node, unless the file is back."""

@@ -51,6 +51,8 @@ class HaSteps:
         """
         if body.state == "lost":
             self._failed_renewals[event.node] = event
+            if (write := self._chain.get_latest("write_failed")) is not None and event.node not in write.nodes:
+                self._chain.close("write_failed")  # A later write on this node must come after the renewal's step.
         elif (failure := self._failed_renewals.pop(event.node, None)) is not None and body.state == "held":
             causes = self._chain.find_causes(failure, can_add=False)
             if any(cause.kind == "quorum_lost" for cause in causes):

@@ -250,6 +250,13 @@ class TimelineScene:
             for run, root in (*roots, *(firsts if all(run.history.data.is_simulation for run in self.runs) else ()))
         )
 
+    @cached_property
+    def _is_origin_unclear(self) -> bool:
+        """Whether a single run has several interventions, or one that takes effect only with a later message."""
+        actions = [step for step in self.runs[0].history.steps if step.type.role is StepRole.ACTION]
+        is_unclear = len({step.time_ns for step in actions}) > 1 or any(step.kind == "drop_message" for step in actions)
+        return len(self.runs) == 1 and is_unclear
+
     @property
     def clock_offset_ns(self) -> int:
         """The value to add to a time on the shared axis to get the time that the labels show.
@@ -302,11 +309,11 @@ class TimelineScene:
 
         For a single run with a date, the result is the time of day, such as `03:04:05`. Otherwise, it is the time since
         the first step, such as `+1.0 s`. Without a date, the first step itself gives `at 12.5 s`. So does every step if
-        a later intervention has consequences, because an offset would seem to count from that intervention.
+        an offset could seem to count from another step, such as a later intervention.
         """
         if self.has_date and len(self.runs) == 1:
             return self.format_time(axis_ns, 0)
-        if (axis_ns == self.fault_ns or self._has_later_fault) and not self.has_date:
+        if (axis_ns == self.fault_ns or self._is_origin_unclear or self._has_later_fault) and not self.has_date:
             return f"at {self.format_time(axis_ns)}"
         elapsed_ns = axis_ns - self.fault_ns
         return f"+{elapsed_ns / SECOND:.1f} s" if elapsed_ns < WHOLE_SECONDS_NS else f"+{format_seconds(elapsed_ns)}"
