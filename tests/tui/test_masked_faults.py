@@ -297,3 +297,44 @@ def test_two_brief_freezes_are_not_announced_as_a_fencing() -> None:
     faults = (f"pause node={node} process=host duration=5s at=10s" for node in (2, 3))
     session = simulate(11, *faults, nodes=5)
     assert "will fence" not in read_headline(session)
+
+
+def test_a_new_master_is_not_blamed_for_a_lock_that_a_clock_jump_expires() -> None:
+    assert "C becomes HA master" not in list_known_causes(play(make_random_run(79106), 44), "lock_expired")
+
+
+def test_a_freeze_is_not_blamed_for_a_lock_that_a_failed_pmxcfs_had_stopped_renewing() -> None:
+    assert "B pmxcfs fails > B HA lock expires" in list_arrows(index_world(play(make_varied_run(79135), 156).world))
+
+
+def test_only_the_hung_disk_is_blamed_for_a_stalled_boot() -> None:
+    session = simulate(150, "disk_fault node=3 fault=stuck at=5s")
+    assert list_known_causes(session, "boot_stalled") == ["C disk hangs", "C can't boot"]
+
+
+def test_the_expiry_of_a_frozen_watchdog_leads_to_the_reset() -> None:
+    session = simulate(20, "pause node=3 process=host duration=12s at=6s")
+    assert list_known_causes(session, "fenced") == ["C frozen", "C watchdog expires", "C fenced"]
+
+
+def test_a_slow_network_is_a_cause_of_a_warning_long_after_a_removal() -> None:
+    history = index_world(play(make_varied_run(79118), 123).world)
+    assert history.steps[-1].kind == "watchdog_warned"
+    assert "delay" in [cause.kind for cause in history.steps[-1].causes]
+
+
+def test_the_disk_of_a_node_without_power_is_no_possible_cause_of_a_failed_write() -> None:
+    history = index_world(play(make_varied_run(79128), 116).world)
+    faults = {step.event_id for step in history.steps if step.kind == "disk_fault"}
+    assert faults and faults <= history.find_unrelated_actions(history.steps[-1].event_id)
+
+
+async def test_the_strip_shows_a_fenced_node_before_nodes_that_have_recovered() -> None:
+    async with drive(TotemvizApp(play(make_random_run(79102), 206)), (120, 40)) as user:
+        assert re.search(r"watchdog .* fenced", user.text)
+
+
+async def test_a_narrow_explanation_of_downtime_has_room_for_an_action() -> None:
+    async with drive(TotemvizApp(play(make_varied_run(79138), 200)), (80, 24)) as user:
+        await user.press("y")
+        assert "1 A isolated" in user.text or "B disk has I/O errors" in user.text

@@ -97,7 +97,7 @@ class HaRules(WatchdogRules):
         return next(cause for cause in (self._find_lasting_obstacle(reset), ended, reset.id) if cause >= 0)
 
     def _find_lasting_obstacle(self, failure: Event) -> int:
-        """Return the ID of a lock loss or a block that had stopped a node's renewals before it failed, or -1."""
+        """Return the ID of a lock loss or a stuck daemon that had stopped a node's renewals before it failed, or -1."""
         node = failure.node
         lost = self._find_previous(ev.LrmStateChanged, node, failure)
         if lost > self._find_previous(ev.LrmStateChanged, ("active", node), failure):
@@ -105,8 +105,8 @@ class HaRules(WatchdogRules):
         # A power loss or a reset kills the daemons one after the other.
         before = self.timeline[max(0, self.timeline.position_at(failure.time_ns - 1))]
         blocks = (self._find_ongoing_block(daemon, node, before) for daemon in DAEMONS)
-        blocked = min((block for block in blocks if block >= 0), default=-1)
-        return blocked if blocked >= 0 and failure.time_ns - self.timeline[blocked].time_ns > ROUND_S * SECOND else -1
+        first = min((each for each in (*blocks, self._find_pmxcfs_failure(node, before)) if each >= 0), default=-1)
+        return first if first >= 0 and failure.time_ns - self.timeline[first].time_ns > ROUND_S * SECOND else -1
 
     def _why_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
         """Find why the HA master changed the state of a node or guest."""
@@ -181,12 +181,17 @@ class HaRules(WatchdogRules):
 
     def _also_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Iterator[int]:
         """Find the election of the HA master, if a simulated agent lock had expired long before a master noticed."""
-        is_late = self._is_simulated and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS
-        if is_late and self._get_lock_owner(body) and not self._is_requested_by_owner(event, body):
+        if self._is_found_late(event, body) and not self._is_requested_by_owner(event, body):
             elected = self._find_latest(ev.HaStateChanged, [_MASTER_KEY], event, body.age_s * SECOND)
             installed = self._find_previous(totem.MembershipInstalled, event.node, event)
             if elected >= 0 and self.timeline[elected].node in self.timeline[installed].body.members:
                 yield elected  # The master of another partition has no effect on this copy of the lock.
+
+    def _is_found_late(self, event: Event, body: pmxcfs.LockExpired) -> bool:
+        """Return whether a simulated agent lock expired long ago. After a clock change, its age doesn't show that."""
+        age_ns = body.age_s * SECOND
+        is_old = self._is_simulated and age_ns > MAX_LOCK_EXPIRY_NS and bool(self._get_lock_owner(body))
+        return is_old and self._find_latest(ev.ClockSet, self._votes, event, age_ns) < 0
 
     def _is_requested_by_owner(self, event: Event, body: pmxcfs.LockExpired) -> bool:
         request = self.timeline[event.cause].body
@@ -197,10 +202,9 @@ class HaRules(WatchdogRules):
 
         That is the boot of the lock's own node, or else the end of the master's fence delay or stall.
         """
-        is_late = self._is_simulated and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS
-        name = next((name for name, nodeid in self._node_ids.items() if nodeid == self._get_lock_owner(body)), "")
-        if not (is_late and name) or self._find_latest(ev.ClockSet, self._votes, event, body.age_s * SECOND) >= 0:
+        if not self._is_found_late(event, body):
             return []
+        name = next(name for name, nodeid in self._node_ids.items() if nodeid == self._get_lock_owner(body))
         if self._is_requested_by_owner(event, body):
             return [self._find_latest(ev.NodeBooted, [self._node_ids[name]], event, body.age_s * SECOND)]
         master = self.timeline[self._find_previous(ev.HaStateChanged, _MASTER_KEY, event)].node

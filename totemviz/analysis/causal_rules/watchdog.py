@@ -165,7 +165,7 @@ class WatchdogRules(MembershipRules, WriteRules):
         return self._find_start_of_countdown(event, silent_ns) if is_unexplained else None
 
     def _also_watchdog_warned(self, event: Event, body: ev.WatchdogWarned) -> Iterator[int]:
-        """Find the start of a synchronization that has kept a simulated node from writing throughout the countdown.
+        """Find the synchronization or the slow links that kept a simulated node from writing during the countdown.
 
         In a log, such a synchronization is the main cause, so find the silence with which the countdown began.
         """
@@ -178,6 +178,11 @@ class WatchdogRules(MembershipRules, WriteRules):
         while self._is_simulated and (started := self._find_previous(pmxcfs.DfsmModeChanged, key, start)) > synced:
             start = self.timeline[started]
             yield started
+        is_waiting = self._is_simulated and isinstance(self.timeline[event.cause].body, _HA_ROUTINE)
+        if is_waiting and not self._find_oldest_obstacle(event.node, overdue):
+            changes = (self._find_start_of("max_delay_ns", (event.node, peer), overdue) for peer in self._votes)
+            links = (self.timeline[change] for change in changes if change >= 0)
+            yield from (link.cause for link in links if link.body.max_delay_ns > BRIEF_NS)
 
     def _also_dfsm_mode_changed(self, event: Event, body: pmxcfs.DfsmModeChanged) -> Iterator[int]:
         """Find the blocked pmxcfs of another member that a new synchronization has to wait for."""

@@ -96,8 +96,9 @@ class HaSteps:
         shared = [cause for cause in block.causes if cause.event_id == block.event_id] if block is not None else []
         causes = shared or self._chain.find_causes(event)
         causes = [each for each in causes if each.kind == "sync_stalled" and causes[0] in each.causes] or causes
-        # A fault during the countdown doesn't bring the warning forward.
-        self._chain.add_on_node("watchdog_warned", event, causes[:1] if self._data.is_simulation else causes)
+        if self._data.is_simulation:  # A later fault doesn't bring the warning forward, but a slow network can.
+            causes[1:] = (each for each in causes[1:] if each.kind == "delay" and each is not causes[0].root)
+        self._chain.add_on_node("watchdog_warned", event, causes)
 
     def _on_watchdog_expired(self, event: ev.Event, body: ev.WatchdogExpired) -> None:
         self._chain.add_on_node("watchdog_expired", event).set_detail(event, "" if body.silent_s else "updates stop")

@@ -219,6 +219,8 @@ class History(IncrementalIndex):
         if step is None:
             causes = [cause for cause in chain.find_causes(event, can_add=False) if cause.time_ns <= event.time_ns]
             subject, verb = split_description(description, ("the event", "explained below"))
+            if isinstance(event.body, GuestStopped) and causes:  # The other cards give the reason, and need the room.
+                subject, verb = format_guest(event.body.guest), "stops"
             step = IncidentStep("explained_event", event.time_ns, event_id, process=subject, detail=verb, causes=causes)
         return trace_ancestors(step, includes_ended=True)
 
@@ -333,14 +335,16 @@ class History(IncrementalIndex):
 
 
 def _is_irrelevant(action: IncidentStep, effect: IncidentStep | None) -> bool:
-    """Return whether an action changes nothing, or is a fault and `effect` is a recovery or a completed migration."""
-    is_success = effect is not None and effect.kind in (
-        "rejoined",
-        "quorum_regained",
-        "lock_regained",
-        "guest_migrated",
-    )
-    return action.has_no_effect or (is_success and not (action.is_recovery or action.can_restore_quorum))
+    """Return whether an action changes nothing, or can't contribute to `effect`.
+
+    No fault contributes to a recovery or a completed migration, or to a failed write on a node without power.
+    """
+    if effect is None or action.has_no_effect:
+        return action.has_no_effect
+    if effect.kind == "write_failed":
+        return any(cause.kind == "power_loss" and cause.nodes == effect.nodes for cause in effect.causes)
+    is_success = effect.kind in ("rejoined", "quorum_regained", "lock_regained", "guest_migrated")
+    return is_success and not (action.is_recovery or action.can_restore_quorum)
 
 
 def _was_too_late(repair: IncidentStep, resets: list[IncidentStep], node: int) -> bool:

@@ -65,12 +65,6 @@ _LINK_SETTINGS = ("delay", "duplicate", "loss")
 TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
 """The actions whose faults end at a scheduled time."""
 
-_KINDS_BY_EVENT: dict[type, str] = {
-    ev.BootStalled: "boot_stalled",
-    ev.HaCommandIgnored: "command_ignored",
-}
-"""The events that are always a step on their own node."""
-
 _REBOOT_OR_RESTART = msgspec.structs.replace(
     STEP_TYPES["corosync_restarted"],
     subject="{nodes} rebooted or",
@@ -111,9 +105,8 @@ class StepBuilder:
         """For each node, the latest event in which knet chose one of several links to or from it, and that link."""
         self._supported_by_qdevice: set[int] = set()
         self.handlers: Handlers = {
-            **dict.fromkeys(
-                _KINDS_BY_EVENT, lambda event, body: self._chain.add_on_node(_KINDS_BY_EVENT[type(body)], event)
-            ),
+            ev.HaCommandIgnored: lambda event, _: self._chain.add_on_node("command_ignored", event),
+            ev.BootStalled: self._on_boot_stalled,
             ev.Intervened: self._on_intervened,
             ev.NodeFenced: self._on_node_fenced,
             ev.DiskFaulted: self._on_disk_faulted,
@@ -413,8 +406,18 @@ class StepBuilder:
             self._chain.close("service_started")
             self._chain.add_on_node("service_started", event, []).process = process
 
+    def _on_boot_stalled(self, event: ev.Event, body: ev.BootStalled) -> None:
+        # The reset or the start explains only why the node tries to boot.
+        self._chain.add_on_node("boot_stalled", event, self._chain.find_causes(event)[:1])
+
     def _on_node_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:
-        step = self._chain.add_on_node("fenced", event)
+        # For a frozen node, the recorded cause of both the expiry and the reset is the pause.
+        causes, expiries = (
+            self._chain.find_causes(event),
+            self._chain.find_recent(["watchdog_expired"], 0, [event.node]),
+        )
+        is_frozen = self._data.is_simulation and any(expiry.causes == causes for expiry in expiries)
+        step = self._chain.add_on_node("fenced", event, expiries if is_frozen else causes)
         if body.is_assumed:
             step.detail = "probably"
 

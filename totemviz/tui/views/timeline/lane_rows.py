@@ -215,8 +215,11 @@ class LaneRows:
     def put_threatened_first(self) -> None:
         """Move the nodes that are about to be fenced to the top, where they stay visible if not all rows fit.
 
-        They are followed by the nodes that still have a problem.
+        They are followed by the nodes that still have a problem, and then by those that were fenced.
         """
+        steps = (step for step in self._data.chain.steps if self._edges_ns[0] <= step.time_ns < self._edges_ns[-1])
+        fenced = {node for step in steps if step.kind == "fenced" for node in step.nodes}
+        self._node_groups.sort(key=lambda group: fenced.isdisjoint(group.owners))
         self._node_groups.sort(key=lambda group: not any(row.spans[-1].state.is_problem for row in group.rows.values()))
         self._node_groups.sort(key=lambda group: self._threatened_nodes.isdisjoint(group.owners))
 
