@@ -338,3 +338,18 @@ async def test_a_narrow_explanation_of_downtime_has_room_for_an_action() -> None
     async with drive(TotemvizApp(play(make_varied_run(79138), 200)), (80, 24)) as user:
         await user.press("y")
         assert "1 A isolated" in user.text or "B disk has I/O errors" in user.text
+
+
+def test_no_other_action_is_a_possible_cause_of_a_requested_drop() -> None:
+    history = index_world(play(make_varied_run(79161), 24).world)
+    broken, resent = history.steps[-2:]
+    assert broken.event_id in history.find_unrelated_actions(resent.event_id)
+
+
+def test_the_next_lap_is_not_promised_if_a_member_is_down() -> None:
+    assert "next lap" not in read_headline(play(make_varied_run(79185), 49.1))
+
+
+async def test_an_exit_after_a_reboot_does_not_hide_the_fencing() -> None:
+    async with drive(TotemvizApp(play(make_varied_run(79175), 177.5)), (120, 40)) as user:
+        assert re.search(r"\d+ [A-D ]+ fenced", user.text)

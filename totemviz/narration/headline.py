@@ -459,7 +459,7 @@ def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics,
         return [*ring.report_token_position(state, is_basic=True)]
     return [*ring.report_token_stage(state)] or [
         *ring.report_token_position(state),
-        *ring.report_token_hold(state, now_ns),
+        *(() if is_broken else ring.report_token_hold(state, now_ns)),
     ]
 
 

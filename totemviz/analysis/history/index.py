@@ -338,11 +338,14 @@ def _is_irrelevant(action: IncidentStep, effect: IncidentStep | None) -> bool:
     """Return whether an action changes nothing, or can't contribute to `effect`.
 
     No fault contributes to a recovery or a completed migration, or to a failed write on a node without power.
+    A drop that the user requested fully explains its retransmit.
     """
     if effect is None or action.has_no_effect:
         return action.has_no_effect
     if effect.kind == "write_failed":
         return any(cause.kind == "power_loss" and cause.nodes == effect.nodes for cause in effect.causes)
+    if effect.kind in ("token_resent", "message_lost", "messages_resent"):
+        return effect.root.kind in ("drop_token", "drop_message")
     is_success = effect.kind in ("rejoined", "quorum_regained", "lock_regained", "guest_migrated")
     return is_success and not (action.is_recovery or action.can_restore_quorum)
 

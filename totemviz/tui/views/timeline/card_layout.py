@@ -309,13 +309,10 @@ def _list_failures(card: StepCard, cards: list[StepCard]) -> list[StepCard]:
 
 
 def _list_worst_outcomes(cards: list[StepCard]) -> list[StepCard]:
-    """Return the cards of the worst outcomes. An exit of corosync isn't one if its nodes are fenced afterward."""
-    fenced = {node: card.step.time_ns for card in cards if card.step.kind == "fenced" for node in card.step.nodes}
-
-    def is_superseded(step: IncidentStep) -> bool:
-        return step.kind == "corosync_exited" and all(fenced.get(node, -1) > step.time_ns for node in step.nodes)
-
-    return [card for card in cards if card.step.kind in _WORST_OUTCOMES and not is_superseded(card.step)]
+    """Return the cards of the worst outcomes. An exit of corosync isn't one if its nodes are also fenced."""
+    fenced = {node for card in cards if card.step.kind == "fenced" for node in card.step.nodes}
+    worst = (card for card in cards if card.step.kind in _WORST_OUTCOMES)
+    return [card for card in worst if not (card.step.kind == "corosync_exited" and fenced >= {*card.step.nodes})]
 
 
 def _find_root_action(card: StepCard, cards: list[StepCard]) -> list[StepCard]:
