@@ -353,3 +353,17 @@ def test_the_next_lap_is_not_promised_if_a_member_is_down() -> None:
 async def test_an_exit_after_a_reboot_does_not_hide_the_fencing() -> None:
     async with drive(TotemvizApp(play(make_varied_run(79175), 177.5)), (120, 40)) as user:
         assert re.search(r"\d+ [A-D ]+ fenced", user.text)
+
+
+def test_a_failed_command_does_not_lead_to_a_forecast() -> None:
+    assert "····" not in read_timeline(play(make_random_run(79242), 32.9))
+
+
+async def test_a_named_cause_is_not_next_to_the_number_of_its_effect() -> None:
+    async with drive(TotemvizApp(play(make_random_run(79232), 54.9)), (120, 40)) as user:
+        assert "due to 1 ▶" in user.text
+
+
+async def test_a_fencing_is_not_attributed_to_a_lost_token() -> None:
+    async with drive(TotemvizApp(play(make_varied_run(79211), 162.6)), (120, 40)) as user:
+        assert "due to 1 ▶14 B fenced" in user.text

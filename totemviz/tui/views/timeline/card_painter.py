@@ -119,23 +119,24 @@ def _draw_card(surface: RunCanvas, top: int, height: int, card: StepCard) -> Non
 
 def _draw_named_causes(surface: RunCanvas, top: int, height: int, card: StepCard, badges: str) -> None:
     canvas, color = surface.canvas, _get_arrow_color(card)
-    if badges and height == 1:
-        canvas.put_right(card.x, top, f"│ {card.cause_label} {badges} ▶", color)
+    if badges and height < 3:  # If the text were wrapped, `due to` would be followed by the card's own number.
+        canvas.put_right(card.x, top + height - 1, f"│ {card.cause_label} {badges} ▶", color)
     elif badges:
         width = max(len("due to"), len(badges) + 2) + 1  # The tint shows which of the two cards the text belongs to.
         canvas.fill(Region(card.x - width, top, width, height), tint(card.tone, 0.15))
         lines = [*textwrap.wrap(card.cause_label, len("due to")), f"{badges} ▶"]
-        for y, line in enumerate(lines[-height:], top):
+        for y, line in enumerate(lines, top):
             canvas.put_right(card.x - 1, y, line, color)
 
 
 def _leads_to_reset(surface: RunCanvas, previous: StepCard, card: StepCard) -> bool:
-    """Return whether a card predicts a reset, and the previous card is neither a repair nor about other nodes.
+    """Return whether a card predicts a reset, and the previous card is a problem that can lead to it.
 
     An action counts only if it is the first step, because a later one might have nothing to do with the reset.
     """
     step = (previous.folded or [previous])[-1].step
     is_related = not step.nodes or not set(step.nodes).isdisjoint(card.step.nodes)
+    is_related &= step.kind not in ("command_failed", "name_in_use", "write_failed")
     is_related &= step.type.role is not StepRole.ACTION or step in surface.data.chain.steps[:1]
     return (
         card.step.kind == "watchdog_due" and is_related and not step.is_recovery and step.type.role is not StepRole.DATA

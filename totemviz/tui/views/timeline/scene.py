@@ -252,10 +252,10 @@ class TimelineScene:
 
     @cached_property
     def _is_origin_unclear(self) -> bool:
-        """Whether a single run has several interventions, or one that takes effect only with a later message."""
-        actions = [step for step in self.runs[0].history.steps if step.type.role is StepRole.ACTION]
-        is_unclear = len({step.time_ns for step in actions}) > 1 or any(step.kind == "drop_message" for step in actions)
-        return len(self.runs) == 1 and is_unclear
+        """Whether a single run has several interventions, or a step whose time depends on a later write or message."""
+        steps = self.runs[0].history.steps if len(self.runs) == 1 else []
+        actions_ns = {step.time_ns for step in steps if step.type.role is StepRole.ACTION}
+        return len(actions_ns) > 1 or any(step.kind in ("message_lost", "name_in_use") for step in steps)
 
     @property
     def clock_offset_ns(self) -> int:
