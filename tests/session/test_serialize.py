@@ -10,6 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from tests.debugger.test_cursor import state
+from tests.tui.cluster.situations import at, simulate
+from totemviz.analysis.causal_chain import find_last_event
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
@@ -22,7 +24,7 @@ from totemviz.session.serialize import (
 )
 from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import CutLinks, KillProcess, WriteFile
+from totemviz.sim.interventions import CutLinks, CutPower, KillProcess, WriteFile
 from totemviz.sim.scenario import (
     Scenario,
     ScenarioError,
@@ -141,3 +143,23 @@ def test_inconsistent_session_is_rejected(session: Simulation) -> None:
         invalid = replace(saved, session=replace(saved.session, **change))
         with pytest.raises(ScenarioError, match=message):
             restore_session(invalid, session.conf)
+
+
+def test_a_reopened_what_if_branch_keeps_its_name():
+    session = simulate(4, CutPower(at=at(3), node=1))
+    name = run_job(session.what_if_job(find_last_event(session.timeline, "intervened"))).name
+    reopened = restore_session(serialize_session(session), session.conf)
+    reopened.intervene(CutPower(node=3))
+    assert reopened.branch.name == name
+
+
+def test_a_reopened_branch_keeps_its_name_and_undo_returns_to_its_parent():
+    session = simulate(4)
+    session.seek(session.timeline.position_at(3 * SECOND), 3 * SECOND)
+    session.intervene(CutPower(node=3))
+    reopened = restore_session(serialize_session(session), session.conf)
+    run_job(reopened.undo_job())
+    assert reopened.branch.name == "main"
+    reopened.redo()
+    reopened.intervene(CutPower(node=2))
+    assert reopened.branch.name == session.branch.name

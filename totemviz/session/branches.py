@@ -30,7 +30,7 @@ class Branch:
         forked_at: The ID of the last event shared with the parent, or -1 if none is shared.
         created_by_intervention: Whether the branch was created by an intervention in the past. Undoing that
             intervention returns to the parent.
-        is_what_if: Whether the branch omits an earlier intervention, which its name must keep saying.
+        is_what_if: Whether the branch is a rerun without one intervention. Later interventions don't rename it.
         left_at_ns: The virtual time at the cursor when the session last switched to another branch.
         name: The name that the user sees, which is unique within a session.
         conf: The corosync.conf of the simulated cluster.
@@ -88,7 +88,8 @@ class Branch:
     @property
     def has_own_intervention(self) -> bool:
         """Whether the user has intervened on this branch since it was forked."""
-        return any(not each.scripted and each.intervention.after_event >= self.forked_at for each in self.world.applied)
+        interventions = (applied.intervention for applied in self.world.applied)
+        return any(not each.scripted and each.after_event >= self.forked_at for each in interventions)
 
     def to_scenario(self) -> Scenario:
         """Return a scenario that reproduces this branch, including the user's interventions."""

@@ -63,6 +63,8 @@ def serialize_session(session: Simulation) -> Scenario:
                 until=Duration(branch.world.now_ns),
                 host_model=None if is_root else scenario.host_model,
                 interventions=() if is_root else scenario.interventions,
+                is_what_if=branch.is_what_if,
+                created_by_intervention=branch.created_by_intervention,
             )
         )
     saved_session = SavedSession(
@@ -171,6 +173,7 @@ def _restore_branch_job(
             saved = msgspec.structs.replace(saved, forked_at=-1)
         by_name[saved.name] = yield from _create_branch_job(saved, base_scenario, by_name, source)
     branch = by_name[saved.name]
+    branch.is_what_if, branch.created_by_intervention = saved.is_what_if, saved.created_by_intervention
     yield from run_world_job(branch.world, int(saved.until))
     if _is_reproduced(branch, saved):
         branch.cursor.move_to(saved.position)

@@ -251,8 +251,8 @@ class Simulation(Session):
 
         If the cursor is in the past, the job first creates a branch that is named after the intervention. An earlier
         event with the current timestamp doesn't count as the past. If the branch is a fork with no interventions
-        of its own, such as the result of an undo, it is renamed after the intervention. The job raises `ValueError` if
-        the intervention isn't possible.
+        of its own, such as the result of an undo, it is renamed after the intervention. However, a what-if branch keeps
+        its name. The job raises `ValueError` if the intervention isn't possible.
 
         Yields:
             The progress, from 0 to 1. The work happens only while the job is iterated.
