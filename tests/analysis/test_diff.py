@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from tests.tui.cluster.situations import at, simulate
 from totemviz.analysis.diff import DiffRow, compare_nodes, compare_runs, find_first_difference
 from totemviz.session.simulation import Simulation
-from totemviz.sim.interventions import CutPower, PauseProcess, WriteFile
+from totemviz.sim.interventions import CutPower, KillProcess, PauseProcess, SkewClock, WriteFile
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.trace import events as ev
 from totemviz.units import SECOND, Duration
@@ -39,7 +40,7 @@ def test_compare_runs_reports_differences_between_branches(session: Simulation) 
     assert (rows["your writes"].first, rows["your writes"].second) == ("1 of 1 done", "1 of 2 done, 1 failed")
     rings = rows["memberships since startup"]
     assert (rings.first, rings.second) == ("0", "1"), "one ring, on however many nodes"
-    assert rows["C"].differs and rows["C"].second == "down"
+    assert rows["C"].differs and rows["C"].second == "offline"
     assert rows["A"].first.endswith("of A, B and C, quorum")
     assert rows["A"].second.endswith("of A and B, quorum")
     assert (rows["VM 130 downtime"].first, rows["VM 130 downtime"].second) == ("none", "11 s so far")
@@ -76,3 +77,29 @@ def test_the_time_without_a_token_continues_while_all_nodes_are_off() -> None:
     session.advance(31 * SECOND)
     rows = {row.label: row for row in compare_runs(session.cursor, session.cursor, 31 * SECOND).rows}
     assert rows["longest time in which no node received a token"].first.startswith("30.")
+
+
+def read_rows(session: Simulation) -> dict[str, str]:
+    return {row.label: row.first for row in compare_runs(session.cursor, session.cursor, session.now_ns).rows}
+
+
+def test_a_lost_write_does_not_seem_to_be_safe() -> None:
+    session = simulate(5, WriteFile(at=at(3), node=1), *(CutPower(at=at(4), node=node) for node in (1, 2, 3)))
+    assert read_rows(session)["your writes"] == "1 of 1 done, but a write was lost"
+
+
+def test_a_missing_daemon_is_not_shown_as_a_healthy_or_offline_node() -> None:
+    kills = KillProcess(at=at(3), node=1, process="pmxcfs"), KillProcess(at=at(3), node=2, process="corosync")
+    rows = read_rows(simulate(3.05, *kills))
+    assert rows["A"].endswith("pmxcfs killed")
+    assert rows["B"].startswith("corosync isn't running")
+
+
+def test_the_comparison_names_the_fenced_nodes(session: Simulation) -> None:
+    assert read_rows(simulate(17, SkewClock(at=at(5), node=3, offset=at(70)), ha=True))["fenced so far"] == "C"
+    assert read_rows(session)["fenced so far"] == "nobody"
+
+
+def test_a_node_in_gather_does_not_seem_to_have_lost_all_members() -> None:
+    state = simulate(7, CutPower(at=at(3), node=3)).cursor.state
+    assert compare_nodes(state, 1, 3)[0] == DiffRow("members", "not agreed yet", "–")

@@ -6,12 +6,14 @@ from collections.abc import Callable
 
 import msgspec
 
+from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.analysis.value_origins import NODE_VALUE_FORMATTERS
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.formatting import format_duration, format_guest, format_node_state, format_nodes, format_seconds
 from totemviz.state.cluster import ClusterState
+from totemviz.state.facts import read_pmxcfs
 from totemviz.state.guest import GuestSnapshot
-from totemviz.state.node import STARTUP_NS
+from totemviz.state.node import STARTUP_NS, NodeSnapshot
 from totemviz.totem import effects as totem
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
@@ -84,10 +86,14 @@ def _describe_node(cluster: ClusterState, nodeid: int) -> str:
     node = cluster.nodes.get(nodeid)
     if node is None:
         return "–"
+    if node.is_powered_off:
+        return "offline"
     ring = f", ring {node.ring_id} of {format_nodes(cluster, node.ring_members)}" if node.ring_members else ""
     quorum = "" if node.quorate is None else ", quorum" if node.quorate else ", no quorum"
     if not node.is_blocked:
-        return f"{format_node_state(node)}{ring}{quorum}"
+        state = "corosync isn't running" if node.state == "DOWN" else format_node_state(node)
+        pmxcfs = LANE_TEMPLATES[read_pmxcfs(cluster, node).status]
+        return f"{state}{ring}{quorum}" + (f", pmxcfs {pmxcfs.labels[-1]}" if pmxcfs.is_problem else "")
     up = [other for other, peer in cluster.nodes.items() if other != nodeid and peer.state == "OPERATIONAL"]
     excluded_by = [other for other in up if nodeid not in cluster.nodes[other].members]
     state = f"{' and '.join(node.blocked_processes) or 'all of it'} blocked"
@@ -134,7 +140,13 @@ def _format_longest_token_gap(state: ClusterState, timeline: Timeline, now_ns: i
 def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
     done = [write for write in state.writes.values() if write.finished_ns >= 0 and not write.failed]
     failed = sum(write.failed for write in state.writes.values())
-    return f"{len(done)} of {len(state.writes)} done" + (f", {failed} failed" if failed else "")
+    text = f"{len(done)} of {len(state.writes)} done" + (f", {failed} failed" if failed else "")
+    lost = state.files.lost_writes  # Only the latest ones are remembered, so they can't be counted.
+    return f"{text}, but {'writes were' if lost[1:] else 'a write was'} lost" if lost else text
+
+
+def _format_fenced_nodes(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
+    return format_nodes(state, [nodeid for nodeid, node in state.nodes.items() if node.fenced_ns >= 0])
 
 
 def _format_write_latency(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
@@ -153,11 +165,18 @@ def _format_write_latency(state: ClusterState, timeline: Timeline, now_ns: int) 
 
 
 _RUN_ROWS: dict[str, Callable[[ClusterState, Timeline, int], str]] = {
+    "fenced so far": _format_fenced_nodes,
     "memberships since startup": _format_membership_count,
     "longest time in which no node received a token": _format_longest_token_gap,
     "your writes": _format_write_counts,
     "median write latency": _format_write_latency,
 }
+
+
+def _format_members(state: ClusterState, node: NodeSnapshot) -> str:
+    if node.ring_members:
+        return format_nodes(state, node.ring_members)
+    return "not agreed yet" if node.state == "GATHER" else "–"
 
 
 def compare_nodes(state: ClusterState, first: int, second: int) -> tuple[DiffRow, ...]:
@@ -169,7 +188,7 @@ def compare_nodes(state: ClusterState, first: int, second: int) -> tuple[DiffRow
         KeyError: One of the nodes doesn't exist.
     """
     nodes = (state.nodes[first], state.nodes[second])
-    members = DiffRow("members", *(format_nodes(state, node.ring_members) for node in nodes))
+    members = DiffRow("members", *(_format_members(state, node) for node in nodes))
     blocked = DiffRow("blocked", *(", ".join(node.waits) or "–" for node in nodes))
     return (
         *([blocked] if any(node.waits for node in nodes) else []),  # A blocked corosync keeps its old values.
