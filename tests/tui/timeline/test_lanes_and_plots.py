@@ -14,7 +14,8 @@ from tests.sim.runs import seconds
 from tests.tui.timeline.situations import HA, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history import History
-from totemviz.analysis.history.state_lanes import Lane
+from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
+from totemviz.analysis.history.state_lanes import Lane, LaneSeverity
 from totemviz.debugger.cursor import Cursor
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, generate_proxmox_conf
@@ -306,3 +307,9 @@ def test_a_longer_token_timeout_without_its_own_line_is_named_with_the_shortest(
     edit = do.EditConf(at=seconds(4), node=2, key="totem.token", value="10000", file="/etc/corosync/corosync.conf")
     history = simulate(40, edit, do.ReloadConf(at=seconds(5), node=2))
     assert "timeout 3.125 s on A C, longest timeout 10.125 s on B" in draw(history, 200)
+
+
+def test_states_declare_the_explanations_in_their_labels() -> None:
+    for status, state in LANE_TEMPLATES.items():
+        if state.labels[1:] and state.severity is not LaneSeverity.WARNING:
+            assert state.has_explanation == (":" in state.labels[-2]), status

@@ -25,6 +25,7 @@ LANE_TEMPLATES = {
         tuple(row.get("labels", ())),
         SpecialLaneState[row.get("mark", "none").upper()],
         fact=Fact(Status(name)),
+        has_explanation=row.get("has_explanation", False),
     )
     for name, row in _ROWS.items()
 }
@@ -113,4 +114,5 @@ def describe_change(
     is_onset_inferred = template.is_problem and change.event is not None and change.event.inferred
     if change.event is not None and isinstance(change.event.body, QuorumChanged) and change.event.body.is_undated:
         is_onset_inferred = False  # A line states the change, and only its time is missing.
-    return LaneState(severity, labels, template.mark, fact.is_inferred or is_onset_inferred, described)
+    is_inferred = fact.is_inferred or is_onset_inferred
+    return LaneState(severity, labels, template.mark, is_inferred, described, template.has_explanation)

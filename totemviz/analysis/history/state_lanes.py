@@ -72,6 +72,7 @@ class LaneState:
         mark: A tag for states that need special treatment.
         inferred: Whether a recording only implies the state.
         fact: The status and those of its details that the labels describe, or None if the state isn't one fact.
+        has_explanation: Whether all labels but the shortest end with an explanation, so that no text can follow them.
     """
 
     severity: LaneSeverity
@@ -79,6 +80,7 @@ class LaneState:
     mark: SpecialLaneState = SpecialLaneState.NONE
     inferred: bool = False
     fact: Fact | None = None
+    has_explanation: bool = field(default=False, compare=False)
 
     @property
     def is_problem(self) -> bool:

@@ -297,8 +297,8 @@ class LanePainter:
         is_unrecorded = self._is_unrecorded(following)
         # The shortest label of a warning, such as `pending`, is too vague to stand apart from its bar.
         choices = (bar.choices[1:2] or bar.choices) if is_warning else bar.choices[-2:]
-        # Text after a colon would seem to describe the next state too.
-        choices = tuple(choice for choice in choices if ":" not in choice) or choices
+        if bar.span.state.has_explanation:  # The next state would seem to be part of the explanation.
+            choices = bar.choices[-1:]
         next_choices = _UNKNOWN_LABELS[1:] if is_unrecorded else label.choices
         endings = {f"◂ {choice}, then {ending} ": f"{ending} " for ending in next_choices for choice in choices}
         text = choose_label(endings, len(room))

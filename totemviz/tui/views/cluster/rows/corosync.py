@@ -67,9 +67,8 @@ def _summarize(scene: ClusterScene, node: NodeScene) -> Label:
     """Return the state of corosync or, because a compact row has no title, the status or role of the node."""
     state, activity, _ = node.corosync
     if state.kind == "has_token" and Layer.STAGES in scene.layers:
-        name = STAGE_NAMES[node.stop - 1]
-        is_idle = name in ("retransmit", "multicast") and activity.tone is Tone.DIM  # The name would suggest a packet.
-        return create_label("stage", Tone.TOKEN, "has token" if is_idle else name)
+        is_idle = activity.kind in ("resends", "sends") and not activity.value  # The stage's name would imply a packet.
+        return create_label("stage", Tone.TOKEN, "has token" if is_idle else STAGE_NAMES[node.stop - 1])
     if state.kind == "corosync_down" and state.tone is Tone.PROBLEM:  # The node itself is still running.
         return state._replace(wordings=("no corosync",))
     if state.tone in (Tone.PROBLEM, Tone.MEMBERSHIP):
