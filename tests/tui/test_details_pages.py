@@ -146,3 +146,20 @@ def test_the_node_page_omits_a_killed_process_from_the_cpg_groups():
     text = str(page.list_lines(RenderContext(session, session.now_ns, selected_node=1), 80))
     assert "B/" in text
     assert "C/" not in text
+
+
+def test_a_difference_at_the_end_of_a_long_file_is_visible():
+    session = simulate(5, do.WriteFile(at=at(3), node=1, path="long", content="same\n" * 30 + "old"))
+    old = dict(session.cursor.state.files.get_tree(1))
+    session.intervene(do.WriteFile(node=1, path="long", content="same\n" * 30 + "new"))
+    session.advance(at(1))
+    page = FilesPage()
+    page.selected_path = "long"
+    lines = page._draw_content(session.cursor.state.files.get_tree(1), old, 10)
+    assert [line[-1][0] for line in lines[1:]] == ["⋮ 28 identical lines", "same", "same", "old", "new"]
+
+
+def test_a_paused_pmxcfs_that_has_fallen_behind_is_not_called_synced():
+    pause = do.PauseProcess(at=at(2), node=2, process="pmxcfs", duration=at(5))
+    page = read_node_page(simulate(4, pause, do.WriteFile(at=at(3), node=1)), 2)
+    assert "2 changes not applied" in page and "synced" not in page

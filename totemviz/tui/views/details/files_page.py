@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import difflib
-from itertools import zip_longest
+from itertools import groupby, zip_longest
 
 from textual import events
 
@@ -22,6 +22,7 @@ MIN_TREE_WIDTH, MAX_TREE_WIDTH = 36, 64
 SAME, DIFFERS, ONLY_LOCAL, ONLY_ON_PEER = " ", "≠", "+", "−"
 MARK_TONES = {SAME: Tone.FAINT, DIFFERS: Tone.PROBLEM, ONLY_LOCAL: Tone.SUCCESS, ONLY_ON_PEER: Tone.PROBLEM}
 MAX_CONTENT_LINES = 400
+DIFF_CONTEXT_LINES = 2
 ADDED_NODE_NOTE = "The simulator doesn't list added nodes in this file. A real cluster lists all of its nodes here."
 
 
@@ -175,8 +176,13 @@ def _draw_diff(local: TreeEntry | None, remote: TreeEntry | None) -> list[Line]:
     lines: list[Line] = []
     if local is not None and remote is not None:
         lines.append([(f"version {local.version} on this node, {remote.version} on the other node", Tone.DIM)])
-    for line in difflib.ndiff(_decode_lines(remote), _decode_lines(local)):
-        if line[0] != "?":
+    diff = (line for line in difflib.ndiff(_decode_lines(remote), _decode_lines(local)) if line[0] != "?")
+    for is_same, group in groupby(diff, lambda line: line[0] == " "):
+        run = list(group)
+        if is_same and len(run) > 2 * DIFF_CONTEXT_LINES:  # The content can't scroll to a later difference.
+            lines.append([(f"⋮ {len(run) - DIFF_CONTEXT_LINES} identical lines", Tone.FAINT)])
+            run = run[-DIFF_CONTEXT_LINES:]
+        for line in run:
             sign = {"+": ONLY_LOCAL, "-": ONLY_ON_PEER}.get(line[0], " ")
             lines.append([(f"{sign} ", MARK_TONES[sign]), (line[2:], Tone.TEXT if sign != " " else Tone.DIM)])
     return lines

@@ -21,6 +21,7 @@ from totemviz.narration.formatting import (
 )
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import CLEAN_EXIT_REASONS, read_power_off
+from totemviz.state.host_status import count_unapplied_changes
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, list_possibly_gathering
 from totemviz.state.stall_detection import find_process_stall
@@ -209,6 +210,12 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     return lines + _draw_messages(node, context)
 
 
+def _describe_backlog(context: RenderContext, node: NodeSnapshot) -> str:
+    """Return how far a stalled pmxcfs has fallen behind, or "". Its mode is still "synced" in that case."""
+    count = count_unapplied_changes(context.state, node) if find_process_stall(node, "pmxcfs", context.now_ns) else 0
+    return f"{format_count(count, 'change')} not applied" if count else ""
+
+
 def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     is_gone = node.pmxcfs_exit or (context.state.is_simulated and not node.pmxcfs_alive)
     if node.quorate is None:
@@ -231,6 +238,7 @@ def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[
     )
     is_down = not (node.dcdb_mode or node.pmxcfs_alive or context.is_recording)
     is_problem = is_down or node.dcdb_mode in ("ERROR", "LEAVE", "LEFT", "DISCONNECTED")
+    mode = _describe_backlog(context, node) or mode
     lines.append(_draw_field("pmxcfs", mode, Tone.PROBLEM if is_problem else Tone.TEXT))
     durable = f", durable up to version {node.durable_version}" if node.durable_version >= 0 else ""
     files = "unavailable" if is_gone else f"version {_format_if_known(node.version)}"
