@@ -70,7 +70,7 @@ def test_a_slow_rejoin_is_dated_and_explained() -> None:
     session = play(make_varied_run(70038), 90)
     began_s = {each.fact.status: each.time_ns // SECOND for each in index_world(session.world).data.facts.changes}
     assert began_s[Status.SPLIT] == began_s[Status.VOTES_FOR_SOME] == 69
-    assert "a longer token timeout slows them" in explain_last(session, "membership_installed")
+    assert "ping interval grows with the token timeout" in explain_last(session, "membership_installed")
 
 
 async def test_the_search_for_a_problem_makes_no_claim_about_the_future() -> None:

@@ -451,7 +451,7 @@ def _describe_implicit_wait(before: ev.Event, event: ev.Event, state: ClusterSta
         case _, ev.HostLinkChanged(change="up") if (
             state.is_simulated and event.time_ns - before.time_ns > SLOW_LINK_UP_NS
         ):
-            return "after enough replies to knet's pings (by default, a longer token timeout slows them), "
+            return "after enough replies to knet's pings (the default ping interval grows with the token timeout), "
         case ev.LinkChanged(), ev.WriteFinished(result=int(result)) if result >= 0 and not is_prompt_write(event):
             return "after waiting for the token, "
     return ""

@@ -85,7 +85,7 @@ WRITE_SENTENCES: dict[str, Callable[..., object]] = {
         is_stored
     ),
     r"On @, (?:message \d+|the change) is still only in RAM": is_only_in_ram,
-    "@ (?:flushes in a separate step|flush in separate steps)": is_only_in_ram,
+    "@ (?:flushes its own page cache|flush their own page caches) independently": is_only_in_ram,
     "The page cache is in RAM, so a power failure would still lose this copy": lambda sample: is_only_in_ram(
         sample, [find_stage_node(sample)]
     ),
