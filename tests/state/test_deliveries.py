@@ -10,6 +10,7 @@ from tests.state.test_guarantees import CROSSED, PATH, Run, at, lose_a_write, wr
 from tests.tui.cluster.situations import TESTS, open_files
 from totemviz.lessons.recordings import find_recording
 from totemviz.narration.message_text import describe_message, label_message
+from totemviz.narration.watched_value_text import format_value
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, WatchSpec
 from totemviz.state.cluster import ClusterState
@@ -179,7 +180,7 @@ def test_files_with_the_same_content_in_an_older_version_are_not_the_same():
 )
 def test_watched_line_shows_the_change_in_any_format(old, new, lines):
     line = choose_line("file", old, new, "memory")
-    assert (line.select(old), line.select(new)) == lines
+    assert (format_value(line.select(old)), format_value(line.select(new))) == lines
 
 
 def test_same_files_is_pending_if_an_online_node_without_pmxcfs_misses_a_write():

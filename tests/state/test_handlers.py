@@ -6,9 +6,10 @@ import re
 
 import pytest
 
+from totemviz.narration.watched_value_text import format_value
 from totemviz.state import data_event_handlers, ha_event_handlers, host_event_handlers, ring_event_handlers
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.watched_line import select_line
+from totemviz.state.watched_line import WatchedLine
 from totemviz.state.writes import WriteTracker
 from totemviz.trace.events import BODY_BY_KIND
 
@@ -26,5 +27,5 @@ def test_every_handler_is_named_after_an_event(owner: object) -> None:
 
 
 def test_binary_file_has_no_line_of_text() -> None:
-    assert select_line(bytes(range(255, 0, -1)), "memory") == "(binary data)"
-    assert select_line("name: men\xe9-server\n".encode("latin-1"), "memory").startswith("name: men")
+    assert format_value(WatchedLine("file").select(bytes(range(255, 0, -1)))) == "(binary data)"
+    assert WatchedLine("file").select("name: men\xe9-server\n".encode("latin-1")).text.startswith("name: men")

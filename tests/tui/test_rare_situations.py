@@ -187,7 +187,7 @@ def test_a_daemon_that_blocks_again_immediately_is_not_shown_as_running() -> Non
     options = ClusterOptions(seed=10145, host_model="article", disk=("2=sd-card",), fault=faults)
     session = Simulation(*build_scenario(options))
     session.advance(20 * SECOND)
-    assert "blocked 181 ms" in read_cluster(session)
+    assert re.search(r"pmxcfs \S* +blocked", read_cluster(session))
     assert "now: running" not in read_timeline(session)
     assert re.search("resumes +blocked *\n", read_timeline(session))
 

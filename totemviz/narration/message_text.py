@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from totemviz.narration.formatting import PURPOSE_LABELS
+from totemviz.narration.watched_value_text import format_value
 from totemviz.sanitize import escape_controls
 from totemviz.state.cluster import ClusterState
-from totemviz.state.watched_line import DEFAULT_KEY, select_line
+from totemviz.state.watched_line import WatchedLine
 from totemviz.trace.message_contents import MessageContent, Purpose
 
 _OPERATION_VERBS = {"truncate": "clear", "mtime": "touch"}
@@ -35,7 +36,7 @@ def label_message(state: ClusterState, contents: Sequence[MessageContent]) -> tu
     watched, line = state.files.watched, ""
     is_watched = watched is not None and watched.matches(content.file)
     if content.operation == "write" and not content.offset and not content.is_secret:
-        line = watched.select(content.data) if watched and is_watched else select_line(content.data, DEFAULT_KEY)
+        line = format_value((watched if watched and is_watched else WatchedLine(content.file)).select(content.data))
     if content.is_temporary:  # The content reaches the file itself only with a later rename.
         longest = f"temp file: {line}" if line and is_watched else f"{verb} temp file for {name}"
         return longest, f"{verb} temp file", f"{verb} temp"

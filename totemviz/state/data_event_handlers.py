@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 from totemviz.corosync import effects as corosync
-from totemviz.ha.file_formats import RESOURCES_PATH
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs import wire
 from totemviz.state.cluster_data import ClusterData
@@ -159,7 +158,8 @@ def on_cpg_confchg(state: ClusterData, event: ev.Event, body: corosync.CpgConfch
 
 def on_cpg_delivered(state: ClusterData, event: ev.Event, body: corosync.CpgDelivered) -> None:
     """Record that pmxcfs on the event's node has a change to apply."""
-    state.files.record_delivered(event.node, body)
+    latest = state.deliveries.get_latest(event.node)
+    state.files.record_delivered(event.node, body, latest.number if latest else 0)
     if state.nodes[event.node].dcdb_mode == "START" and body.group == wire.GROUPS["dcdb"]:
         state.deliveries.record_received(event.node)  # pmxcfs has joined its group in the same packet.
 
@@ -176,7 +176,7 @@ def on_change_applied(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeAp
     """Apply a change to the replica of the event's node, and record whether it is the result of a user's write."""
     if body.operation == "rename" and body.entry is not None and body.nodeid == event.node:
         for write, _ in state.write_tracker.find_changes_by_count(body.nodeid, body.count):
-            if write.path == RESOURCES_PATH and not write.content:  # `ha-manager` creates the content as it runs.
+            if write.operation == "write" and not write.content:  # The command has created the content as it ran.
                 state.files.watch_write(event.node, write.path, body.entry.data)
     path = state.files.record_applied(event.node, body)
     if path is None:
@@ -216,6 +216,8 @@ def on_pmxcfs_exited(state: ClusterData, event: ev.Event, body: object) -> None:
         version = state.writes[stored.write].changes[stored.change].get_version(event.node)
         if event.node in stored.holders and version <= state.nodes[event.node].durable_version:
             state.files.unknown_disks.add(event.node)
+    if number := state.files.find_backlog_start(event.node):
+        state.deliveries.record_discarded(event.node, number)
     state.files.remove_replica(event.node, unsaved)
     check_writes_without_replicas(state)
     state.files.forget_captured(event.node)

@@ -97,7 +97,7 @@ class _NodeLog:
 
     Attributes:
         highest_seq: The highest sequence number that the node has delivered in `membership`.
-        last_received: The `Delivery.number` of the latest message for which the node's pmxcfs was in its group.
+        last_received: The `Delivery.number` of the latest message that reached the node's pmxcfs.
     """
 
     __slots__ = ("count", "highest_seq", "last_received", "membership", "notable", "recent")
@@ -236,9 +236,17 @@ class DeliveryLog:
         log = self._find_or_add_log(nodeid)
         log.last_received = log.count
 
-    def list_unreceived(self, nodeid: int) -> list[Message]:
-        """Return the changes to /etc/pve that a simulated node has delivered since its pmxcfs was last in its group."""
-        items = (item for number, item in self.list_deliveries(nodeid) if number > self._logs[nodeid].last_received)
+    def record_discarded(self, nodeid: int, number: int) -> None:
+        """Record that a node's pmxcfs has exited without reading the delivery `number` and the later ones."""
+        self._logs[nodeid].last_received = number - 1
+
+    def list_unreceived(self, nodeid: int, backlog_start: int | None = None) -> list[Message]:
+        """Return the changes to /etc/pve that a simulated node has delivered since its pmxcfs was last in its group.
+
+        If `backlog_start` is given, the list starts at the delivery with that number instead.
+        """
+        start = backlog_start or self._logs.get(nodeid, _NodeLog()).last_received + 1
+        items = (item for number, item in self.list_deliveries(nodeid) if number >= start)
         return [item for item in items if isinstance(item, Message) and any(each.operation for each in item.contents)]
 
     def _find_conflict(self, nodeid: int, message: Message) -> OrderConflict | None:

@@ -89,8 +89,8 @@ class FileTracker:
         self.diverged: set[int] = set()
         self.unknown_disks: set[int] = set()
         self._regrouping: set[int] = set()
-        self._last_unapplied: dict[int, tuple[int, int, int]] = {}
-        """The (node ID, PID, count) of the latest change that was delivered to each node, until it is applied."""
+        self._backlogs: dict[int, dict[tuple[int, int, int], int]] = {}
+        """The changes that each node has yet to apply. Each (node ID, PID, count) maps to its `Delivery.number`."""
 
     def copy(self) -> FileTracker:
         """Return an independent copy of the tracker."""
@@ -99,6 +99,7 @@ class FileTracker:
             if isinstance(value, dict | set):
                 setattr(clone, name, value.copy())
         clone.replicas = {nodeid: replica.copy() for nodeid, replica in self.replicas.items()}
+        clone._backlogs = {nodeid: backlog.copy() for nodeid, backlog in self._backlogs.items()}
         return clone
 
     @property
@@ -121,7 +122,11 @@ class FileTracker:
 
     def has_backlog(self, nodeid: int) -> bool:
         """Return whether corosync has delivered a change or a new group that the node's pmxcfs hasn't handled yet."""
-        return nodeid in self._last_unapplied or nodeid in self._regrouping
+        return bool(self._backlogs.get(nodeid)) or nodeid in self._regrouping
+
+    def find_backlog_start(self, nodeid: int) -> int | None:
+        """Return the `Delivery.number` of the oldest change that a node has yet to apply, or None if there is none."""
+        return next(iter(self._backlogs.get(nodeid, {}).values()), None)
 
     # The watched line
 
@@ -187,19 +192,20 @@ class FileTracker:
         """Record that the state machine that replicates a node's /etc/pve has entered a mode, such as `SYNCED`."""
         self._regrouping.discard(nodeid)
         if mode == "START":  # The process has left the group, and has discarded what it hadn't applied.
-            self._last_unapplied.pop(nodeid, None)
+            self._backlogs.pop(nodeid, None)
 
-    def record_delivered(self, nodeid: int, body: CpgDelivered) -> None:
-        """Record that corosync has passed a message to a node's pmxcfs."""
+    def record_delivered(self, nodeid: int, body: CpgDelivered, number: int) -> None:
+        """Record that corosync has passed a message to a node's pmxcfs. `number` is its `Delivery.number`."""
         if body.group == wire.DCDB_GROUP and (count := wire.read_change_count(body.payload)) is not None:
-            self._last_unapplied[nodeid] = body.nodeid, body.pid, count
+            self._backlogs.setdefault(nodeid, {})[body.nodeid, body.pid, count] = number
 
     # Replicas
 
     def record_applied(self, nodeid: int, body: pmxcfs.ChangeApplied) -> str | None:
         """Apply a change to a node's replica. Return the path that it leaves changed, or None if nothing changed."""
-        if self._last_unapplied.get(nodeid) == (body.nodeid, body.pid, body.count):
-            del self._last_unapplied[nodeid]
+        backlog = self._backlogs.get(nodeid, {})
+        while (body.nodeid, body.pid, body.count) in backlog:  # A resync has replaced any earlier changes.
+            del backlog[next(iter(backlog))]
         replica = self.replicas.get(nodeid)
         if replica is None or (body.entry is None and not body.gone):
             return None
@@ -256,7 +262,7 @@ class FileTracker:
 
     def remove_replica(self, nodeid: int, unsaved: Iterable[int]) -> None:
         """Record that a node's pmxcfs has stopped. `unsaved` has the numbers of the writes that went with it."""
-        for by_node in (self.replicas, self.groups, self._last_unapplied):
+        for by_node in (self.replicas, self.groups, self._backlogs):
             by_node.pop(nodeid, None)
         self.forget_groups(nodeid, *wire.GROUPS.values())
         self._regrouping.discard(nodeid)

@@ -17,6 +17,7 @@ from msgspec.structs import astuple
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.cluster_data import ClusterData
 from totemviz.state.deliveries import MAX_RECENT_DELIVERIES, Configuration, Delivery, Membership, Message
+from totemviz.state.stall_detection import find_process_stall
 from totemviz.totem.effects import RingId
 
 Item: TypeAlias = Message | Configuration
@@ -34,7 +35,7 @@ class Absence(Enum):
         HELD_BACK: The node has the message, but lacks an earlier one.
         NEVER: The node left the message's membership without delivering it.
         UNKNOWN: A capture doesn't show whether the node has the message.
-        NOT_APPLIED: Totem delivered the write, but pmxcfs wasn't in its group or has discarded the message.
+        NOT_APPLIED: Totem delivered the write, but pmxcfs is stalled, wasn't in its group, or has discarded it.
         COPIED: Like `NOT_APPLIED`, but a resync has copied the result since then.
         OVERWRITTEN: Like `NOT_APPLIED`, but the node now has a later write to the same file.
     """
@@ -94,6 +95,7 @@ def summarize_order_inputs(state: ClusterData) -> object:
         dict(multicasts.safe),
         find_rejected_packets(state),
         find_unapplied_packets(state),
+        [(_find_stalled_backlog(state, nodeid), nodeid in state.files.replicas) for nodeid in state.nodes],
     )
 
 
@@ -129,6 +131,12 @@ def find_unapplied_packets(state: ClusterData) -> dict[tuple[RingId | None, int,
     return outcomes
 
 
+def _find_stalled_backlog(state: ClusterData, nodeid: int) -> int | None:
+    """Return the `Delivery.number` of the oldest change that waits for a node's stalled pmxcfs, or else None."""
+    is_stalled = find_process_stall(state.nodes[nodeid], "pmxcfs", state.time_ns)
+    return state.files.find_backlog_start(nodeid) if is_stalled else None
+
+
 def _is_notable(item: Item) -> bool:
     return isinstance(item, Configuration) or bool(item.file_changes)
 
@@ -144,7 +152,10 @@ class OrderTable:
         self._state = state
         self._unapplied_packets = find_unapplied_packets(state)
         simulated = block.nodeids if state.is_simulated else ()
-        self._unreceived = {nodeid: state.deliveries.list_unreceived(nodeid) for nodeid in simulated}
+        self._unreceived = {
+            nodeid: state.deliveries.list_unreceived(nodeid, _find_stalled_backlog(state, nodeid))
+            for nodeid in simulated
+        }
         self._places: dict[Item, _Place] = {}
         logs = {nodeid: state.deliveries.list_deliveries(nodeid) for nodeid in block.nodeids}
         for log in logs.values():

@@ -39,11 +39,15 @@ class WatchedLine(NamedTuple):
     occurrence: int = 0
     removed: str = ""
 
-    def select(self, content: bytes) -> str:
-        """Return this line of a file with the given content. A removed line is reported as such."""
-        if self.removed and content.strip():  # Another line would seem to be the subject of the write.
-            return self.removed if has_line(content, self.removed) else f"{self.removed} removed"
-        return select_line(content, self.key, self.occurrence)
+    def select(self, content: bytes) -> WatchedValue:
+        """Return what a file with the given content has in this line. The result has no writer."""
+        lines = _split_lines(content)
+        if not lines:
+            return WatchedValue(Presence.BINARY_FILE if _is_binary(content) else Presence.EMPTY_FILE)
+        if self.removed:  # Another line would seem to be the subject of the write.
+            return WatchedValue(Presence.PRESENT if self.removed in lines else Presence.REMOVED, self.removed)
+        matching = [line for line in lines if self.key in (_read_key(line), line.partition(":")[0])]
+        return WatchedValue(Presence.PRESENT, (matching[self.occurrence :] or lines)[0])
 
     @property
     def file_name(self) -> str:
@@ -60,7 +64,9 @@ class Presence(StrEnum):
     """Whether a node has the watched line. `UNKNOWN` means that pmxcfs isn't running, or that a recording is silent."""
 
     PRESENT = auto()
+    REMOVED = auto()
     EMPTY_FILE = auto()
+    BINARY_FILE = auto()
     NO_FILE = auto()
     DIRECTORY = auto()
     UNKNOWN = auto()
@@ -70,7 +76,7 @@ class WatchedValue(NamedTuple):
     """The watched line on one node.
 
     Attributes:
-        text: The line, or "" unless it is `PRESENT`. It is untrusted text.
+        text: The line, or "" unless it is `PRESENT` or `REMOVED`. It is untrusted text.
         writer: The ID of the node that last changed the file, or 0 if there is no file.
     """
 
@@ -79,25 +85,22 @@ class WatchedValue(NamedTuple):
     writer: int = 0
 
 
-def _split_lines(content: bytes) -> list[str]:
+def _is_binary(content: bytes) -> bool:
     text = content[:MAX_KEPT_BYTES].decode(errors="replace")
-    is_binary = text.count("\N{REPLACEMENT CHARACTER}") > len(text) / 10
-    return ["(binary data)"] if is_binary else [line.strip() for line in text.splitlines() if line.strip()]
+    return text.count("\N{REPLACEMENT CHARACTER}") > len(text) / 10
+
+
+def _split_lines(content: bytes) -> list[str]:
+    text = "" if _is_binary(content) else content[:MAX_KEPT_BYTES].decode(errors="replace")
+    return [line.strip() for line in text.splitlines() if line.strip()]
 
 
 def _read_key(line: str) -> str:
     return re.split(r"[\s:=]", line, maxsplit=1)[0]
 
 
-def select_line(content: bytes, key: str, occurrence: int = 0) -> str:
-    """Return the line with `key`, skipping the first `occurrence` matches, or else the file's first line, or ""."""
-    lines = _split_lines(content)
-    matching = [line for line in lines if key in (_read_key(line), line.partition(":")[0])]
-    return next(iter(matching[occurrence:] or lines), "")
-
-
 def has_line(content: bytes, line: str) -> bool:
-    """Return whether a file contains a line that `select_line` has returned."""
+    """Return whether a file contains a line that `WatchedLine.select` has returned."""
     return line in _split_lines(content)
 
 
@@ -193,5 +196,4 @@ def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None
         content, writer = captured
     else:
         return WatchedValue(Presence.UNKNOWN)
-    text = watched.select(content)
-    return WatchedValue(Presence.PRESENT if text else Presence.EMPTY_FILE, text, writer)
+    return watched.select(content)._replace(writer=writer)

@@ -37,10 +37,8 @@ def is_value_true(sample: Sample, node: Actual, value: WatchedValue) -> bool:
     if (entry := find_file(sample, node)) is not None and entry.is_directory:
         return value.presence is Presence.DIRECTORY
     content = read_content(sample, node)
-    if value.text.endswith(" removed"):
-        return content is not None and value.text.removesuffix(" removed").encode() not in map(
-            bytes.strip, content.splitlines()
-        )
+    if value.presence is Presence.REMOVED:
+        return content is not None and value.text.encode() not in map(bytes.strip, content.splitlines())
     if value.presence is Presence.PRESENT:
         return content is not None and value.text.encode() in content
     return content == {Presence.EMPTY_FILE: b"", Presence.NO_FILE: None}.get(value.presence, False)

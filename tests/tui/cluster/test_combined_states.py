@@ -807,3 +807,30 @@ def test_the_initial_packet_loss_is_part_of_the_state() -> None:
 @pytest.mark.parametrize("kind", [RetransmitChecked, MessagesMulticast])
 def test_an_idle_node_of_a_large_cluster_does_not_seem_to_send(kind: type) -> None:
     assert re.search("B pve2 +has token", draw(seek(simulate(3, nodes=7), kind)))
+
+
+def test_paused_pmxcfs_does_not_seem_to_apply_the_writes_that_wait_for_it() -> None:
+    def read_row(time_s: float, *actions: Any) -> str:
+        pause = do.PauseProcess(at=at(3.5), node=2, process="pmxcfs", duration=2 * SECOND)
+        return re.findall("  on B  .*", draw(simulate(time_s, write(3), pause, write(4), *actions), 200, 50))[-1]
+
+    def write(time_s: int) -> do.WriteFile:
+        return do.WriteFile(at=at(time_s), node=1, content=f"memory: {time_s}")
+
+    assert re.search("memory: 3 +not applied +not applied", read_row(5))
+    assert "memory: 4" not in read_row(5, do.KillProcess(at=at(4.95), node=2, process="pmxcfs"))
+    assert "not applied" not in read_row(6)
+
+
+def test_nodes_that_have_yet_to_flush_the_page_cache_do_not_seem_slower() -> None:
+    session = simulate(29, do.WriteFile(at=at(3), node=1))
+    while not session.cursor.state.writes[1].changes[-1].durable:
+        session.step_forward(StepUnit.EVENT)
+    assert re.search(r"\w and \w flush their own page caches independently", read_narration(session))
+
+
+def test_the_latest_wait_for_a_slow_disk_is_not_shown_as_the_whole_block() -> None:
+    session = simulate(
+        3.5, do.InjectDiskFault(at=at(2), node=1, fault="slow", factor=10000), do.WriteFile(at=at(3), node=1)
+    )
+    assert get_scene(session).nodes[1].pmxcfs.state.wordings == ("blocked",)

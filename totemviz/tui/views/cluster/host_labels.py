@@ -6,6 +6,7 @@ from functools import cached_property
 
 from totemviz.narration.forecast_text import format_seconds_range
 from totemviz.narration.formatting import format_count, format_duration, format_guest, format_node, format_seconds
+from totemviz.narration.watched_value_text import format_value
 from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_corosync, read_guest_fact, read_pmxcfs, read_watchdog_fact
@@ -444,7 +445,7 @@ class HostLabels:
         if write is None or 0 <= write.finished_ns < self._node.command_started_ns:
             return LayerLabels()
         name, watched = write.path.rpartition("/")[2], self._watched
-        line = watched.select(write.content) if watched and watched.matches(write.path) else ""
+        line = format_value(watched.select(write.content)) if watched and watched.matches(write.path) else ""
         file = create_label("client_file", Tone.TEXT, *_list_written_wordings(line) if line else (name,))
         if write.finished_ns < 0:
             waited = format_countdown(self._now_ns - write.started_ns)
@@ -512,7 +513,9 @@ class HostLabels:
         memdb = create_label("memdb_version", Tone.DIM, *wordings, value=node.version)
         if stall := self._pmxcfs_stall:
             word = "blocked" if stall.is_for_disk else "paused"
-            wordings = [*self._add_duration(stall.since_ns, word), word]
+            # A slow disk blocks pmxcfs with one request after another, and only the latest wait is known.
+            is_slow = self._state.is_simulated and stall.is_for_disk and not self._node.is_disk_hung(self._now_ns)
+            wordings = [word] if is_slow else [*self._add_duration(stall.since_ns, word), word]
             wordings[:0] = [f"{text} ago" for text in wordings[:-1] if not stall.is_for_disk]
             blocked = create_label("pmxcfs_blocked", Tone.PROBLEM, *wordings, solid=not stall.is_for_disk)
             blocker = stall.find_blocker("pmxcfs")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from totemviz.ha.file_formats import CRM_COMMANDS_PATH
 from totemviz.narration.formatting import format_node, format_nodes
+from totemviz.narration.watched_value_text import format_value, list_absence_wordings
 from totemviz.state.cluster import ClusterState
 from totemviz.state.files import StoredWrite
 from totemviz.state.guarantees import Status, Verdict
@@ -15,12 +15,6 @@ from totemviz.tui.views.cluster.scene import NO_LABEL, Label, create_label
 
 _MIN_KEY_LENGTH, _MAX_KEY_LENGTH = 3, 24
 """How many characters of a key remain if it has to be shortened."""
-
-_WORDINGS_WITHOUT_LINE = {
-    Presence.EMPTY_FILE: ("the file is empty", "empty file", "empty"),
-    Presence.NO_FILE: ("no such file", "no file"),
-    Presence.DIRECTORY: ("a directory", "directory"),
-}
 
 
 class NodeValue(NamedTuple):
@@ -71,17 +65,13 @@ class ValueLabels:
 
     def label_node(self, nodeid: int, is_new: bool) -> NodeValue:
         """Return the labels for a node. `is_new` says whether the node has just applied the displayed write."""
-        presence, text, writer = value = self._values[nodeid]
+        presence, _, writer = value = self._values[nodeid]
         if presence is Presence.UNKNOWN or self._watched is None:
             return NodeValue()
         notice = self._label_difference(nodeid) or self._label_loss(nodeid) or self._label_delay(nodeid)
         tone = self._tones.get(writer, Tone.DATA)
-        if presence is not Presence.PRESENT:
-            # A narrow card has no other room for the name, so the previous file would seem to have been deleted.
-            named = [f"no {self._watched.file_name}"] if presence is Presence.NO_FILE else []
-            wordings = *named, *_WORDINGS_WITHOUT_LINE[presence]
-            if presence is Presence.EMPTY_FILE and self._watched.path == CRM_COMMANDS_PATH:
-                wordings = "no unread HA requests", "no requests", "none"  # The HA master empties the file as it reads.
+        if not (text := format_value(value)):
+            wordings = list_absence_wordings(self._watched, presence)
             text_tone = Tone.PROBLEM if notice.kind == "value_differs" else Tone.DIM
             return NodeValue(create_label("no_value", text_tone, *wordings, value=value), NO_LABEL, notice)
         name, mark = format_node(self._state, writer), "" if self._state.is_simulated else "≈ "
@@ -98,7 +88,8 @@ class ValueLabels:
         )
 
     def _has_same_value(self, nodeid: int, other: int) -> bool:
-        return self._values[nodeid].text == self._values[other].text
+        ours, theirs = self._values[nodeid], self._values[other]
+        return (ours.presence, ours.text) == (theirs.presence, theirs.text)
 
     def _label_difference(self, nodeid: int) -> Label:
         if self._verdict.status is not Status.BROKEN or nodeid not in self._verdict.nodes:
@@ -115,7 +106,8 @@ class ValueLabels:
         name = self._lost.path.rpartition("/")[2]
         request = self._state.writes.get(self._lost.write)
         is_edit = self._watched.matches(self._lost.path) and (request is None or request.operation != "rename")
-        line = self._watched.select(self._lost.content) if is_edit else ""
+        written = self._watched.select(self._lost.content)
+        line = written.text if is_edit and written.presence is Presence.PRESENT else ""
         content = read_content(self._state, nodeid, self._watched)
         if line and content == self._lost.content:  # Another write had the same content.
             wordings = [f"✕ the write on {format_node(self._state, self._lost.node)} is lost"]

@@ -21,6 +21,7 @@ from totemviz.narration.formatting import (
     format_seqs,
 )
 from totemviz.narration.message_text import label_message
+from totemviz.narration.watched_value_text import format_value
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.cluster import ClusterState
 from totemviz.state.kept_copies import find_message_at_stake
@@ -161,7 +162,7 @@ class RowBuilder:
         self._resent_token_seqs: dict[int, int] = {}
         self._nodes_with_lost_resend: set[int] = set()
         self._sent_tokens: dict[int, wire.Token] = {}
-        self._values = {nodeid: read_watched_value(state, nodeid).text for nodeid in state.nodes}
+        self._values = {nodeid: format_value(read_watched_value(state, nodeid)) for nodeid in state.nodes}
 
     @property
     def end(self) -> int:
@@ -230,7 +231,7 @@ class RowBuilder:
 
     def _add_value(self, event: Event) -> None:
         """Add a row if the watched line has a new value on the event's node."""
-        text = read_watched_value(self._state, event.node).text
+        text = format_value(read_watched_value(self._state, event.node))
         if self._values.get(event.node) != text:
             self._values[event.node] = text
             self._add_event(event, (f"has {text}", Tone.DATA) if text else None)
