@@ -16,6 +16,7 @@ from totemviz.diagnosis.incident.rules.membership.departures import (
     find_clean_leavers,
     find_unclean_leavers,
     has_only_unannounced_stops,
+    was_stopped,
 )
 from totemviz.diagnosis.incident.rules.pmxcfs import find_late_sync_members, find_next_pmxcfs_start
 from totemviz.diagnosis.incident.rules.start_failures_and_exits import measure_corosync_uptime_ms
@@ -101,6 +102,7 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
     episodes = EpisodeBuilder(diagnosis)
     for host in diagnosis.history.hosts:
         add_watchdog_episodes(episodes, host)
+        _mark_assumed_leaves(episodes, host)
         _mark_unclean_leavers(episodes, host)
     # A finding comes before those that it can explain or supersede, because those reuse its first event.
     handlers: dict[str, Callable[[EpisodeBuilder, Finding], None]] = {
@@ -378,6 +380,17 @@ def _add_power_failure(episodes: EpisodeBuilder, finding: Finding) -> None:
 
 
 # The membership
+
+
+def _mark_assumed_leaves(episodes: EpisodeBuilder, host: HostLog) -> None:
+    """Mark the memberships that a node seems to have left cleanly, although no line states that it was stopped."""
+    for ring in host.rings:
+        for draft in episodes.events.find_stated(ring.entries, MembershipInstalled):
+            body = get_membership_event_body(draft)
+            for node in {*body.left} - {*body.unannounced}:
+                names = str(node), *(own.name for own in episodes.select_hosts([node]))
+                if not any(was_stopped(episodes.history, name, ring) for name in names):
+                    draft.body = replace(body, is_leave_assumed=True)
 
 
 def _mark_unclean_leavers(episodes: EpisodeBuilder, host: HostLog) -> None:

@@ -475,19 +475,11 @@ class _LineReader:
         for peer in sorted(self._unreachable[host.name].intersection(joined)):  # The line about the link is missing.
             self._unreachable[host.name].remove(peer)
             yield ev.LinkChanged(node, peer, False, 0.0, 0), True
-        is_assumed = not all(self._is_stop_logged(peer, ring) for peer in left if peer not in unannounced)
         yield (
-            MembershipInstalled(ring_id, members, joined, left, unannounced, ring.time_ns == NO_TIME, is_assumed),
+            MembershipInstalled(ring_id, members, joined, left, unannounced, ring.time_ns == NO_TIME),
             host.name not in self._with_known_members,
         )
         yield StateEntered("OPERATIONAL", ev.UNKNOWN, "", ring_id, members, ()), False
-
-    def _is_stop_logged(self, peer: int, ring: RingChange) -> bool:
-        """Return whether a line states that a node was being stopped when it left a membership."""
-        requests = self._hosts[ring.host].select(*catalog.SHUT_DOWN_BY_ADMIN).find_within(ring.time_ns, _STARTUP_S, 0)
-        own = (host for name, host in self._hosts.items() if self._events.node_ids.get(name) == peer)
-        is_requested = any(line.values[0] == str(peer) for line in requests)
-        return is_requested or any(host.is_stopping(ring.time_ns) for host in own)
 
     def _find_failures_in_other_logs(self, ring: RingChange) -> set[str]:
         """Return the departed nodes that other logs report as failed, if this log lacks the lines that would say so."""

@@ -14,6 +14,7 @@ from totemviz.diagnosis.incident.time_windows import (
     REACTION_S,
     RESTART_S,
     SAME_MOMENT_S,
+    SETTLING_S,
     get_failure_detection_s,
     get_membership_change_s,
     get_partition_window_s,
@@ -44,7 +45,7 @@ def find_clean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> 
     # The log might end, or have been filtered, so that it lacks the line about missing leave messages.
     signs = host.select(*catalog.SHUT_DOWN_BY_ADMIN, *catalog.LINK_DOWN)  # Links fail after a clean departure.
     has_sign = signs.has_any_within(ring.time_ns, SAME_MOMENT_S / 2, REACTION_S)
-    were_stopped = all(_was_stopped(history, node, ring) for node in ring.gone)
+    were_stopped = all(was_stopped(history, node, ring) for node in ring.gone)
     is_filtered = not (ring.completed or has_sign or were_stopped) and ring.quorate is None
     ends_here = is_filtered or (ring.entries[-1].template in catalog.NEW_RING and host.entries[-1] is ring.entries[-1])
     late_s = 2 * get_failure_detection_s(history)
@@ -95,9 +96,15 @@ def _did_links_fail_first(history: LogHistory, host: HostLog, ring: RingChange) 
     return bool(ring.gone) and ring.gone <= {entry.values[0] for entry in lines}
 
 
-def _was_stopped(history: LogHistory, node: str, ring: RingChange) -> bool:
-    """Return whether the node's own log shows a shutdown at that time, even if its leave message was lost."""
-    host = history.find_host(node)
+def was_stopped(history: LogHistory, node: str, ring: RingChange) -> bool:
+    """Return whether a line states that a node, given by ID or name, was being stopped when it left a membership.
+
+    If its leave message is missing, only the node's own log counts.
+    """
+    host, observer = history.find_host(node), history.find_host(ring.host)
+    requests = observer.select(*catalog.SHUT_DOWN_BY_ADMIN).find_within(ring.time_ns, SETTLING_S, 0) if observer else ()
+    if node not in (ring.unannounced or ()) and any(line.values[0] == node for line in requests):
+        return True
     if host is None:
         return False
     if any(own.unannounced for own in host.rings.find_within(ring.time_ns, SAME_MOMENT_S / 4, REACTION_S)):
@@ -116,7 +123,7 @@ def find_unclean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -
         return frozenset()  # The membership line has no warning, or the input quotes only this membership change.
     gone = ring.gone if ring.unannounced is None else ring.unannounced - ring.joined
     gone -= find_clean_leavers(history, host, ring)
-    return frozenset(node for node in gone if not _was_stopped(history, node, ring))
+    return frozenset(node for node in gone if not was_stopped(history, node, ring))
 
 
 def is_unannounced(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
