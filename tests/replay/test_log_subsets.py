@@ -1,11 +1,13 @@
 """Tests that a subset of a recording's logs leads to no statement that the whole recording contradicts."""
 
+import pytest
+
 from tests.diagnosis.incident.test_timeline_events import open_files
 from tests.replay.recordings import TRACES, needs_lab_recordings
 from tests.replay.test_boxes_and_lanes import show_boxes
 from tests.replay.test_log_claims import ERROR_CLEARED, EXPIRY, diagnose, list_statuses, read_history, replay
 from tests.replay.test_read_back import fold
-from tests.replay.test_shown_facts import draw_lanes
+from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.report import render_text
 from totemviz.session.input_loading import Inputs
@@ -15,6 +17,10 @@ from totemviz.totem.effects import Log
 
 START = "pve3 corosync[{}]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up"
 JOIN = "pve3 corosync[{}]: [TOTEM ] A new membership (1.{}) was formed. Members joined: 1 2"
+RING = "corosync[5]: [TOTEM ] A new membership ({}) was formed. Members {}"
+LRM = "pve1 pve-ha-lrm[7]:"
+CRM = "pve1 pve-ha-crm[8]:"
+GUEST_STARTED = f"00:00 {LRM} service status vm:100 started"
 
 
 def open_subset(recording: str, pattern: str) -> Inputs:
@@ -256,3 +262,115 @@ def test_link_that_comes_up_after_a_much_later_boot_ends_an_isolation() -> None:
     timeline = replay(*lines, RESET, *boot, *ups, "46:00 pve1 pmxcfs[6]: [dcdb] notice: all data is up to date")
     (isolation,) = (event.body for event in timeline if getattr(event.body, "silence_kind", "") == "cut off")
     assert not isolation.is_ongoing_at(timeline[len(timeline) - 1].time_ns)
+
+
+def log_removal(host: str, ring_id: str, nodes: str) -> list[str]:
+    failure = f"corosync[5]: [TOTEM ] Failed to receive the leave message. failed: {nodes}"
+    return [f"00:00 {host} {RING.format(ring_id, f'left: {nodes}')}", f"00:00 {host} {failure}"]
+
+
+@pytest.mark.parametrize("nodes", ["2", "3 4"])
+def test_even_split_without_a_member_list_blames_neither_side(nodes: str) -> None:
+    assert "silent" not in draw_lanes(replay(*log_removal("oak", "1.d", nodes)))
+
+
+def test_ring_ids_show_that_a_removed_node_kept_running() -> None:
+    lines = *log_removal("pve1", "1.d", "3"), *log_removal("pve2", "1.d", "3"), *log_removal("pve3", "3.d", "1 2")
+    lanes = draw_lanes(replay(*lines))
+    assert "isolated" in lanes
+    assert "silent" not in lanes
+
+
+def test_host_is_not_assumed_to_be_the_representative() -> None:
+    assert "assumed to be node 1" not in draw_cluster(replay(*log_removal("pve2", "1.d", "3")), 0)
+
+
+def test_host_that_joins_with_all_of_its_peers_appears_once() -> None:
+    assert "has 3 nodes" in draw_cluster(replay(f"00:00 pve2 {RING.format('1.9', 'joined: 1 2 3')}"), 0)
+
+
+def test_member_list_of_a_peer_applies_to_the_same_membership() -> None:
+    ring, members = RING.format("1.9", "joined: 3"), "corosync[5]: [QUORUM] Members[3]: 1 2 3"
+    timeline = replay(f"00:00 pve1 {ring}", f"00:00 pve2 {ring}", f"00:00 pve2 {members}")
+    assert "members unknown" not in draw_cluster(timeline, 0)
+
+
+def test_synchronization_of_the_same_members_ends_the_gather_state() -> None:
+    sync = "pve1 corosync[5]: [QUORUM] Sync members[3]: 1 2 3"
+    timeout = "pve1 corosync[5]: [TOTEM ] A processor failed, forming new configuration."
+    assert "gather" not in draw_cluster(replay(f"00:00 {sync}", f"00:20 {timeout}", f"00:21 {sync}"), 21)
+
+
+def test_removed_node_is_not_silent_after_its_link_comes_up() -> None:
+    timeline = replay(*log_removal("pve1", "1.d", "3"), "00:30 pve1 corosync[5]: [KNET  ] rx: host: 3 link: 0 is up")
+    assert "≈ silent" in draw_cluster(timeline, 20)
+    assert "≈ silent" not in draw_cluster(timeline, 30)
+
+
+def test_stop_without_quorum_is_shown_before_its_exit_line() -> None:
+    lines = (
+        "[QUORUM] This node is within the non-primary component and will NOT provide any services.",
+        "[QUORUM] Members[1]: 1",
+        "[MAIN  ] Node was shut down by a signal",
+    )
+    assert "≈ stopped" in draw_cluster(replay(*(f"00:00 pve1 corosync[5]: {line}" for line in lines)), 0)
+
+
+def test_log_of_pmxcfs_shows_the_loss_and_the_return_of_a_peer() -> None:
+    line = "pve1 pmxcfs[6]: [dcdb] notice: members: 1/6, 2/7"
+    timeline = replay(f"00:00 {line}, 3/8", f"00:20 {line}", f"00:40 {line}, 3/8")
+    assert "don't show corosync's membership" in draw_cluster(timeline, 0)
+    assert "loses node 3" in draw_lanes(timeline)
+    assert "sees node 3 again" in draw_lanes(timeline)
+
+
+def test_node_that_the_master_misses_is_shown_before_it_is_fenced() -> None:
+    assert "can't see pve3" in draw_lanes(replay(f"00:00 {CRM} node 'pve3': state changed from 'online' => 'unknown'"))
+
+
+def test_recovery_without_its_outage_shows_the_new_node() -> None:
+    line = f"00:00 {CRM} recover service 'vm:100' from fenced node 'pve3' to node 'pve2'"
+    assert "assigned to pve2" in draw_lanes(replay(line))
+
+
+def test_log_of_the_crm_shows_that_quorum_has_returned() -> None:
+    lines = f"00:00 {CRM} status change slave => wait_for_quorum", f"00:30 {CRM} status change wait_for_quorum => slave"
+    assert "pve1 has quorum" in draw_cluster(replay(*lines), 30)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "unable to start service vm:100",
+        "status change startup => wait_for_agent_lock",
+        "status change active => lost_agent_lock",
+    ],
+)
+def test_guest_that_might_have_stopped_is_not_shown_as_running(line: str) -> None:
+    timeline = replay(GUEST_STARTED, f"00:20 {LRM} {line}", f"02:00 {LRM} starting server")
+    assert "● VM 100" in draw_cluster(timeline, 10)
+    assert "● VM 100" not in draw_cluster(timeline, 120)
+
+
+def test_new_lrm_has_not_armed_the_watchdog() -> None:
+    change = f"{LRM} status change"
+    timeline = replay(f"00:00 {change} wait_for_agent_lock => active", f"00:50 {change} startup => wait_for_agent_lock")
+    assert "armed" not in draw_cluster(timeline, 50)
+
+
+def test_second_removal_is_shown_although_the_rejoin_is_missing() -> None:
+    line = log_removal("oak", "1.d", "2")[1]
+    timeline = replay(line, line.replace("00:00", "00:40"))
+    assert "just now" in draw_cluster(timeline, 40)
+    assert "silent" not in draw_lanes(timeline)
+
+
+def test_first_membership_shows_that_a_fenced_node_has_booted() -> None:
+    expiry = "00:00 pve3 watchdog-mux[4]: client watchdog expired - disable watchdog updates"
+    assert "booted" in draw_lanes(replay(expiry, f"00:40 pve3 {RING.format('3.12', 'joined: 3')}"))
+
+
+def test_departure_that_the_next_synchronization_repeats_is_shown_once() -> None:
+    lists = "members[2]: 1 2", "left[1]: 3", "members[3]: 1 2 3", "joined[1]: 3", "left[1]: 3"
+    timeline = replay(*(f"00:00 pve1 corosync[5]: [QUORUM] Sync {each}" for each in lists))
+    assert "left and rejoined" not in draw_lanes(timeline)

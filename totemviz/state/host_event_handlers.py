@@ -381,6 +381,8 @@ def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemRep
         state.sync_hang_ns = event.time_ns
     if body.finding == PMXCFS_MISSING_FINDING and event.node in state.nodes:
         outdated_facts.mark_pmxcfs_missing(state.nodes[event.node], is_down=body.is_daemon_down)
+    if body.finding == START_FAILED_FINDING:  # The logs might not show that the guest had stopped.
+        update_guest(state, body.guest, runs_on=())
     guest = state.guests.get(body.guest) or GuestSnapshot(body.guest)
     # A guest can keep running if it is frozen, can't migrate, or is in the error state.
     is_down = body.finding == START_FAILED_FINDING or guest.stop_reason or guest.problem or guest.is_being_recovered
@@ -397,6 +399,8 @@ def on_host_link_changed(state: ClusterData, event: ev.Event, body: ev.HostLinkC
         state.best_links[event.node, body.host] = body.link
     else:
         state.host_links[event.node, body.host, body.link] = event
+    if state.is_from_logs and body.change == "up" and body.host in state.nodes:
+        outdated_facts.apply_restored_link(state, state.nodes[body.host], event.time_ns)
 
 
 def on_qdevice_voted(state: ClusterData, event: ev.Event, body: ev.QdeviceVoted) -> None:

@@ -58,6 +58,8 @@ class MembershipChanges:
         self.departed: set[int] = set()
         self._former_members: set[int] = set()
         self._first_joined_ns: dict[int, int] = {}
+        self._last_losses: dict[int, set[int]] = {}
+        """The nodes that left in each node's last logged membership."""
         self._cluster: set[int] = set()
         """The simulation's initial nodes, plus any added nodes that have since joined the cluster."""
 
@@ -66,6 +68,7 @@ class MembershipChanges:
         members = set(body.members)
         if state.is_simulated or (state.is_from_logs and not event.inferred):
             self._add_unnoticed_departure(state, event.node, body)
+        self._add_unlogged_rejoins(state, event.node, set(body.left) - members)
         # A node that resumes after a pause lists its peers as both failed and joined.
         gone = set(body.left) - members - self.departed
         failed = gone.intersection(body.unannounced)
@@ -121,6 +124,14 @@ class MembershipChanges:
         if body.joined[1:] and any(node.unseen_absence for key, node in state.nodes.items() if key in rejoined):
             return {*(rejoined if body.left else body.members)} - {*body.joined}  # Peers might have rejoined earlier.
         return rejoined
+
+    def _add_unlogged_rejoins(self, state: ClusterState, nodeid: int, lost: set[int]) -> None:
+        """Count a node as rejoined if a log loses it twice in a row and its state in between is unknown."""
+        if not state.is_from_logs:
+            return
+        repeated = lost & self._last_losses.get(nodeid, set()) & state.nodes.keys()
+        self.departed -= {each for each in repeated if not (state.nodes[each].state or state.nodes[each].state_text)}
+        self._last_losses[nodeid] = lost
 
     def _add_unnoticed_departure(self, state: ClusterState, nodeid: int, body: MembershipInstalled) -> None:
         """Count a former member as departed if it has restarted, and no node is left that would remove it."""

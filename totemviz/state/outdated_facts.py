@@ -62,6 +62,12 @@ def apply_lost_link(state: ClusterData, node: NodeSnapshot, time_ns: int) -> Non
         forget_witnessed(state, node, time_ns)
 
 
+def apply_restored_link(state: ClusterData, peer: NodeSnapshot, time_ns: int) -> None:
+    """Forget that a removed node is silent, because a link comes up only if its corosync answers."""
+    if peer.state_text == REMOVED and peer.get_silence(time_ns) == "gone":
+        end_silence(state, peer, time_ns)
+
+
 def _forget_absences(state: ClusterData, witness: NodeSnapshot, time_ns: int, seen: tuple[int, ...] = ()) -> None:
     """Forget that nodes without a log are absent, if only the log of `witness` would have shown their return."""
     peers = [peer for peer in state.nodes.values() if peer is not witness and peer.info.nodeid not in seen]
@@ -169,6 +175,8 @@ def apply_captured_gather(state: ClusterData, event: ev.Event, body: StateEntere
 def apply_log_gap(state: ClusterData, event: ev.Event) -> None:
     """Forget what a node's own log has shown, because the lines that would show the next change are missing."""
     node = state.get_or_add_node(event)
+    if node.ha_lock == "lost":  # The watchdog might have reset the node.
+        forget_guests(state, event.node)
     forget_ha(node)
     forget_corosync(state, node)
     forget_missing_pmxcfs(node)
@@ -179,11 +187,13 @@ def apply_log_gap(state: ClusterData, event: ev.Event) -> None:
     node.pmxcfs_alive = node.has_pmxcfs_traffic = False
     if any(other.members and not other.is_inferred for other in state.nodes.values()):
         return
-    # No log would show the return of a node that is silent or fenced.
+    # No log would show the return of a node that is silent, removed, or fenced.
     if node.is_fenced:
         forget_host(state, node, event.time_ns)
     for peer in state.nodes.values():
         end_silence(state, peer, event.time_ns)
+        if peer.state_text == REMOVED:
+            forget_membership(state, peer, event.time_ns)
 
 
 def apply_planned_stop(state: ClusterData, event: ev.Event, body: ev.ProblemReported) -> None:
@@ -196,7 +206,7 @@ def apply_planned_stop(state: ClusterData, event: ev.Event, body: ev.ProblemRepo
         forget_membership(state, node, event.time_ns)
         forget_corosync(state, node)
         end_silence(state, node, event.time_ns)
-    elif body.lane == "corosync" and not (node.state or node.state_text or event.inferred):
+    if body.lane == "corosync" and not (node.state or node.state_text or event.inferred):
         forget_membership(state, node, event.time_ns, STOP_LOGGED)
 
 
@@ -217,8 +227,14 @@ def apply_guest_request(state: ClusterData, body: ev.HaStateChanged) -> None:
 
 
 def apply_lrm_state(state: ClusterData, event: ev.Event, body: ev.LrmStateChanged) -> None:
-    """Forget the guests of a node whose LRM becomes idle, unless the master's log shows whether they have moved."""
-    is_idle = body.old == "active" and body.new in ("maintenance", "wait_for_agent_lock")
+    """Forget the guests of a node whose LRM becomes idle, unless the master's log shows whether they have moved.
+
+    If an LRM starts, forget that the previous one had armed the watchdog.
+    """
+    node = state.get_or_add_node(event)
+    if body.old == "startup" and node.watchdog and node.watchdog.state == "armed" and node.watchdog.reset_ns < 0:
+        node.watchdog = None
+    is_idle = body.old in ("active", "startup") and body.new in ("maintenance", "wait_for_agent_lock")
     if is_idle and not any(node.crm_state == "master" for node in state.nodes.values()):
         forget_guests(state, event.node)
 

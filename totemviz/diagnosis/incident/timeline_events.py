@@ -22,6 +22,7 @@ from totemviz.diagnosis.incident.rules.pmxcfs import find_late_sync_members, fin
 from totemviz.diagnosis.incident.rules.start_failures_and_exits import measure_corosync_uptime_ms
 from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
+    HA_LOCK_S,
     INCIDENT_S,
     QDEVICE_VOTE_S,
     REACTION_S,
@@ -60,6 +61,7 @@ from totemviz.logcatalog.phrases import phrases
 from totemviz.pmxcfs.effects import DfsmModeChanged
 from totemviz.replay.logs import CAPTURE_GAP, NO_TIME, PMXCFS_SILENT, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents, to_ring_id
+from totemviz.replay.logs.group_departures import find_common_group, find_group_departures
 from totemviz.replay.logs.guest_outages import find_last_contact_ns
 from totemviz.replay.logs.node_history import HostLog
 from totemviz.replay.logs.node_ids_and_timeouts import infer_timeouts_ms
@@ -147,6 +149,8 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
         _add_brief_pmxcfs_stops(episodes, host)
         add_takeovers_after_clean_stops(episodes, host)
         add_slow_loops(episodes, host)
+        _add_missed_nodes(episodes, host)
+    _add_group_departures(episodes)
     _add_ring_id_gaps(episodes, findings)
     episodes.events.add_remaining_exits()
     episodes.link_causes()
@@ -418,6 +422,15 @@ def _link_stops_without_leave_message(episodes: EpisodeBuilder, host: HostLog) -
                         effect.cause = effect.cause or cause
 
 
+def _add_missed_nodes(episodes: EpisodeBuilder, master: HostLog) -> None:
+    """Add the silence of each node that the HA master misses, if neither corosync's log nor another event shows it."""
+    for line in () if episodes.history.latest_ring else master.select(*catalog.HA_NODE_STATE):
+        node, time_ns = episodes.events.find_node_id(line.values[0]), episodes.events.locate(line)[0]
+        onset = episodes.find_onset(node, time_ns - INCIDENT_S * SECOND, time_ns + HA_LOCK_S * SECOND)
+        if line.values[1:3] == ("online", "unknown") and onset is None:
+            episodes.add_silence(Finding(line.values[:1], [line]), (node,), "missed")
+
+
 def _add_pause(episodes: EpisodeBuilder, finding: Finding) -> None:
     nodes = episodes.find_node_ids(finding)
     if not nodes or not (finding.earlier_ms or finding.evidence[0].template == TOKEN_DELAYED):
@@ -624,6 +637,20 @@ def _add_brief_pmxcfs_stops(episodes: EpisodeBuilder, host: HostLog) -> None:
             is_restart = start is not None and start.time_ns - stop.time_ns <= REACTION_S * SECOND
             for card in episodes.create_cards(Finding((host.name,), [stop], kind="pmxcfs_stopped")):
                 card.body = _PMXCFS_RESTARTED if is_restart else replace(card.body, is_harmless=True)
+
+
+def _add_group_departures(episodes: EpisodeBuilder) -> None:
+    """Add cards for a peer that leaves and rejoins the member list of pmxcfs, if the logs show no other problem."""
+    events = episodes.events
+    names = {node: name for name, node in events.node_ids.items() if episodes.history.names.get(str(node)) == name}
+    for node, line in () if any(episodes.by_finding.values()) else find_group_departures(episodes.history):
+        host, peer = episodes.history.find_host(line.node), names.get(node, f"node {node}")
+        end = find_common_group(host, node, line) if host else None
+        for entry, summary in ((line, f"loses {peer}"), (end, f"sees {peer} again")):
+            if entry is not None:
+                text = f"pmxcfs on {{node}} {summary}"
+                body = ev.ProblemReported("group_changed", "{node} pmxcfs", summary, "", entry is end, description=text)
+                events.add(entry, events.node_ids[line.node], body)
 
 
 def _add_lost_write(episodes: EpisodeBuilder, finding: Finding) -> None:

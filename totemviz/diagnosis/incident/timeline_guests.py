@@ -49,6 +49,7 @@ def add_guest_events(episodes: EpisodeBuilder) -> None:
     Call this after the failures and the boots of the nodes have been added.
     """
     _add_guest_outages(episodes)
+    _add_undated_recoveries(episodes.events)
     _add_double_starts(episodes)
     _add_guests_of_silent_nodes(episodes)
     _add_possible_recoveries(episodes.events)
@@ -92,6 +93,17 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
             starts = [events.add_at(outage.until_ns, len(events.drafts), target, ev.GuestStarted(outage.guest))]
         for start in starts if outage.cause is OutageCause.NODE else ():
             start.cause = _find_cause_of_restart(events, outage, start, boots)
+
+
+def _add_undated_recoveries(events: LogEvents) -> None:
+    """Add the assignment of each recovered guest to its new node, if the logs show neither the outage nor the start."""
+    shown = {outage.guest for outage in find_guest_outages(events.history)}
+    shown |= {line.values[0] for line in events.history.iter_entries(*catalog.GUEST_STARTED)}
+    shown |= {_get_guest(failure.body) for failure in _iter_failed_starts(events)}
+    for line in events.history.iter_entries(*catalog.GUEST_RECOVERED):
+        if line.values[0] not in shown:
+            time_ns, target = events.locate(line)[0], events.find_node_id(line.values[2])
+            events.add_at(time_ns, len(events.drafts), target, ev.GuestStarted(line.values[0]))
 
 
 def _link_recoveries(

@@ -91,6 +91,8 @@ class _RecoveryTracker:
     def _note_membership(self, draft: DraftEvent, body: MembershipInstalled) -> None:
         if body.joined and len(body.members) > 1:
             self._note_join(draft, body)
+        elif draft.node in body.joined and draft.node in self._offline:  # A node lists itself only when it starts.
+            self._add_missing_boot(draft.node, draft)
         removals = dict.fromkeys(body.unannounced, draft) | self._removals
         self._removals = {node: removal for node, removal in removals.items() if node not in body.members}
 

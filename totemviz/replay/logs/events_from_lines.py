@@ -456,8 +456,9 @@ class _LineReader:
         node, ring_id = self._events.node_ids[host.name], to_ring_id(ring)
         if self._are_ring_ids_decimal and ring_id.rep:
             ring_id = _DecimalRingId(ring_id.rep, ring_id.seq)
-        joined, left, members = map(self._find_node_ids, (ring.joined, ring.left, ring.members or ()))
-        is_listed = ring.members is not None and len(members) >= (ring.size or 0)
+        listing = self._find_member_list(ring)
+        joined, left, members = map(self._find_node_ids, (ring.joined, ring.left, listing.members or ()))
+        is_listed = listing.members is not None and len(members) >= (listing.size or 0)
         unannounced = self._find_node_ids(ring.unannounced or self._find_failures_in_other_logs(ring))
         if ring.ring_id is None:
             joined, left = joined or self._find_new_members(ring), left or unannounced
@@ -480,6 +481,12 @@ class _LineReader:
             host.name not in self._with_known_members,
         )
         yield StateEntered("OPERATIONAL", ev.UNKNOWN, "", ring_id, members, ()), False
+
+    def _find_member_list(self, ring: RingChange) -> RingChange:
+        """Return the same membership change from another log if only that log lists the members, or else `ring`."""
+        hosts = self._hosts.values() if ring.ring_id and not ring.members else ()
+        others = (other for host in hosts for other in host.rings.find_within(ring.time_ns, 1, 1))
+        return next((other for other in others if other.ring_id == ring.ring_id and other.members), ring)
 
     def _find_failures_in_other_logs(self, ring: RingChange) -> set[str]:
         """Return the departed nodes that other logs report as failed, if this log lacks the lines that would say so."""
@@ -529,7 +536,8 @@ class _LineReader:
         announcement = next((entry for entry in ring.entries if entry.template in catalog.NEW_RING), None)
         known = self._members[ring.host] if ring.host in self._with_known_members else ()
         is_new_list = ring.members and self._find_node_ids(ring.members) != known
-        is_change = ring.left or ring.joined or ring.unannounced or is_new_list
+        is_new_ring = ring.entries[0].template in catalog.SYNC_MEMBERS
+        is_change = ring.left or ring.joined or ring.unannounced or is_new_list or is_new_ring
         return announcement or (ring.entries[0] if is_change else None)
 
     def _find_new_members(self, ring: RingChange) -> tuple[int, ...]:

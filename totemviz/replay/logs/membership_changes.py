@@ -81,6 +81,11 @@ class RingChange(msgspec.Struct):
         return "" if match is None else match["address"] or str(int(match["node"], 16))
 
     @property
+    def known_members(self) -> frozenset[str]:
+        """The IDs of all members if a line lists them, or else of the representative and the nodes that joined."""
+        return self.members or self.joined.union(filter(str.isdecimal, [self.representative]))
+
+    @property
     def seq(self) -> int:
         """The ring's sequence number, or 0 if it is unknown."""
         match = _RING_ID.fullmatch(self.ring_id or "")

@@ -34,6 +34,8 @@ _LINK_FAILURES = (*catalog.LINK_DOWN, *catalog.NO_ACTIVE_LINKS)
 _LINK_DETECTION_S, _HA_DETECTION_S = 5, 90
 """The time by which the other end of a link, or the HA master, can report the same failure later."""
 _MAX_COMPARED_FAILURES = 20
+_MAX_COUNTED_ID = 255
+"""A higher node ID was probably derived from an address, so it doesn't suggest that the lower IDs are in use."""
 
 
 def assign_node_ids(history: LogHistory) -> dict[str, int]:
@@ -73,21 +75,40 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
     for name, node in _iter_numbered_pairs(hosts, suffixes, offsets):
         candidates[name] += _list_possible_ids(hosts[name], [node], include_unlikely=True)
         assign(name, node)
+        if node not in known and _might_have_unlogged_id(history, hosts[name], int(node)):
+            numbers.setdefault(name, int(node))
+            known.add(node)
     # A host is certainly one of its memberships' nodes.
     assign_by_elimination([host.name for host in history.hosts if host.rings])
     for name, node in _iter_coinciding_failures(history):
         assign(name, node)
     if sum(host is not None for host in hosts.values()) == len(ids) > 1:  # Each node seems to have a log.
         assign_by_elimination([host.name for host in history.hosts if host.mentioned_ids])
-    statuses = history.get_outputs(QuorumStatus)
-    if list(hosts) == [""] and len(statuses) == 1 and is_node_id(statuses[0].local_id):
-        numbers.setdefault("", int(statuses[0].local_id))  # A log without a host name comes with that host's status.
+    numbers = _find_id_in_status(history, list(hosts)) | numbers
     for name, node in _iter_healthy_pairs(history, candidates):
         assign(name, node)
     numbers |= {f"node {node}": int(node) for node in unnamed}
     for name in sorted(hosts, key=lambda name: (suffixes.get(name, 0), name)):
         numbers.setdefault(name, max(numbers.values(), default=0) + 1)
     return numbers
+
+
+def estimate_node_count(history: LogHistory) -> int:
+    """Return the cluster size that the node IDs in the logs suggest. IDs usually count up from 1."""
+    numbers = (round(parse_number(node)) for node in history.ids)
+    return max([len(history.ids), *(number for number in numbers if number <= _MAX_COUNTED_ID)])
+
+
+def _might_have_unlogged_id(history: LogHistory, host: HostLog | None, nodeid: int) -> bool:
+    """Return whether a host might have an ID that no line mentions, because its memberships have no member lists."""
+    has_no_lists = bool(host and host.rings and not find_candidate_node_ids(host))
+    return has_no_lists and 0 < nodeid < estimate_node_count(history)
+
+
+def _find_id_in_status(history: LogHistory, names: list[str]) -> dict[str, int]:
+    """Return {"": ID} if the only log has no host name and comes with that host's status, or else {}."""
+    ids = [status.local_id for status in history.get_outputs(QuorumStatus)]
+    return {"": int(ids[0])} if names == [""] and len(ids) == 1 and is_node_id(ids[0]) else {}
 
 
 def _find_captured_hosts(history: LogHistory) -> dict[str, int]:
@@ -214,6 +235,8 @@ def _list_possible_ids(host: HostLog | None, unnamed: list[str], *, include_unli
         is_configuring = host.select(*catalog.UDPU_MEMBER_ADDED).has_any_within(ring.time_ns, 1, 0)
         if include_unlikely or is_configuring or host.is_starting(ring.time_ns, 1):
             started |= ring.joined
+    if include_unlikely and len(host.mentioned_ids) > 2 and host.rings and host.rings[0].joined == host.mentioned_ids:
+        started |= host.mentioned_ids  # A node that finds its peers immediately lists them together with itself.
     peers = {node for ring in host.rings for node in ring.left}.union(
         entry.values[0] for entry in host.iter_entries(*_LINK_FAILURES)
     )

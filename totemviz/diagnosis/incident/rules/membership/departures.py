@@ -290,7 +290,7 @@ def did_node_keep_running(history: LogHistory, node: str, ring: RingChange) -> b
             start = host.starts.find_first_since(ring.time_ns)
             if start is not None and start.time_ns <= other.time_ns:
                 break  # A new process formed this membership.
-            apart = node in (other.members or ()) and (other.members or frozenset()).isdisjoint(stayed)
+            apart = node in other.known_members and other.known_members.isdisjoint(stayed)
             lost = apart and other.gone and not host.is_starting(other.time_ns, REACTION_S)
             # This is an earlier ring that contained both nodes.
             together = bool(other.members and ring.members) and not apart

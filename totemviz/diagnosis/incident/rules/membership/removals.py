@@ -29,6 +29,7 @@ from totemviz.diagnosis.incident.rules.ring_instability import (
     PAUSE_MESSAGES,
 )
 from totemviz.diagnosis.incident.time_windows import (
+    INCIDENT_S,
     REACTION_S,
     SAME_MOMENT_S,
     SETTLING_S,
@@ -41,6 +42,7 @@ from totemviz.replay.logs import CAPTURE_GAP, NO_TIME, TOKEN_DELAYED
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, TypedNodeDeletionCommand
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
+from totemviz.replay.logs.node_ids_and_timeouts import estimate_node_count
 from totemviz.units import MS, SECOND
 
 _SILENCE_CASES = {"ended": "new_process", "silent": "answered_again", "gone": "went_silent", "cut off": "heard_nothing"}
@@ -95,14 +97,23 @@ def _classify_vanished_node(
     return "crashed" if rejoin.has_restarted else "kept_running", {"until": rejoin.entry}
 
 
+def _might_be_isolated(history: LogHistory, host: HostLog, ring: RingChange, lost: frozenset[str]) -> bool:
+    """Return whether a node is alone or, if no line lists the members, nothing suggests that it is in the majority."""
+    if ring.size is not None:
+        return ring.size == 1
+    is_master = host.select(*catalog.HA_NODE_STATE).has_any_within(ring.time_ns, 0, INCIDENT_S)  # That needs quorum.
+    return len(history.hosts) == 1 and estimate_node_count(history) <= 2 * len(lost) and not is_master
+
+
 def _make_vanished_finding(
     history: LogHistory, host: HostLog, ring: RingChange, dead: frozenset[str], earlier_ms: float
 ) -> Finding:
     """Create the finding for nodes that dropped out of a membership, including what became of them."""
     outcomes = [_classify_vanished_node(history, node, ring) for node in sorted(dead)]
     cases = {case for case, _ in outcomes}
-    if ring.size == 1 and "crashed" not in cases and not any(map(history.find_host, dead)):
-        cases = {"only_peer"}  # Two nodes look the same to each other, whichever of them has the fault.
+    has_no_log = not any(map(history.find_host, dead))
+    if has_no_log and "crashed" not in cases and _might_be_isolated(history, host, ring, ring.gone | dead):
+        cases = {"only_peer"}  # The two sides look the same to each other, whichever of them has the fault.
     if not is_unannounced(history, host, ring) or is_immediate(history, host, ring):
         cases = {"reason_unknown"}
     return make_finding(
@@ -110,7 +121,7 @@ def _make_vanished_finding(
         ring.entries,
         cases.pop() if len(cases) == 1 else "",
         outcomes[0][1] if len(outcomes) == 1 else {},
-        has_no_log=not any(map(history.find_host, dead)) or None,
+        has_no_log=has_no_log or None,
         observer=[host.name],
         earlier_ms=earlier_ms,
     )
@@ -132,7 +143,9 @@ def _find_late_pauses(history: LogHistory, host: HostLog, ring: RingChange, dead
 
 
 def _ends_removal(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
-    """Return whether the peer that seems to leave and rejoin in `ring` is known to have removed `host` instead."""
+    """Return whether the peer that seems to leave and rejoin in `ring` had already left, or had removed `host`."""
+    if ring.ring_id is None and any(new is ring and ring.returned <= old.gone for old, new in pairwise(host.rings)):
+        return True  # "Sync left" repeats the departures since the last completed synchronization.
     peer = history.find_host(min(ring.returned))
     return peer is not None and any(
         later.ring_id == ring.ring_id and host.local_id in earlier.gone for earlier, later in pairwise(peer.rings)
