@@ -30,7 +30,7 @@ from totemviz.replay.logs import read_logs
 from totemviz.replay.logs.events_from_lines import LogEvents
 from totemviz.replay.logs.line_reader import LogError
 from totemviz.replay.logs.node_names import build_history
-from totemviz.replay.logs.to_timeline import find_first_anomaly, merge_capture_with_logs
+from totemviz.replay.logs.to_timeline import estimate_log_offset_ns, find_first_anomaly, merge_capture_with_logs
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec
 from totemviz.totem import wire
@@ -174,6 +174,8 @@ def test_logs_are_merged_into_a_capture_of_the_same_period(tmp_path: Path) -> No
     assert [round(time_ns / MS) for time_ns in logged_ns] == [round(time_ns / MS) for time_ns, _ in rings]
     assert timeline[0].body.nodes[0].name == "alpha"
     assert [event.id for event in timeline] == list(range(len(timeline)))
+    of_peer = build_history(read_logs([tmp_path / "log"]), {"9": "alpha"})
+    assert estimate_log_offset_ns(recording.notable_events, capture[0].body.epoch_ns, of_peer) == 2 * 3600 * 1000 * MS
     (tmp_path / "log").write_text(re.sub(r"T(\d\d)", "T00", "".join(lines)).replace("(1.", "(7."))
     unrelated = build_history(read_logs([tmp_path / "log"]), {"1": "alpha"})
     with pytest.raises(LogError, match="are from different times"):

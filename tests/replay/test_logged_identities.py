@@ -315,3 +315,11 @@ def test_no_part_of_a_startup_separates_the_host_from_its_id(tmp_path: Path, sta
 def test_host_is_the_first_node_to_join_after_it_configures_its_peers(tmp_path: Path) -> None:
     timeline = open_lines(tmp_path, *(f"00 oak {line}" for line in OLD_STARTUP[1:4]))
     assert list_names(timeline) == ["node 1", "oak", "node 3"]
+
+
+def test_pmxcfs_log_without_host_names_belongs_to_the_node_that_it_names(tmp_path: Path) -> None:
+    (tmp_path / "debug.log").write_text(
+        "1797524844.271478 [main] notice: resolved node name 'pve2' to '10.0.0.2' for default node IP address\n"
+        "1797524844.425280 [status] notice: node has quorum\n"
+    )
+    assert list_names(open_files(tmp_path / "debug.log").timeline) == ["pve2"]

@@ -171,6 +171,8 @@ def _fill_node_names(entries: list[LogEntry], file_stats: list[ParseStats]) -> N
     for number, stats in enumerate(file_stats):
         name = Path(stats.path).name
         nodes_in_file = {entry.node for entry in entries if entry.file == number and entry.node}
+        starts = (entry for entry in entries if entry.file == number and entry.template in catalog.PMXCFS_STARTS)
+        nodes_in_file = nodes_in_file or {start.values[0] for start in starts}  # pmxcfs logs the name of its node.
         named = next((node for node in nodes if node in name), None)
         if named is None and (match := _NODE_IN_FILE_NAME.search(name)) is not None and len(file_stats) > 1:
             named = match["node"]

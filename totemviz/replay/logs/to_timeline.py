@@ -26,7 +26,6 @@ from totemviz.replay.logs.log_gaps import find_log_gaps, find_unlogged_departure
 from totemviz.replay.logs.merge_files import explain_why_logs_are_unusable
 from totemviz.replay.logs.node_history import LogHistory
 from totemviz.replay.logs.node_ids_and_timeouts import (
-    assign_node_ids,
     derive_timeouts_ms,
     describe_nodes,
     has_known_timeouts,
@@ -513,18 +512,17 @@ def estimate_log_offset_ns(capture_events: Iterable[ev.Event], epoch_ns: int, hi
         history: The logs.
     """
     formed = {
-        (event.node, event.body.ring_id): event.time_ns
+        event.body.ring_id: event.time_ns
         for event in capture_events
         # A membership without any change formed before the capture began, so the capture doesn't show when.
         if isinstance(event.body, MembershipInstalled) and (event.body.joined or event.body.left)
         if event.body.members[1:]  # A single node sends no token, so the time of its membership is only estimated.
     }
-    nodes = assign_node_ids(history)
     differences_ns = [
         ring.time_ns - epoch_ns - time_ns
         for host in history.hosts
         for ring in host.rings
-        if (time_ns := formed.get((nodes[host.name], to_ring_id(ring)))) is not None and ring.time_ns != NO_TIME
+        if (time_ns := formed.get(to_ring_id(ring))) is not None and ring.time_ns != NO_TIME
     ]
     if not differences_ns:
         zoned = (entry for entry in history.logs.entries if entry.channel != CAPTURE_CHANNEL)
