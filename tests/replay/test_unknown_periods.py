@@ -178,3 +178,37 @@ def test_membership_is_unknown_while_the_ring_id_jumps(formed: str) -> None:
     )
     assert not any(node.members for node in fold(timeline, 60 * SECOND).nodes.values())
     assert fold(timeline).nodes[1].members == (1, 2)
+
+
+@pytest.mark.parametrize("time_s", [2, 4])
+def test_reconnecting_pmxcfs_is_not_mistaken_for_a_new_process(time_s: int) -> None:
+    timeline = _replay_lines(
+        "00:00 pve1 pmxcfs[1]: [dcdb] crit: cpg_initialize failed: 2",
+        "00:01 pve1 corosync[2]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up",
+        "00:03 pve1 pmxcfs[1]: [dcdb] notice: start cluster connection",
+        "00:06 pve1 pmxcfs[1]: [dcdb] notice: all data is up to date",
+    )
+    state = fold(timeline, time_s * SECOND)
+    assert read_pmxcfs(state, state.nodes[1]).status is not Status.CONNECTING
+
+
+def test_membership_is_unknown_after_its_only_witness_goes_silent() -> None:
+    timeline = _replay_lines(
+        "00:00 pve1 corosync[2]: [QUORUM] Members[1]: 1",
+        "00:01 pve1 corosync[2]: [TOTEM ] A new membership (1.9) was formed. Members joined: 2 3",
+        "00:01 pve1 corosync[2]: [QUORUM] Members[3]: 1 2 3",
+        "02:00 pve2 pve-ha-crm[3]: node 'pve1': state changed from 'online' => 'unknown'",
+        "03:00 pve2 pve-ha-crm[3]: node 'pve1': state changed from 'unknown' => 'fence'",
+    )
+    assert not fold(timeline).nodes[2].members
+
+
+def test_log_that_shows_a_split_has_no_gap_when_the_other_side_drops_its_node() -> None:
+    timeline = _replay_lines(
+        "00:00 pve1 corosync[2]: [QUORUM] Members[3]: 1 2 3",
+        "00:00 pve3 pmxcfs[7]: [dcdb] notice: members: 1/5, 2/6, 3/7",
+        "00:20 pve1 corosync[2]: [TOTEM ] A new membership (1.d) was formed. Members left: 3",
+        "00:20 pve1 corosync[2]: [QUORUM] Members[2]: 1 2",
+        "00:20 pve3 pmxcfs[7]: [dcdb] notice: members: 3/7",
+    )
+    assert fold(timeline).nodes[1].members == (1, 2)

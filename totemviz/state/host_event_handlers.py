@@ -458,6 +458,8 @@ def on_change_applied(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeAp
 def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
     """Record the mode of pmxcfs on the event's node. If it has failed, an uncommitted change stays only in memory."""
     node = state.get_or_add_node(event)
+    if body.machine == "dcdb" and not (state.is_simulated or event.inferred):
+        node.has_joined_group = True  # pmxcfs doesn't log its initial mode, so even `START` follows a connection.
     node.on_dfsm_mode_changed(event, body)
     if body.machine == "dcdb":
         node.is_sync_blocked = is_sync_blocked(state, node, event.time_ns)

@@ -127,10 +127,9 @@ def forget_host(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
 
 
 def apply_logged_silence(state: ClusterData, node: NodeSnapshot, time_ns: int, kind: ev.SilenceKind) -> None:
-    """Forget that pmxcfs is running on a silent node, because the whole host might have failed."""
+    """Forget that a silent node runs pmxcfs, and what its log has implied, because the host might have failed."""
     if kind != "cut off":
         node.pmxcfs_alive = node.has_pmxcfs_traffic = False
-    if kind == ev.STALLED:
         forget_witnessed(state, node, time_ns)
 
 

@@ -364,10 +364,10 @@ class _LineReader:
         """Return whether pmxcfs is running when corosync starts, and logs its first connection soon afterward."""
         pid, modes = self._pids.get((start.node, PMXCFS)), self._hosts[start.node].select(*_MODES)
         last = modes.find_last_before(start.time_ns)
-        return (last is None or last.pid != pid) and any(
-            line.tag == "dcdb" and _MODES[line.template] != "START" and line.pid == pid and line.follows(start)
-            for line in modes.find_within(start.time_ns, 0, _STARTUP_S)
-        )
+        own = (line for line in modes.find_within(start.time_ns, 0, _STARTUP_S) if line.pid == pid)
+        first = next((line for line in own if line.tag == "dcdb" and line.follows(start)), None)
+        # A process logs `START` only when it reconnects.
+        return (last is None or last.pid != pid) and first is not None and _MODES[first.template] != "START"
 
     def _read_quorum(self, entry: LogEntry) -> Iterator[tuple[ev.Body, bool]]:
         """Yield a change of quorum. A client's line counts only if the line from corosync is missing."""

@@ -31,14 +31,15 @@ def find_group_departures(history: LogHistory) -> list[GroupDeparture]:
     node_ids = assign_node_ids(history)
     hosts = [host for host in history.hosts if host.name in node_ids]  # The QNetd host has no ID.
     lists = {node_ids[host.name]: [*_iter_member_lists(host)] for host in hosts}
-    witnesses = {node_ids[host.name] for host in hosts if host.rings}
+    witnesses = {node_ids[host.name]: host for host in hosts if host.rings}
     found = [
         GroupDeparture(node, entry)
         for observer, own in lists.items()
         for (earlier, before), (entry, after) in pairwise(own)
-        if earlier.pid == entry.pid and observer in after and not after & witnesses
+        if earlier.pid == entry.pid and observer in after and after.isdisjoint(witnesses)
         for node in sorted(before - after)
         if not _has_noticed(lists.get(node, []), observer, entry.time_ns)
+        if not (node in witnesses and _has_removed(witnesses[node], observer, entry.time_ns))
     ]
     departures, latest_ns = [], dict[int, int]()
     for departure in sorted(found, key=lambda each: each.entry.time_ns):
@@ -132,6 +133,11 @@ def _iter_member_lists(host: HostLog, group: str = "dcdb") -> Iterator[tuple[Log
     for entry in host.iter_entries(*catalog.PMXCFS_MEMBERS):
         if members := _parse_members(entry, group):
             yield entry, members
+
+
+def _has_removed(host: HostLog, observer: int, time_ns: int) -> bool:
+    """Return whether a host's corosync logged a membership without the observer at about a time."""
+    return any(str(observer) in ring.gone for ring in host.rings.find_within(time_ns, SAME_MOMENT_S, SAME_MOMENT_S))
 
 
 def _has_noticed(lists: list[tuple[LogEntry, set[int]]], observer: int, time_ns: int) -> bool:
