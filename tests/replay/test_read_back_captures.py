@@ -353,6 +353,12 @@ def test_idle_ring_might_have_members_that_are_never_heard() -> None:
     assert "might have more nodes" in draw_cluster(read_without_knet(5, 5, "heal at=3s", after_s=3), 3)
 
 
+def test_node_that_rejoins_late_does_not_share_the_row_of_a_running_node() -> None:
+    faults = "kill node=1 at=23.1s", "partition nodes=3,1 at=25.1s", "heal at=30.1s", "restart node=1 at=42s"
+    run = capture_run(ClusterOptions(nodes=3, ha=True, fault=faults, seed=76059), 8)
+    assert re.search("node 2 +corosync", draw_lanes(run.open(Viewpoint((3,), 5, 50, has_knet=False)).timeline))
+
+
 def test_removed_node_does_not_share_the_row_of_the_running_nodes() -> None:
     assert re.search("2,4,5,6 +corosync", draw_lanes(read_without_knet(6, 5, "partition nodes=1,3 at=4s", after_s=12)))
 
