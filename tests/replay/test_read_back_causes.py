@@ -107,6 +107,7 @@ def test_isolation_ends_when_a_link_returns() -> None:
         (32401, {"window": (1, 3, 4), "last lines": (2,)}),  # Nodes return while the QNetd host is offline.
         (32409, {"corosync": (4,), "HA": (4,)}),  # A link returns, and a node begins to shut down.
         (32418, {"window": (1, 2, 4, 5)}),  # The logs end just before an added node joins.
+        (67500, {"corosync": (2,), "whole seconds": (1, 2, 3, 4, 5, 6)}),  # A rejoin fails to synchronize.
         (194001, {"gap": (1, 2, 4, 5)}),  # One log lacks the line about the missing leave message.
         (194002, {"gap": (2, 3, 4, 5)}),  # The logs break off during a synchronization.
         (194005, {"HA": (3,)}),  # A new master misses two nodes.

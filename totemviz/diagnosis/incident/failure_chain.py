@@ -13,7 +13,7 @@ from totemviz.diagnosis.incident.diagnosis import Diagnosis, is_same_incident
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 from totemviz.diagnosis.incident.rules.qdevice import has_qdevice
 from totemviz.diagnosis.incident.rules.quorum import QUORUM_GAINED_MESSAGES
-from totemviz.diagnosis.incident.time_windows import REACTION_S, SAME_MOMENT_S
+from totemviz.diagnosis.incident.time_windows import REACTION_S, SAME_MOMENT_S, get_membership_change_s
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.membership_changes import RingChange
@@ -255,7 +255,17 @@ def _find_end(diagnosis: Diagnosis, loss: Finding, node: str) -> LogEntry | None
     joins = (
         each for each in joins if not isinstance(size := each.values.get("size"), int) or 2 * size > len(history.ids)
     )
-    return next((join.first_entry for join in joins if node in history.resolve_names(join.nodes)), None)
+    joins = (each for each in joins if node in history.resolve_names(each.nodes))
+    return next((each.first_entry for each in joins if not _has_failed_to_synchronize(diagnosis, each)), None)
+
+
+def _has_failed_to_synchronize(diagnosis: Diagnosis, join: Finding) -> bool:
+    """Return whether the nodes that joined were removed again before corosync had synchronized its services."""
+    host = diagnosis.history.find_host(join.writer)
+    if host is None or (ring := host.get_ring_change(join.evidence[0])) is None or ring.completed:
+        return False
+    later = host.rings.find_within(ring.time_ns, 0, get_membership_change_s(diagnosis.history))
+    return any(each.completed and each.seq > ring.seq and ring.joined <= {*(each.unannounced or ())} for each in later)
 
 
 def _group_by_kind(findings: Iterable[Finding]) -> list[list[Finding]]:
