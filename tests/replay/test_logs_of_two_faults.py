@@ -1008,3 +1008,50 @@ def test_second_isolation_is_worded_with_regard_to_the_first() -> None:
 def test_refusals_after_a_clean_stop_of_the_services_are_not_another_fault() -> None:
     history = replay_faults(3, 50, "stop_services node=3 at=24.5s")
     assert "finding:pmxcfs_missing" not in [step.kind for step in history.steps]
+
+
+TIMEOUT = (
+    "[TOTEM ] A processor failed, forming new configuration: token timed out (3000ms), waiting 3600ms for consensus."
+)
+
+
+@pytest.mark.parametrize(("time", "is_cause"), [("00:10", True), ("00:12", False)])
+@pytest.mark.parametrize(
+    "end",
+    [
+        f"{PEER} [MAIN  ] Node was shut down by a signal",
+        "pve3 systemd[1]: corosync.service: Main process exited, code=killed, status=9/KILL",
+    ],
+)
+def test_end_of_corosync_is_not_blamed_for_a_token_that_was_already_lost(end: str, time: str, is_cause: bool) -> None:
+    history = read_history(
+        f"00:00 {PEER} [QUORUM] Members[1]: 3",
+        *PEER_ISOLATED[:2],
+        f"{time} {end}",
+        f"00:13 {COROSYNC} {TIMEOUT}",
+        *list_removal("00:17", "1.10", "1 2", 3),
+    )
+    assert [bool(step.causes) for step in history.steps if step.kind == "token_timeout"] == [is_cause]
+
+
+def test_isolation_soon_after_a_pause_is_a_separate_failure() -> None:
+    faults = "pause node=2 duration=5s at=12.7s", "fail_switch node=2 duration=40s at=22.7s"
+    inputs = export_run(ClusterOptions(nodes=4, fault=faults, seed=1), 10).open_logs([2])
+    history = History(inputs.timeline)
+    history.update()
+    timeouts = (step for step in history.steps if step.kind == "token_timeout")
+    assert [step.root.kind == "node_stalled" for step in timeouts] == [True, False]
+    assert "split" in {finding.kind for finding in inputs.diagnosis.events}
+
+
+@pytest.mark.parametrize(
+    ("change", "is_silent"), [("link: host: 3 link: 0 is down", False), ("rx: host: 3 link: 0 is up", True)]
+)
+def test_removed_node_is_not_silent_while_its_link_is_up(change: str, is_silent: bool) -> None:
+    history = read_history(
+        PEER_ISOLATED[0],
+        f"00:13 {COROSYNC} {TIMEOUT}",
+        *list_removal("00:17", "1.10", "1 2", 3),
+        f"01:20 {COROSYNC} [KNET  ] {change}",
+    )
+    assert any(step.kind == "node_silent" for step in history.steps) == is_silent

@@ -286,6 +286,8 @@ class PlotBuilder:
             data.chain.by_event[event.id] = shown[0]  # The other nodes have reported this timeout during the pause.
             self._name_nodes_if_late(shown[0], event, is_late=True)
             return
+        if not data.is_simulation and self._is_new_failure(event):
+            data.chain.close("token_timeout")
         step = data.chain.add("token_timeout", event)
         self._name_nodes_if_split(step, event)
         self._name_nodes_if_late(step, event, is_late=late_since_ns is not None)
@@ -297,6 +299,15 @@ class PlotBuilder:
         if data.source is TimelineSource.LOG and late_since_ns is None:
             data.token_waits.add_wait(since_ns, event.time_ns)
             data.token_waits.open_waits[event.node] = since_ns
+
+    def _is_new_failure(self, timeout: ev.Event) -> bool:
+        """Return whether a node has joined since the previous token timeout, and that timeout had other root causes."""
+        chain = self._data.chain
+        previous = chain.get_latest("token_timeout")
+        if previous is None or previous.last_ns >= self._settled_ns - JOIN_SETTLING_NS:
+            return False
+        causes = chain.find_causes(timeout, can_add=False)
+        return {cause.root for cause in causes} != {cause.root for cause in previous.causes}
 
     def _name_nodes_if_late(self, timeout: IncidentStep, event: ev.Event, *, is_late: bool) -> None:
         """Name the nodes on the card of a timeout that was first logged after a pause, long after the token stopped."""

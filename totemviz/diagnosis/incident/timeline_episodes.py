@@ -20,7 +20,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 from totemviz.diagnosis.incident.templates import get_finding_templates, render_finding
@@ -39,6 +39,7 @@ from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
 from totemviz.replay.logs.node_history import HostLog
 from totemviz.replay.logs.node_ids_and_timeouts import infer_timeouts_ms
+from totemviz.state.cluster_data import PLANNED_STOP_FINDING
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -180,20 +181,19 @@ class EpisodeBuilder:
         # A node's countdown depends on its own state, and not on what its peers have noticed.
         is_foreign = isinstance(effect.body, COUNTDOWN_STAGES) and draft.node != effect.node
         is_lost_lock = is_foreign and isinstance(effect.body, ev.LrmStateChanged)
-        if (is_lost_lock and isinstance(draft.body, ev.NodeFenced)) or (is_timeout and self.is_ambiguous(effect)):
+        is_other_timeout = is_timeout and (self.is_ambiguous(effect) or self.is_too_late(draft, effect))
+        if (is_lost_lock and isinstance(draft.body, ev.NodeFenced)) or is_other_timeout:
             return False
         if isinstance(draft.body, _DETECTION_EVENTS):  # `draft` and `effect` might be symptoms of the same failure.
             # These don't depend on the membership, whose change at most reveals them.
             is_earlier = finding.type.is_fault or finding.kind in ("write_lost", "qdevice_unreachable")
             return not (is_timeout or is_silence or is_foreign or is_earlier)
-        if is_timeout and isinstance(draft.body, ev.NodeSilent):  # A long-silent node has already left the ring.
+        if is_timeout and isinstance(draft.body, ev.NodeSilent):  # A long-silent node has left or rejoined since.
             has_resumed = draft.node == effect.node and 0 <= effect.time_ns - draft.body.until_ns < SECOND
-            removals = select_draft_events_between(self._memberships, draft.time_ns, effect.time_ns - SECOND)
-            left = {
-                node for each in removals if each.node == effect.node for node in get_membership_event_body(each).left
-            }
-            is_recent = has_resumed or (effect.time_ns - draft.time_ns < self.change_ns and draft.node not in left)
-            return is_recent and not self.is_late_stall(draft, effect)
+            changes = select_draft_events_between(self._memberships, draft.time_ns, effect.time_ns - SECOND)
+            own = (get_membership_event_body(each) for each in changes if each.node == effect.node)
+            is_settled = any(draft.node in body.left or (body.joined and draft.node == effect.node) for body in own)
+            return has_resumed or (effect.time_ns - draft.time_ns < self.change_ns and not is_settled)
         if is_silence and isinstance(draft.body, ev.NicChanged):  # corosync detects a failure of its NIC quickly.
             return effect.time_ns - draft.time_ns < get_window_s("failure_detection", self.history) * SECOND
         return not (is_silence and is_over_before(draft, effect.time_ns))
@@ -269,6 +269,7 @@ class EpisodeBuilder:
         links = [link.body for link in recent if link.node in body.members]
         lost = {link.host for link in links if isinstance(link, ev.HostLinkChanged) and link.change == "down"}
         kept = set(body.left) - lost if links else self._find_prompt_returns(membership)
+        kept |= self._find_linked_peers(membership) - lost
         has_lost_all = body.members[1:] and lost >= {*body.members} - {*body.joined, membership.node} | {*body.left}
         unsteady = {node for node in nodes if _has_unsteady_links(node, recent)}
         return set(nodes) if (kept if membership.node in nodes else has_lost_all) else kept | unsteady
@@ -277,6 +278,18 @@ class EpisodeBuilder:
         """Return the memberships in a period, except those in which a node starts, which its peers don't notice."""
         memberships = select_draft_events_between(self._memberships, since_ns, until_ns)
         return [draft for draft in memberships if get_membership_event_body(draft).joined != (draft.node,)]
+
+    def _find_linked_peers(self, removal: DraftEvent) -> set[int]:
+        """Return the IDs of the removed nodes whose links were still up, because these fail only during the absence."""
+        links = select_draft_events_between(self._links, removal.time_ns, removal.time_ns + FAILOVER_S * SECOND)
+        firsts = {getattr(link.body, "host", 0): link for link in reversed(links) if link.node == removal.node}
+        return {
+            node
+            for node in get_membership_event_body(removal).left
+            if (link := firsts.get(node)) and getattr(link.body, "change", "") == "down"
+            if link.time_ns - removal.time_ns > REACTION_S * SECOND
+            if (self.find_rejoin([node], removal.time_ns) or link).time_ns >= link.time_ns
+        }
 
     def _find_prompt_returns(self, removal: DraftEvent) -> set[int]:
         """Return the IDs of the removed nodes that are members again a moment later, in the same log."""
@@ -328,8 +341,12 @@ class EpisodeBuilder:
         """Return whether the token that timed out was already missing at the time of an event."""
         return timeout is not None and draft.time_ns > timeout.time_ns - self._token_ns + SECOND
 
-    def is_late_stall(self, draft: DraftEvent, timeout: DraftEvent) -> bool:
-        """Return whether an event is a stall that began too late to have caused a token timeout."""
+    def is_too_late(self, draft: DraftEvent, timeout: DraftEvent) -> bool:
+        """Return whether an event is a stop, an exit, or a stall that came too late to cause a token timeout."""
+        is_dated_exit = isinstance(draft.body, DaemonExited) and not draft.body.undated_ns
+        if is_dated_exit or getattr(draft.body, "finding", "") == PLANNED_STOP_FINDING:
+            hold_ns = self._token_ns // 5  # An idle token rests for this long.
+            return draft.time_ns > timeout.time_ns - self._token_ns + hold_ns + SECOND
         is_stall = isinstance(draft.body, ev.NodeSilent) and draft.body.silence_kind == ev.STALLED
         return is_stall and draft.time_ns > timeout.time_ns - self._token_ns // 2 + SECOND // 2
 

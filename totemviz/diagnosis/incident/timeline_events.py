@@ -418,7 +418,8 @@ def _link_stops_without_leave_message(episodes: EpisodeBuilder, host: HostLog) -
                 stop = episodes.find_onset(node, since_ns, membership.time_ns)
                 if stop is not None and isinstance(stop.body, ev.ProblemReported):
                     timeout = episodes.find_token_timeout(membership.time_ns)
-                    for cause, effect in pairwise(filter(None, (stop, timeout, membership))):
+                    is_late = timeout is not None and episodes.is_too_late(stop, timeout)
+                    for cause, effect in pairwise(filter(None, (None if is_late else stop, timeout, membership))):
                         effect.cause = effect.cause or cause
 
 
@@ -496,7 +497,7 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
     if causes and timeout is not None and episodes.is_ambiguous(timeout):
         timeout = None
     for cause in sorted(causes, key=partial(episodes.is_after_token_loss, timeout=timeout)):
-        is_late = timeout is not None and episodes.is_late_stall(cause, timeout)
+        is_late = timeout is not None and episodes.is_too_late(cause, timeout)
         is_late |= getattr(cause.body, "silence_kind", "") == "cut off" and episodes.is_after_token_loss(cause, timeout)
         episodes.add_episode(finding, [cause, None if is_late else timeout, *memberships])
     if not causes:

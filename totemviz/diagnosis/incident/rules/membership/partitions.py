@@ -40,7 +40,7 @@ from totemviz.replay.logs import TOKEN_DELAYED
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeRelativeToEntry
-from totemviz.units import MS
+from totemviz.units import MS, SECOND
 
 MIN_FAILED_COMMITS = 2
 
@@ -55,11 +55,7 @@ def detect_partition(history: LogHistory) -> Iterator[Finding]:
         for ring in host.rings:
             gone = find_unclean_leavers(history, host, ring)
             alive = frozenset(node for node in gone if did_node_keep_running(history, node, ring))
-            if host.select(*PAUSE_MESSAGES, *catalog.FAILED_TO_RECEIVE).has_any_within(
-                ring.time_ns, get_membership_change_s(history), REACTION_S
-            ):
-                continue  # This node was paused, or it left the membership on its own.
-            if not gone or has_just_resumed(history, host, ring):
+            if not gone or _has_dropped_out(history, host, ring) or has_just_resumed(history, host, ring):
                 continue
             far_side = (log for log in map(history.find_host, alive) if log is not None)
             changes = (
@@ -77,6 +73,14 @@ def detect_partition(history: LogHistory) -> Iterator[Finding]:
             ):
                 yield _make_partition_finding(history, host, ring, gone, alive)
     yield from _detect_node_stuck_outside_ring(history)
+
+
+def _has_dropped_out(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
+    """Return whether a node was paused or left on its own shortly before a change, and didn't rejoin in between."""
+    before_s, previous = get_membership_change_s(history), host.rings.find_last_before(ring.time_ns)
+    if previous is not None and previous.joined and previous.completed:
+        before_s = min(before_s, (ring.time_ns - previous.time_ns) / SECOND)
+    return host.select(*PAUSE_MESSAGES, *catalog.FAILED_TO_RECEIVE).has_any_within(ring.time_ns, before_s, REACTION_S)
 
 
 def _might_be_even_split(history: LogHistory, ring: RingChange, gone: frozenset[str]) -> bool:
