@@ -367,3 +367,34 @@ async def test_a_named_cause_is_not_next_to_the_number_of_its_effect() -> None:
 async def test_a_fencing_is_not_attributed_to_a_lost_token() -> None:
     async with drive(TotemvizApp(play(make_varied_run(79211), 162.6)), (120, 40)) as user:
         assert "due to 1 ▶14 B fenced" in user.text
+
+
+def test_a_timeout_on_another_node_is_not_shown_as_a_repetition_on_the_first() -> None:
+    history = index_world(play(make_random_run(79256), 61).world)
+    repeated = [step for step in history.steps if step.kind == "token_timeout" and step.repeats_ns]
+    assert [step.detail for step in repeated] == [""]
+
+
+def test_the_only_node_is_not_called_faultless_while_its_nic_flaps() -> None:
+    history = index_world(simulate(20, "flap_link node=1 at=10s", nodes=1).world)
+    text = get_text(draw_timeline(replace(show(history), is_compact=True), 120, 6).canvas)
+    assert "a single node needs no network" in text
+
+
+async def test_a_narrow_table_shows_an_isolation_before_the_missing_qdevice() -> None:
+    async with drive(TotemvizApp(play(make_varied_run(79255), 65.3)), (80, 24)) as user:
+        assert "isolated" in user.text
+
+
+def test_a_lossy_link_has_no_late_card_for_lost_tokens() -> None:
+    assert "token_lost" not in [step.kind for step in index_world(play(make_random_run(79252), 80).world).steps]
+
+
+async def test_a_forecast_keeps_the_harmful_action_open() -> None:
+    async with drive(TotemvizApp(play(make_varied_run(79281), 64.6)), (120, 40)) as user:
+        assert "A's disk is full" in user.text
+
+
+def test_a_repair_explains_the_return_of_the_qdevice_vote() -> None:
+    run = make_run(35, (10, "Disconnect", 2), (30, "Repair all links", 1), nodes=2, has_qdevice=True)
+    assert "cut links restored" in list_known_causes(play(run, 35), "qdevice_regained")

@@ -554,7 +554,8 @@ class StepChain:
                 return self.add("token_stuck", event, [event.node])
             case ev.DatagramDropped(kind="orf_token") if not is_random_loss(event):
                 causes = self.find_causes(event)
-                is_restated = any(cause.kind == "drop_token" for cause in causes)
+                # A lossy link has lost other tokens before, so this step would have the wrong time.
+                is_restated = any(cause.kind == "drop_token" or _is_lossy_link_down(cause) for cause in causes)
                 return causes[0] if is_restated else self.add("token_lost", event, causes=causes)
             case ev.HostLinkChanged(low_setting=setting) if setting:
                 return self._find_low_setting(event, setting)
@@ -576,6 +577,10 @@ class StepChain:
         """Return whether an event's node joined an earlier, shared step more than a second after the event."""
         earlier = (step for step in self.steps if 0 <= event.time_ns - step.time_ns <= step.spread_ns)
         return any(step.reports_ns.get(event.node, [0])[0] > event.time_ns + SECOND for step in earlier)
+
+
+def _is_lossy_link_down(step: IncidentStep) -> bool:
+    return step.kind == "link_down" and step.root.kind == "loss"
 
 
 def _get_rhythm(action: ev.Event) -> list[object]:

@@ -321,8 +321,11 @@ class PlotBuilder:
         data = self._data
         if data.is_simulation and timeout.event_id == event.id and len(find_rings(data.facts.state, event.time_ns)) > 1:
             self._nodes_in_split[timeout] = set()
-        # The card has the time of the first timeout, which isn't true for a node that times out much later.
-        if (nodes := self._nodes_in_split.get(timeout)) is None or event.time_ns - timeout.time_ns > SPREAD_WINDOW_NS:
+        if (nodes := self._nodes_in_split.get(timeout)) is None:
+            return
+        if event.time_ns - timeout.time_ns > SPREAD_WINDOW_NS:
+            # For another node, the card's time would be wrong, and for the named nodes, the repetition would be.
+            timeout.detail = timeout.detail if event.node in nodes else ""
             return
         nodes.add(event.node)
         timeout.detail = f"on {data.format_nodes(nodes)}"

@@ -549,7 +549,10 @@ class StepBuilder:
         for loss in losses[-1:]:
             kinds = "quorum_lost", "removed", "left", "qdevice_regained"
             if not self._chain.find_recent(kinds, loss.last_ns, [event.node]):
-                self._chain.add("qdevice_regained", event, [event.node], causes=[], ends=loss)
+                repair = "heal" if loss.root.type.place == Component.NETWORK else "qdevice_power"
+                repairs = self._chain.find_recent([repair], max(loss.last_ns, event.time_ns - SPREAD_WINDOW_NS))
+                causes = [step for step in repairs if not step.is_ineffective]
+                self._chain.add("qdevice_regained", event, [event.node], causes=causes, ends=loss)
 
 
 def split_description(text: str, fallback: tuple[str, str]) -> tuple[str, str]:

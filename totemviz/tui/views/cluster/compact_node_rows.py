@@ -88,10 +88,10 @@ def _label_network(scene: ClusterScene, node: NodeScene) -> Label:
     return create_label("split", Tone.PROBLEM, f"partition {number}") if groups[1:] else NO_LABEL
 
 
-_NETWORK = Column("network", 12, 10, _label_network)
+_NETWORK = Column("network", 12, 9, _label_network)
 _OTHER_COLUMNS = (
     Column("write", 12, 2, _label_write, "durable"),
-    Column("QDevice", 10, 9, lambda _, node: node.qdevice),
+    Column("QDevice", 10, 10, lambda _, node: node.qdevice),
     _NETWORK,
 )
 """The columns for what full cards show outside their rows."""
@@ -185,7 +185,7 @@ class _RowPainter:
         """Draw all rings into `height` rows, and return the first free row."""
         scene, y = self._scene, 0
         links = (link for link in scene.redundant_links if link.kind != "knet_link")  # Skip name-only labels.
-        if notices := fit_labels([*filter(None, (scene.qdevice, *links))], self._right, 3):
+        if notices := fit_labels([*filter(None, (scene.qdevice, *links))], self._right - _NAME_X + 3, 3):
             x = _NAME_X
             for label, text in notices:
                 x = self._canvas.put(x, y, text, label.tone) + 3

@@ -299,7 +299,8 @@ def _list_actions_behind_forecast(cards: list[StepCard], actions: list[StepCard]
     losses = (card.step for card in cards if card.step.kind == "quorum_lost" and threatened & {*card.step.nodes})
     origins = collect_origins(losses)
     relevant = (card for card in actions if card.step in origins or threatened.intersection(card.step.nodes))
-    return sorted(relevant, key=lambda card: card.step not in origins)
+    harmful = collect_origins(card.step for card in cards if card.step.is_problem)
+    return sorted(relevant, key=lambda card: (card.step not in origins, card.step not in harmful))
 
 
 def _list_failures(card: StepCard, cards: list[StepCard]) -> list[StepCard]:

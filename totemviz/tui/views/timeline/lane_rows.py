@@ -336,6 +336,9 @@ class LaneRows:
 
     def _summarize_healthy(self, nodes: list[int]) -> LaneRow:
         label = _HEALTHY_LABELS[self._data.source]
+        is_alone = self._data.is_simulation and len(self._data.names) == 1 and self._qdevice is None
+        if is_alone and any(step.type.place == Component.NETWORK for step in self._data.chain.steps):
+            label = "a single node needs no network"
         guests = sum(len(group.owners) for group in self._guest_groups)
         # One count stands for the whole row, so it is right only for the whole cluster, and if no guest was ever down.
         is_constant = not any(group.shapes for group in self._guest_groups)
