@@ -10,8 +10,9 @@ from itertools import groupby
 from typing import Any, NamedTuple, TypeAlias
 
 from totemviz.analysis.causal_graph import CausalGraph
-from totemviz.analysis.history.incident_steps import StepChain
+from totemviz.analysis.history.incident_steps import IncidentStep, StepChain
 from totemviz.analysis.history.state_lanes import UNKNOWN_STATE, Lane, LaneState
+from totemviz.analysis.history.step_graph import list_uncertain_effects
 from totemviz.analysis.history.time_series import CountSeries, LevelSeries, LongestWaitSeries, PeakSeries
 from totemviz.state.fact_log import FactLog
 from totemviz.state.facts import Component, FactKey
@@ -113,6 +114,10 @@ class HistoryData:
     def has_times(self) -> bool:
         """Whether the times of the events mean anything, as in `ClusterData.has_times`."""
         return self.facts.state.has_times
+
+    def select_uncertain_effects(self, steps: list[IncidentStep]) -> list[IncidentStep]:
+        """Return those steps of an incident whose causes are only likely. In a recording, all causes are inferred."""
+        return list_uncertain_effects(steps) if self.is_simulation else steps
 
     def add_log_line(self, event: ev.Event, body: Log) -> None:
         """Record a log line of a recording."""

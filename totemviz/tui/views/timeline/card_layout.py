@@ -20,7 +20,7 @@ from totemviz.analysis.history.incident_steps import (
     collect_origins,
 )
 from totemviz.analysis.history.state_lanes import LaneSeverity
-from totemviz.analysis.history.step_graph import list_uncertain_effects, trace_ancestors
+from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.narration.event_text import is_only_implied
 from totemviz.narration.forecast_text import format_seconds_range
 from totemviz.state.facts import Component
@@ -143,7 +143,7 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
     cards = [
         _make_card(surface, panel, step, height) for step in (*panel.card_steps, *_confirm_no_timeout(surface, panel))
     ]
-    uncertain = set(list_uncertain_effects(panel.steps) if surface.data.is_simulation else panel.steps)
+    uncertain = set(surface.data.select_uncertain_effects(panel.steps))
     uses_symbol = surface.canvas.width < _MIN_WIDTH_FOR_LIKELY or not surface.data.is_simulation
     label = "≈ due to" if height == 2 or (height == 1 and uses_symbol) else "likely due to"
     cards = [replace(card, cause_label=label) if card.step in uncertain else card for card in cards]
