@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -43,17 +44,32 @@ kernel: igc nic0: NIC Link is Down
 watchdog-mux[7]: client (PID 3) watchdog expired - disable watchdog updates
 """
 
+FENCING = """\
+pve-ha-crm[7]: node 'pve3': state changed from 'online' => 'unknown'
++50 pve-ha-crm[7]: node 'pve3': state changed from 'unknown' => 'fence'
++120 pve-ha-crm[7]: fencing: acknowledged - got agent lock for node 'pve3'
+"""
+
+RESYNC = """\
+pmxcfs[8]: [dcdb] notice: members: 1/8, 2/8
+pmxcfs[8]: [dcdb] notice: starting data syncronisation
++58 watchdog-mux[7]: client (PID 3) watchdog expired - disable watchdog updates
++60 pmxcfs[8]: [dcdb] notice: all data is up to date
++130 watchdog-mux[7]: Watchdog driver 'Software Watchdog', version 0
+"""
+
 
 def count_calls(file: Path, incident: str, incidents: int, interval_minutes: int) -> int:
     """Return the number of function calls needed to diagnose a log in which an incident repeats at an interval.
 
-    Unlike the elapsed time, this number is the same on every machine.
+    Unlike the elapsed time, this number is the same on every machine. A line that starts with `+N` is N seconds late.
     """
     with file.open("w") as log:
         for number in range(incidents):
-            stamp = f"{datetime(2026, 3, 1) + timedelta(minutes=number * interval_minutes):%b %d %H:%M:%S}"
-            lines = incident.format(first=8 * number + 4, second=8 * number + 8).splitlines()
-            log.writelines(f"{stamp} pve1 {line}\n" for line in lines)
+            lines = incident.format(first=8 * number + 4, second=8 * number + 8)
+            for delay_s, line in re.findall(r"(?:\+(\d+) )?(.+)", lines):
+                time = datetime(2026, 3, 1) + timedelta(minutes=number * interval_minutes, seconds=int(delay_s or 0))
+                log.write(f"{time:%b %d %H:%M:%S} pve1 {line}\n")
     logs = read_logs([file])
     count = 0
 
@@ -69,7 +85,11 @@ def count_calls(file: Path, incident: str, incidents: int, interval_minutes: int
     return count
 
 
-@pytest.mark.parametrize(("incident", "interval_minutes"), [(INCIDENT, 1), (RESET, 15)], ids=["membership", "reset"])
+@pytest.mark.parametrize(
+    ("incident", "interval_minutes"),
+    [(INCIDENT, 1), (RESET, 15), (FENCING, 15), (RESYNC, 15)],
+    ids=["membership", "reset", "fencing", "resync"],
+)
 def test_work_grows_linearly_with_incidents(tmp_path, incident, interval_minutes):
     long, short = (count_calls(tmp_path / str(count), incident, count, interval_minutes) for count in (160, 80))
     assert long < 2.3 * short

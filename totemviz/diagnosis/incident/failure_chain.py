@@ -76,6 +76,7 @@ def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
         finding
         for finding in failures
         if finding is worst
+        or (finding in steps and finding.case == "sync_stalled")  # No other failure stands for this symptom.
         or (is_same_incident(finding, worst) and (worst.type.is_symptom or not finding.type.is_symptom))
         # An earlier failure that was over when the worst one began has a sentence of its own.
         if finding.kind == worst.kind
@@ -111,7 +112,10 @@ def _select_effects(diagnosis: Diagnosis, cause: list[Finding], failures: list[F
     resolve = diagnosis.history.resolve_names
     named = resolve(node for finding in chain(cause, *groups[:2]) for node in finding.nodes)
     lost = (each for each in chain(*groups[2:]) if each.kind in _NODE_LOSSES)
-    lost = (each for each in lost if each.kind == "corosync_gave_up" or not named & resolve(each.nodes))
+    decisive = {diagnosis.graph.find_direct_cause(each) for each in failures if each.kind == "quorum_lost"}
+    lost = (
+        each for each in lost if each.kind == "corosync_gave_up" or each in decisive or not named & resolve(each.nodes)
+    )
     splits = (each for each in chain(*groups[2:]) if each.kind == "split" and each.case in _CERTAIN_PARTITIONS)
     separate = _group_by_kind([*lost, *(each for each in splits if not diagnosis.graph.find_causes(each))])
     return [*groups[:2], *separate, *(group for group in groups[2:] if group[0].kind == "quorum_lost")]

@@ -2,26 +2,33 @@
 
 The report reads the graph, and `timeline_episodes` copies its edges into `Event.cause`. A finding can explain another
 one if their kinds, their nodes, and their times all fit. The properties of `FindingType` decide each of these.
+The causes of a fencing must also fit the fixed timeouts of the watchdog and the HA lock.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
 from itertools import islice
 from typing import NamedTuple
 
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 from totemviz.diagnosis.incident.time_windows import (
+    HA_LOCK_S,
+    HA_OVERDUE_S,
     HA_ROUND_S,
     REACTION_S,
+    WATCHDOG_S,
+    get_failure_detection_s,
     get_membership_change_s,
     get_window_s,
 )
-from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S
-from totemviz.logcatalog.matcher import catalog
+from totemviz.ha.watchdog_mux import CLIENT_WARNING_S, DEVICE_TIMEOUT_S
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
+from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
 from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.units import SECOND
 
@@ -57,6 +64,7 @@ class FindingGraph:
             series[finding.kind, finding.nodes, finding.writer, finding.is_current].extend(_iter_signs(finding))
         # Findings of one series differ only in their times, so a binary search finds the one that matters.
         self._series = [TimeIndexedList(signs) for signs in series.values()]
+        self._resyncs = TimeIndexedList(each for each in findings if each.case == "sync_stalled")
 
     def find_superseding(self, finding: Finding) -> Finding | None:
         """Return a finding that reports the same problem on the same nodes in more detail, or None.
@@ -109,10 +117,12 @@ class FindingGraph:
         return self._history.find_full_ring(finding.time_ns, sign.time_ns) is not None
 
     def _has_outlasted_split(self, effect: Finding, split: Finding) -> bool:
-        """Return whether a finding is about the watchdog of a node that settled in a quorate partition of a split."""
+        """Return whether a finding is about the watchdog of a node that might have kept quorum in a split."""
         host = self._history.find_host(effect.writer)
         if split.kind != "split" or effect.kind not in ("fenced_by_watchdog", "watchdog_warning") or host is None:
             return False
+        if split.case == "other_links":  # This names no partition, so only a logged loss of quorum counts.
+            return True
         ring = host.rings.find_last_before(effect.time_ns)
         status = host.select(*catalog.QUORATE, *catalog.NOT_QUORATE).find_last_before(effect.time_ns)
         is_settled = ring and ring.completed and abs(ring.time_ns - split.time_ns) <= REACTION_S * SECOND
@@ -126,7 +136,7 @@ class FindingGraph:
 
     def find_causes(self, effect: Finding) -> list[Finding]:
         """Return every finding that can explain `effect`. Of several repeats, only the nearest one is included."""
-        return [sign.finding for sign in self._iter_causes(effect)]
+        return [sign.finding for sign in self._select_causes(effect)]
 
     def find_direct_cause(self, effect: Finding) -> Finding | None:
         """Return the finding that led to `effect`, or None. `effect` needn't be one of the graph's findings.
@@ -137,7 +147,7 @@ class FindingGraph:
         """
         if effect not in self._direct_causes:
             self._direct_causes[effect] = None  # This ends the search if findings explain each other.
-            signs = [sign for sign in self._iter_causes(effect) if effect not in self.trace_causes(sign.finding)]
+            signs = [sign for sign in self._select_causes(effect) if effect not in self.trace_causes(sign.finding)]
             best = max(signs, key=lambda sign: self._rank_cause(sign, effect), default=None)
             self._direct_causes[effect] = best.finding if best is not None else None
         return self._direct_causes[effect]
@@ -155,7 +165,72 @@ class FindingGraph:
             not cause.type.is_routine and effect.kind not in (cause.kind, *cause.type.caused_by) for cause in reported
         )
 
-    def _iter_causes(self, effect: Finding) -> Iterator[_Sign]:
+    def _select_causes(self, effect: Finding) -> list[_Sign]:
+        """Return the candidates whose start and end fit the timeouts of the watchdog and the HA lock."""
+        signs = [*self._iter_candidates(effect)]
+        if (update_ns := _get_countdown_start_ns(effect)) is not None:
+            return self._select_causes_of_countdown(signs, effect, update_ns)
+        if effect.kind == "node_fenced" and effect.time_ns != NO_TIME and not effect.is_current:
+            signs = [sign for sign in signs if self._can_stop_renewals(sign.finding, effect)]
+            own = [sign for sign in signs if self._is_about_fenced_node(sign.finding, effect)]
+            return [sign for sign in own if sign.finding.kind == "fenced_by_watchdog"] or own or signs
+        outages = (sign for sign in signs if sign.finding.kind == "pmxcfs_missing")
+        ended = [sign for sign in outages if self._has_ended(sign.finding, effect.time_ns - HA_OVERDUE_S * SECOND)]
+        return [sign for sign in signs if sign not in ended]
+
+    def _select_causes_of_countdown(self, signs: list[_Sign], effect: Finding, update_ns: int) -> list[_Sign]:
+        """Return the candidates that can have kept HA from updating a watchdog, or else a stalled resync."""
+        warned_ns = update_ns + CLIENT_WARNING_S * SECOND
+        signs = [sign for sign in signs if not self._is_removal_of_peer(sign.finding, effect)]
+        ended = [sign for sign in signs if self._has_ended(sign.finding, warned_ns - HA_ROUND_S * SECOND)]
+        lasting = [sign for sign in signs if sign not in ended]
+        # A resync can prolong an outage that has ended. Otherwise, it must have blocked the first missed update.
+        resyncs = self._resyncs.find_within(update_ns, HA_ROUND_S, CLIENT_WARNING_S if ended else HA_OVERDUE_S)
+        own = (each for each in resyncs if each.writer == effect.writer and not self._has_ended(each, warned_ns))
+        if not any(sign.finding.kind == "pmxcfs_missing" for sign in lasting):
+            # Quorum might have returned too briefly for an update.
+            lasting += [sign for sign in ended if sign.finding.kind == "quorum_lost"]
+        return self._select_timely(lasting, update_ns) or [_Sign(each.time_ns, each) for each in own]
+
+    def _select_timely(self, signs: list[_Sign], update_ns: int) -> list[_Sign]:
+        """Return the candidates whose root had begun when a watchdog missed an update, or else those that might have.
+
+        A fault is always included, because it can be logged much later than its symptoms.
+        """
+        overdue_ns = update_ns + HA_OVERDUE_S * SECOND
+        noticed_ns = overdue_ns + get_failure_detection_s(self._history) * SECOND
+        roots = {sign: self.trace_causes(sign.finding)[0] for sign in signs}
+        timely = [sign for sign, root in roots.items() if root.began_ns <= overdue_ns]
+        if any(sign.finding.kind != "split" for sign in timely):  # Each node gives a split a different time.
+            return [sign for sign, root in roots.items() if sign in timely or root.type.is_fault or root.is_current]
+        return [sign for sign, root in roots.items() if root.began_ns <= noticed_ns or not _is_dated(root)]
+
+    def _is_removal_of_peer(self, removal: Finding, effect: Finding) -> bool:
+        """Return whether a removal of several nodes goes back to the failure of a node that `effect` isn't about."""
+        cause = self.find_direct_cause(removal) if removal.kind == "node_vanished" else None
+        if cause is None or cause.kind == "split":
+            return False
+        return cause.kind in removal.type.superseded_by and self._is_about_other_host(cause, effect)
+
+    def _can_stop_renewals(self, cause: Finding, fencing: Finding) -> bool:
+        """Return whether a finding began early enough, and lasted long enough, to make a node's HA lock expire."""
+        if cause.is_current or cause.time_ns == NO_TIME:
+            return True
+        takeover, began_ns = fencing.values.get("confirmed_at"), _get_countdown_start_ns(cause) or cause.began_ns
+        is_late = isinstance(takeover, LogEntry) and takeover.time_ns - began_ns < (HA_LOCK_S - HA_OVERDUE_S) * SECOND
+        return not (is_late or self._has_ended(cause, max(cause.began_ns, fencing.began_ns) + 2 * HA_ROUND_S * SECOND))
+
+    def _has_ended(self, finding: Finding, time_ns: int) -> bool:
+        """Return whether a pause, a removal, a loss of quorum, or an outage of pmxcfs was over before a time."""
+        if finding.kind == "process_not_scheduled":
+            return bool(finding.earlier_ms) and finding.time_ns < time_ns
+        if finding.kind in ("node_vanished", "split") and finding.case != "crashed":
+            return finding.time_ns < time_ns and bool(self._history.find_full_ring(finding.time_ns, time_ns))
+        ends = map(finding.values.get, ("until", "returned_at", "restarted_at"))
+        is_outage = finding.kind in ("quorum_lost", "pmxcfs_missing", "pmxcfs_blocked")
+        return is_outage and any(isinstance(end, LogEntry) and end.time_ns < time_ns for end in ends)
+
+    def _iter_candidates(self, effect: Finding) -> Iterator[_Sign]:
         for signs in self._series:
             alike = signs[0].finding
             if self._fits(alike, effect):
@@ -172,6 +247,8 @@ class FindingGraph:
             return False
         if cause.kind == "process_not_scheduled" and cause.earlier_ms:  # corosync has measured the pause.
             return cause.writer == effect.writer and cause.began_ns > effect.time_ns + SECOND
+        if cause.kind == "quorum_lost" and isinstance(lost := effect.values.get("lock_lost_at"), LogEntry):
+            return cause.time_ns > lost.time_ns + HA_OVERDUE_S * SECOND  # The CRM would have noticed it sooner.
         # HA reports a node long after the last contact, so an unrelated fault can begin in between.
         limit_s = get_window_s(cause.type.logged_within, self._history) + HA_ROUND_S
         is_late = cause.began_ns > effect.began_ns + limit_s * SECOND
@@ -179,8 +256,15 @@ class FindingGraph:
 
     def _fits(self, cause: Finding, effect: Finding) -> bool:
         """Return whether the kinds and the nodes of two findings allow one to have led to the other."""
+        if (cause.kind, effect.kind) == ("node_fenced", "node_unreachable"):
+            return False  # The decision of the HA master breaks no link.
+        listed = (*effect.type.superseded_by, *(effect.caused_by or effect.type.caused_by))
+        if effect.kind == "node_fenced" and cause.kind in listed and self._is_about_fenced_node(cause, effect):
+            return True
         if cause.kind in effect.type.superseded_by:  # One failure is seen from two sides, as in a crash and a removal.
             return not cause.nodes or not self._resolve(cause.nodes).isdisjoint(self._resolve(effect.nodes))
+        if (cause.kind, effect.kind, cause.writer) == ("fenced_by_watchdog", "quorum_awaited", effect.writer):
+            return False  # A node's own reset doesn't keep it from finding its peers.
         if effect.caused_by is not None:
             is_related = cause.kind in effect.caused_by
         else:
@@ -192,6 +276,15 @@ class FindingGraph:
         is_local = not (cause.type.affects_peers or effect.is_current)  # The current state includes indirect effects.
         needs_same_node = is_local or (cause.type.is_host_local and effect.type.is_host_local)
         return is_related and not (needs_same_node and self._is_about_other_host(cause, effect))
+
+    def _is_about_fenced_node(self, cause: Finding, fencing: Finding) -> bool:
+        """Return whether a finding is probably about a fenced node. HA logs a node's name, but corosync logs its ID."""
+        ids = (str(self._node_ids.get(name, "")) for name in fencing.nodes)
+        return not self._resolve(cause.nodes).isdisjoint(self._resolve((*fencing.nodes, *ids)))
+
+    @cached_property
+    def _node_ids(self) -> dict[str, int]:
+        return assign_node_ids(self._history)
 
     def _is_about_other_host(self, cause: Finding, effect: Finding) -> bool:
         """Return whether two findings are certainly about different nodes. An ID without a name could be any node."""
@@ -210,7 +303,10 @@ class FindingGraph:
         reach_s = max(get_window_s(name, self._history) for name in names if name is not None)
         if isinstance(update := effect.values.get("last_update"), TimeRelativeToEntry):
             # If there were several outages, the first one stopped the updates of the watchdog.
-            yield from signs.find_within(update.time_ns, 0, HA_ROUND_S + get_membership_change_s(self._history))[:1]
+            period_s = min(update.ms / 1000, HA_ROUND_S + get_membership_change_s(self._history))
+            yield from signs.find_within(update.time_ns, 0, period_s)[:1]
+        if (cause.kind, effect.kind) == ("fenced_by_watchdog", "node_fenced"):  # HA can give up before the reset.
+            yield from signs.find_within(effect.time_ns, 0, WATCHDOG_S)[:1]
         earlier = signs.find_last_before(effect.time_ns + 1)
         if earlier is not None and earlier.time_ns >= min(effect.time_ns, effect.began_ns) - reach_s * SECOND:
             yield earlier
@@ -227,6 +323,20 @@ class FindingGraph:
         return self._history.resolve_names(nodes)
 
 
+def _get_countdown_start_ns(finding: Finding) -> int | None:
+    """Return the time of the last update if a finding is about a watchdog that counted down, or else None."""
+    update = finding.values.get("last_update")
+    if not isinstance(update, TimeRelativeToEntry) or finding.time_ns == NO_TIME or finding.case == "clock_jumped":
+        return None
+    return update.time_ns if finding.kind == "watchdog_warning" or "has_expired" in finding.values else None
+
+
+def _is_dated(finding: Finding) -> bool:
+    """Return whether a finding is a change of the membership or of quorum that was logged as soon as it happened."""
+    is_prompt = any(line.process in (COROSYNC, PMXCFS) for line in finding.evidence) and not finding.might_be_earlier
+    return is_prompt and finding.kind in (*_ABSENCES, "quorum_lost")
+
+
 def _is_reset_by_pause(reset: Finding, pause: Finding) -> bool:
     """Return whether the watchdog device fired, without an expiry in watchdog-mux, as a long enough pause ended."""
     is_long = pause.kind == "process_not_scheduled" and pause.earlier_ms >= 1000 * DEVICE_TIMEOUT_S
@@ -240,7 +350,7 @@ def _is_in_effect(cause: Finding, effect: Finding) -> bool:
     update, until = effect.values.get("last_update"), cause.values.get("until")
     began_ns = update.time_ns if isinstance(update, TimeRelativeToEntry) else effect.began_ns
     is_over = isinstance(until, LogEntry) and (effect.is_current or until.time_ns < began_ns)
-    return not is_over and (effect.is_current or cause.time_ns <= began_ns + (HA_ROUND_S + REACTION_S) * SECOND)
+    return not is_over and (effect.is_current or cause.time_ns <= began_ns + HA_OVERDUE_S * SECOND)
 
 
 def _iter_signs(finding: Finding) -> Iterator[_Sign]:

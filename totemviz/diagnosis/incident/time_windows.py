@@ -40,6 +40,8 @@ QDEVICE_VOTE_S = 30
 """corosync waits for the QDevice's vote in a new membership (the default of `quorum.device.sync_timeout`)."""
 WATCHDOG_S = CLIENT_TIMEOUT_S
 """The watchdog expires after its last update."""
+HA_OVERDUE_S = HA_ROUND_S + REACTION_S
+"""An HA service that works has renewed its lock and updated the watchdog again."""
 HA_LOCK_S = LOCK_TIMEOUT_S
 """A failed node's HA lock expires. By then, the node's watchdog has reset it."""
 FAILOVER_S = HA_LOCK_S + 6 * HA_ROUND_S

@@ -26,7 +26,8 @@ from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 from totemviz.diagnosis.incident.templates import get_finding_templates, render_finding
 from totemviz.diagnosis.incident.time_windows import (
     FAILOVER_S,
-    HA_ROUND_S,
+    HA_LOCK_S,
+    HA_OVERDUE_S,
     INCIDENT_S,
     REACTION_S,
     SAME_MOMENT_S,
@@ -34,6 +35,7 @@ from totemviz.diagnosis.incident.time_windows import (
     get_window_s,
 )
 from totemviz.logcatalog.matcher import COROSYNC
+from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
 from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
@@ -109,6 +111,8 @@ class EpisodeBuilder:
         stated = sorted((draft for draft in self.events.drafts if not isinstance(draft.body, Log)), key=BY_ORDER)
         self._memberships = [draft for draft in stated if isinstance(draft.body, MembershipInstalled)]
         self._links = [draft for draft in stated if isinstance(draft.body, ev.HostLinkChanged)]
+        self.link_changes = [draft for draft in stated if isinstance(draft.body, ev.LinkChanged)]
+        """The events in which a node lost its last link to a peer or got one back, in time order."""
         self._timeouts = [draft for draft in stated if _is_token_timeout(draft.body)]
 
     def add_episode(self, finding: Finding, steps: Iterable[DraftEvent | None]) -> None:
@@ -147,25 +151,26 @@ class EpisodeBuilder:
     def _find_cause(self, finding: Finding, effect: DraftEvent) -> DraftEvent | None:
         """Return the event that shows the nearest cause of a finding, preferring the last one before `effect`."""
         for cause in reversed(self.diagnosis.graph.trace_causes(finding)[:-1]):
-            if (cause.kind, finding.kind, cause.writer) == ("fenced_by_watchdog", "quorum_awaited", finding.writer):
-                return None  # A node's own reset doesn't keep it from finding its peers.
             drafts = [draft for draft in self.by_finding.get(cause, []) if not getattr(draft.body, "joined", ())]
-            is_lock_after_quorum = cause.kind == "quorum_lost" and isinstance(effect.body, ev.LrmStateChanged)
-            until = cause.values.get("until") if is_lock_after_quorum else None
-            if isinstance(until, LogEntry) and effect.time_ns - until.time_ns > (HA_ROUND_S + REACTION_S) * SECOND:
-                return None  # The LRM has run a round since quorum returned.
-            if is_lock_after_quorum and cause.time_ns - effect.time_ns > (HA_ROUND_S + REACTION_S) * SECOND:
-                return None  # The CRM would have noticed the loss of quorum sooner.
             drafts = [draft for draft in drafts if self._can_lead_to(draft, effect, finding)]
             if isinstance(effect.body, ev.NodeSilent) and cause.kind in finding.type.superseded_by:
                 # One membership can remove several nodes that failed for different reasons.
                 drafts = [draft for draft in drafts if _get_nodes(draft) & {ev.WORLD, *effect.body.nodes}]
+            elif isinstance(effect.body, LockExpired):
+                drafts = self._select_ends_of_renewals(drafts, cause, finding)
             elif isinstance(effect.body, ev.LrmStateChanged):
                 drafts = self._omit_failures_of_peers(drafts, effect)
             earlier = bisect_left(drafts, effect.order, key=BY_ORDER)
             if drafts and effect not in drafts and (earlier or isinstance(drafts[0].body, _FAULT_EVENTS)):
                 return drafts[max(0, earlier - 1)]
         return None
+
+    def _select_ends_of_renewals(self, drafts: list[DraftEvent], cause: Finding, fencing: Finding) -> list[DraftEvent]:
+        """Return those events of a cause that best show when a fenced node stopped renewing its HA lock."""
+        if cause.kind == "fenced_by_watchdog":  # Whatever led to the reset had already stopped the renewals.
+            return [] if self.diagnosis.graph.find_direct_cause(cause) else drafts[:1]
+        onsets = (draft for draft in drafts if not isinstance(draft.body, _DETECTION_EVENTS))
+        return [draft for draft in onsets if _get_nodes(draft) & {*self.find_node_ids(fencing)}] or drafts
 
     def _omit_failures_of_peers(self, drafts: list[DraftEvent], effect: DraftEvent) -> list[DraftEvent]:
         """Return `drafts` without the failures of other nodes if the effect's node failed before the effect."""
@@ -177,9 +182,16 @@ class EpisodeBuilder:
 
     def _can_lead_to(self, draft: DraftEvent, effect: DraftEvent, finding: Finding) -> bool:
         """Return whether `draft`, an event of a cause of `finding`, might have led to its event `effect`."""
+        if isinstance(effect.body, LockExpired):
+            is_early = effect.time_ns - draft.time_ns >= (HA_LOCK_S - HA_OVERDUE_S) * SECOND
+            return is_early and not isinstance(draft.body, ev.WatchdogWarned | ev.WatchdogExpired)
+        if isinstance(draft.body, DfsmModeChanged):  # The finding's card shows what this change means.
+            return False
         is_timeout, is_silence = _is_token_timeout(effect.body), isinstance(effect.body, ev.NodeSilent)
         # A node's countdown depends on its own state, and not on what its peers have noticed.
         is_foreign = isinstance(effect.body, COUNTDOWN_STAGES) and draft.node != effect.node
+        if isinstance(draft.body, MembershipInstalled) and not draft.body.unannounced:
+            is_foreign &= effect.node not in draft.body.left  # A leave message comes from the node itself.
         is_lost_lock = is_foreign and isinstance(effect.body, ev.LrmStateChanged)
         is_other_timeout = is_timeout and (self.is_ambiguous(effect) or self.is_too_late(draft, effect))
         if (is_lost_lock and isinstance(draft.body, ev.NodeFenced)) or is_other_timeout:

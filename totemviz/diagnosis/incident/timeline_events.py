@@ -44,10 +44,7 @@ from totemviz.diagnosis.incident.timeline_ha import (
     add_slow_loops,
     add_takeovers_after_clean_stops,
     add_watchdog_episodes,
-    check_causes_of_countdowns,
-    check_causes_of_lock_takeovers,
-    reassign_countdown_causes,
-    reassign_takeovers_after_brief_removals,
+    mark_late_causes_of_countdowns,
 )
 from totemviz.diagnosis.incident.timeline_network import (
     add_link_failure,
@@ -142,22 +139,21 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
     for finding in sorted(findings, key=lambda finding: (ranks.get(finding.kind, len(ranks)), finding.began_ns)):
         if (finding.kind, finding.case) == (NOT_RESET_FINDING, "not_reset"):
             add_missed_reset(episodes, finding)
+        elif finding.is_current and finding.kind in ("nic_down", "disk_fault", "node_fenced"):
+            episodes.add_card(finding)  # The handlers for these kinds need the lines of a log.
         elif finding not in episodes.by_finding:
             handlers.get(finding.kind, EpisodeBuilder.add_card)(episodes, finding)
     for host in diagnosis.history.hosts:
         _link_stops_without_leave_message(episodes, host)
         _add_brief_pmxcfs_stops(episodes, host)
         add_takeovers_after_clean_stops(episodes, host)
-        add_slow_loops(episodes, host)
         _add_missed_nodes(episodes, host)
     _add_group_departures(episodes)
+    add_slow_loops(episodes)
     _add_ring_id_gaps(episodes, findings)
     episodes.events.add_remaining_exits()
     episodes.link_causes()
-    check_causes_of_countdowns(episodes)
-    reassign_countdown_causes(episodes)
-    reassign_takeovers_after_brief_removals(episodes)
-    check_causes_of_lock_takeovers(episodes)
+    mark_late_causes_of_countdowns(episodes)
     add_recoveries(episodes)
     add_guest_events(episodes)
     return episodes
@@ -613,20 +609,21 @@ def _add_blocked_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
                 episodes.add_card(finding, replace(finding, case="retries"), text)
             else:
                 episodes.add_card(finding)
-    if finding.case == "sync_stalled":
+    if finding.case == "sync_stalled" and episodes.diagnosis.graph.find_direct_cause(finding) is None:
         _add_late_sync_members(episodes, finding)
 
 
 def _add_late_sync_members(episodes: EpisodeBuilder, finding: Finding) -> None:
     """Add the nodes that a stalled synchronization probably waited for, as the cause of its cards."""
     events, start = episodes.events, finding.evidence[0]
-    for card in episodes.by_finding.get(finding, ()):
+    for card in episodes.by_finding.get(finding, [])[:1]:
+        period_ns = card.time_ns - episodes.change_ns, card.time_ns + episodes.change_ns
         for host in find_late_sync_members(episodes.history, start):
             node = events.node_ids[host.name]
-            shown = (each for each in events.drafts if each.body is _RESYNC_DELAYED and each.node == node)
-            cause = next((each for each in shown if abs(card.time_ns - each.time_ns) < episodes.change_ns), None)
+            nearby = select_draft_events_between(episodes.by_kind[finding.kind], *period_ns)
+            cause = next((each for each in nearby if each.body is _RESYNC_DELAYED and each.node == node), None)
             cause = cause or events.add_at(card.time_ns, card.position - 0.25, node, _RESYNC_DELAYED)
-            card.cause = cause if cause.order < card.order else card.cause
+            episodes.add_episode(finding, [cause, card])
 
 
 def _add_brief_pmxcfs_stops(episodes: EpisodeBuilder, host: HostLog) -> None:

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from bisect import insort
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from totemviz.corosync.effects import QuorumChanged
 from totemviz.diagnosis.incident.finding import Finding
 from totemviz.diagnosis.incident.rules.ha import (
     find_blocked_pmxcfs_evidence,
-    is_reset_without_expiry,
     was_shutdown_planned,
 )
 from totemviz.diagnosis.incident.time_windows import (
     HA_LOCK_S,
+    HA_OVERDUE_S,
     HA_ROUND_S,
     INCIDENT_S,
     REACTION_S,
@@ -24,25 +23,22 @@ from totemviz.diagnosis.incident.timeline_episodes import (
     BY_ORDER,
     COUNTDOWN_STAGES,
     EpisodeBuilder,
-    is_over_before,
     select_draft_events_between,
 )
+from totemviz.diagnosis.incident.unexplained_lines import find_unexplained_slow_loops
 from totemviz.logcatalog.matcher import PMXCFS, catalog
 from totemviz.pmxcfs.effects import LockExpired
 from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent
-from totemviz.replay.logs.node_history import HostLog, parse_number
+from totemviz.replay.logs.node_history import HostLog, TimeRelativeToEntry, parse_number
 from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.replay.logs.watchdog_resets import (
-    EXPIRY_TO_RESET_NS,
-    WatchdogReset,
     find_watchdog_resets,
     is_reset_confirmed,
 )
 from totemviz.state.cluster_data import CLOCK_JUMPED_FINDING
-from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 _WATCHDOG_KINDS = ("fenced_by_watchdog", "watchdog_warning")
 _RENEWALS_STOPPED = ev.ProblemReported(
@@ -79,7 +75,6 @@ def add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
             body = ev.NodeFenced(is_assumed=not is_reset_confirmed(episodes.history, host, reset))
             fenced = [episodes.events.add_at(logged_ns + reset.delay_ns, position + 0.25, node, body)]
         steps.append(episodes.note_onset(fenced[0]))
-        _add_mux_exit(episodes, host, reset, fenced[0])
         if (block := find_blocked_pmxcfs_evidence(host, reset.time_ns)) is not None:
             steps.append(add_pmxcfs_block(episodes, block))
     findings = TimeIndexedList(
@@ -103,128 +98,61 @@ def add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
         if any(each.case == "clock_jumped" and not episodes.diagnosis.graph.find_causes(each) for each in during):
             for expiry in (step for step in countdown if isinstance(step.body, ev.WatchdogExpired)):
                 expiry.cause = episodes.events.add_at(expiry.time_ns, expiry.position - 0.25, node, _CLOCK_JUMPED)
-        if isinstance(first.body, ev.LrmStateChanged) and all(each.case != "clock_jumped" for each in during):
-            _add_earlier_missed_update(episodes, countdown)
-        # A node that only loses its lock has no finding, but the loss has the same causes as a reset.
-        line = host.entries.find_first_since(first.time_ns) or host.entries[-1]
-        for finding in during or [Finding((host.name,), [line], kind="fenced_by_watchdog")]:
-            episodes.add_episode(finding, countdown)
+        _add_countdown(episodes, host, countdown, during)
 
 
-def _add_mux_exit(episodes: EpisodeBuilder, host: HostLog, reset: WatchdogReset, fenced: DraftEvent) -> None:
-    """Add the exit of watchdog-mux as the cause of a reset, if the device was closed although nothing had expired."""
-    lines = host.select(*catalog.WATCHDOG_ABANDONED).find_within(reset.time_ns, EXPIRY_TO_RESET_NS / SECOND, 0)
-    if lines and is_reset_without_expiry(host, reset):
-        fenced.cause = episodes.events.add(lines[0], fenced.node, _MUX_EXITED, inferred=True)
-        episodes.events.add(lines[0], fenced.node, ev.WatchdogChanged("unknown"), inferred=True)
+def _add_countdown(
+    episodes: EpisodeBuilder, host: HostLog, steps: list[DraftEvent], findings: Sequence[Finding]
+) -> None:
+    """Add the episode of a countdown. A lock that was lost too late to have started it can have a cause of its own."""
+    first, graph = steps[0], episodes.diagnosis.graph
+    # A lost lock or a repeated warning has no finding of its own, but has the same causes as a reset.
+    line = host.entries.find_first_since(first.time_ns) or host.entries[-1]
+    update = TimeRelativeToEntry(line, 1000.0 * getattr(first.body, "silent_s", HA_OVERDUE_S))
+    kind = "watchdog_warning" if isinstance(first.body, ev.WatchdogWarned) else "fenced_by_watchdog"
+    stand_in = Finding((host.name,), [line], values={"last_update": update}, kind=kind)
+    if findings and _is_lock_lost_late(steps) and findings[0].case != "clock_jumped":
+        missed_ns = _get_missed_update_ns(steps[1])
+        if host.select(*catalog.HA_STATUS).find_last_before(missed_ns):
+            episodes.events.add_at(missed_ns, steps[1].position, first.node, ev.WatchdogChanged("unknown"))
+        if (cause := graph.find_direct_cause(findings[0])) is None or cause.kind != "quorum_lost":
+            episodes.add_episode(stand_in, [first])
+            steps = steps[1:]
+    for finding in findings or [stand_in]:
+        if isinstance(closed := finding.values.get("mux_exited_at"), LogEntry):
+            steps[-1].cause = episodes.events.add(closed, first.node, _MUX_EXITED, inferred=True)
+            episodes.events.add(closed, first.node, ev.WatchdogChanged("unknown"), inferred=True)
+        episodes.add_episode(finding, steps)
 
 
-def _add_earlier_missed_update(episodes: EpisodeBuilder, countdown: list[DraftEvent]) -> None:
-    """Make a watchdog's state unknown if its updates had stopped more than a round before the lock was lost."""
-    for step in countdown[1:2]:
-        if isinstance(step.body, ev.WatchdogWarned | ev.WatchdogExpired):
-            missed_ns = step.time_ns - round((step.body.silent_s - HA_ROUND_S) * SECOND)
-            logs = episodes.select_hosts([step.node])
-            was_active = any(host.select(*catalog.HA_STATUS).find_last_before(missed_ns) for host in logs)
-            if was_active and countdown[0].time_ns - missed_ns > HA_ROUND_S * SECOND:
-                episodes.events.add_at(missed_ns, step.position, step.node, ev.WatchdogChanged("unknown"))
+def _is_lock_lost_late(steps: list[DraftEvent]) -> bool:
+    """Return whether the updates of a watchdog had stopped more than a round before the LRM lost its lock."""
+    has_both = isinstance(steps[0].body, ev.LrmStateChanged) and any(map(_is_timed_stage, steps[1:2]))
+    return has_both and steps[0].time_ns - _get_missed_update_ns(steps[1]) > HA_ROUND_S * SECOND
 
 
-def check_causes_of_countdowns(episodes: EpisodeBuilder) -> None:
-    """Handle each root cause of a watchdog's warning or expiry that was logged long after the updates had stopped.
+def _is_timed_stage(draft: DraftEvent) -> bool:
+    """Return whether an event is a warning or an expiry that shows when the watchdog was last updated."""
+    return isinstance(draft.body, ev.WatchdogWarned | ev.WatchdogExpired) and bool(draft.body.silent_s)
 
-    If the node dropped out when the updates stopped, that is the cause. Otherwise, a reported problem or a silence
-    might have begun earlier. Any other event has an exact time, so it isn't the cause.
-    """
-    for draft in episodes.events.drafts:
-        if not isinstance(draft.body, ev.WatchdogWarned | ev.WatchdogExpired) or not draft.body.silent_s:
-            continue
-        root = draft.cause
-        if root is None or isinstance(root.body, ev.WatchdogWarned) or root.body is _CLOCK_JUMPED:
-            continue
-        stopped_ns = draft.time_ns - round((draft.body.silent_s - HA_ROUND_S - REACTION_S) * SECOND)
-        if isinstance(root.body, QuorumChanged) and root.time_ns > stopped_ns:  # The updates had already stopped.
-            root = draft.cause = _find_missing_pmxcfs(episodes, draft.node, draft) or root
+
+def _get_missed_update_ns(stage: DraftEvent) -> int:
+    assert isinstance(stage.body, ev.WatchdogWarned | ev.WatchdogExpired)
+    return stage.time_ns - round((stage.body.silent_s - HA_ROUND_S) * SECOND)
+
+
+def mark_late_causes_of_countdowns(episodes: EpisodeBuilder) -> None:
+    """Mark the time of each root cause as only a limit if it was logged after a watchdog's updates had stopped."""
+    for stage in filter(_is_timed_stage, episodes.events.drafts):
+        root = stage
         while root.cause is not None and root.cause.order < root.order:
             root = root.cause
-        late_s = (root.time_ns - stopped_ns) / SECOND
-        onset = episodes.find_onset(draft.node, stopped_ns - 2 * HA_ROUND_S * SECOND, stopped_ns)
-        if late_s > 0 and onset is not None:
-            draft.cause = onset
-        elif late_s > 0 and isinstance(root.body, ev.ProblemReported | ev.NodeSilent):
+        is_late = root.time_ns > _get_missed_update_ns(stage) + REACTION_S * SECOND
+        is_first = stage.cause is not None and not _is_timed_stage(stage.cause) and root.body is not _CLOCK_JUMPED
+        # A resync can prolong an earlier outage, so its late start needs no explanation.
+        is_resync = getattr(root.body, "finding", "") in ("pmxcfs_blocked", "resync_delayed")
+        if is_late and is_first and not is_resync and isinstance(root.body, ev.ProblemReported | ev.NodeSilent):
             root.body = replace(root.body, might_be_older=True)
-        elif late_s > get_failure_detection_s(episodes.history) and not root.is_captured:
-            draft.cause = None
-
-
-def reassign_countdown_causes(episodes: EpisodeBuilder) -> None:
-    """Drop each cause that ended too early to explain its countdown.
-
-    If a countdown has no cause, look for a stalled resync.
-    """
-    for draft in episodes.events.drafts:
-        if isinstance(draft.body, ev.WatchdogWarned | ev.WatchdogExpired) and draft.body.silent_s:
-            last_chance_ns = draft.time_ns - HA_ROUND_S * SECOND
-            if draft.cause is None or is_over_before(draft.cause, last_chance_ns):
-                since_ns = draft.time_ns - (draft.body.silent_s + HA_ROUND_S) * SECOND
-                is_only_cause = draft.cause is None  # If so, it must have blocked the first update that was missed.
-                until_ns = since_ns + (2 * HA_ROUND_S + REACTION_S) * SECOND if is_only_cause else draft.time_ns
-                draft.cause = _find_stalled_resync(episodes, draft, since_ns, until_ns)
-
-
-def _find_stalled_resync(
-    episodes: EpisodeBuilder, effect: DraftEvent, since_ns: int, until_ns: int
-) -> DraftEvent | None:
-    """Return the card of a resync that began in a period, and that the node of an event is still waiting for."""
-    for finding, cards in episodes.by_finding.items():
-        end = finding.values.get("until")
-        if finding.case == "sync_stalled" and not (isinstance(end, LogEntry) and end.time_ns < effect.time_ns):
-            for card in cards:
-                if card.node == effect.node and since_ns <= card.time_ns <= until_ns:
-                    return card
-    return None
-
-
-def _find_missing_pmxcfs(episodes: EpisodeBuilder, node: int, effect: DraftEvent) -> DraftEvent | None:
-    """Return the card which says that pmxcfs isn't running on a node, unless it has started again before an event."""
-    for card in episodes.by_kind["pmxcfs_missing"]:
-        if card.node == node and card.order < effect.order and getattr(card.body, "is_daemon_down", False):
-            later = (draft for draft in episodes.events.drafts if card.order < draft.order < effect.order)
-            bodies = (draft.body for draft in later if draft.node == card.node)
-            if not any(isinstance(body, ev.ProcessStarted) and body.process == PMXCFS for body in bodies):
-                return card
-    return None
-
-
-def reassign_takeovers_after_brief_removals(episodes: EpisodeBuilder) -> None:
-    """If a removed node rejoined in time to renew its HA lock, attribute the expiry to a missing pmxcfs or nothing."""
-    for finding, drafts in episodes.by_finding.items():
-        for expiry in (draft for draft in drafts if isinstance(draft.body, LockExpired)):
-            if (removal := expiry.cause) is not None and isinstance(removal.body, MembershipInstalled):
-                node = episodes.events.find_node_id(finding.nodes[0])
-                rejoin = episodes.find_rejoin([node], removal.time_ns)
-                if rejoin is not None and rejoin.time_ns - removal.time_ns < 2 * HA_ROUND_S * SECOND:
-                    expiry.cause = _find_missing_pmxcfs(episodes, node, expiry)
-
-
-def check_causes_of_lock_takeovers(episodes: EpisodeBuilder) -> None:
-    """Attribute each expired HA lock to the nearest of its causes that can have stopped the renewals, or to none.
-
-    If renewals must have stopped before an unexplained reset, also record that as the cause of the countdown.
-    """
-    for expiry in (draft for draft in episodes.by_kind["node_fenced"] if isinstance(draft.body, LockExpired)):
-        latest_ns = expiry.time_ns - (HA_LOCK_S - HA_ROUND_S - REACTION_S) * SECOND
-        cause = expiry.cause
-        if cause is not None and isinstance(cause.body, ev.NodeSilent) and cause.body.silence_kind == "missed":
-            continue  # The master asks for the lock because it has missed the node.
-        began_earlier = cause is not None and cause.time_ns > latest_ns
-        while cause is not None and (cause.time_ns > latest_ns or isinstance(cause.body, COUNTDOWN_STAGES)):
-            if began_earlier and cause.cause is None and isinstance(cause.body, ev.WatchdogWarned | ev.WatchdogExpired):
-                missed_ns = cause.time_ns - round((cause.body.silent_s - HA_ROUND_S) * SECOND)
-                cause.cause = episodes.events.add_at(missed_ns, cause.position, cause.node, _RENEWALS_STOPPED)
-                episodes.events.add_at(missed_ns, cause.position, cause.node, ev.WatchdogChanged("unknown"))
-            cause = cause.cause if cause.cause is not None and cause.cause.order < cause.order else None
-        expiry.cause = cause
 
 
 def add_lock_takeover(episodes: EpisodeBuilder, finding: Finding) -> None:
@@ -235,27 +163,37 @@ def add_lock_takeover(episodes: EpisodeBuilder, finding: Finding) -> None:
     # If only pmxcfs fails, HA misses the node long before the other nodes do.
     period_ns = logged_ns - INCIDENT_S * SECOND, logged_ns + HA_LOCK_S * SECOND
     onsets = select_draft_events_between(episodes.onsets[node], *period_ns)
+    cause, steps = episodes.diagnosis.graph.find_direct_cause(finding), []
     if finding.earlier_ms and not (onsets or episodes.find_departure(node, *period_ns)):
-        changes = episodes.history.iter_entries(*catalog.HA_NODE_STATE)
+        logs = (host.select(*catalog.HA_NODE_STATE) for host in episodes.history.hosts)
+        changes = (line for log in logs for line in log.find_within(logged_ns, finding.earlier_ms / 1000, 0))
         misses = TimeIndexedList(entry for entry in changes if entry.values[:3] == (name, "online", "unknown"))
         first = misses.find_last_before(logged_ns) or finding.first_entry
-        missed = replace(finding, evidence=[first], earlier_ms=0)
-        silence = episodes.add_silence(missed, (node,), "missed")
-        silence.cause = _find_lost_contact(episodes, silence)
-        episodes.add_episode(finding, [silence])
-    for entry in episodes.history.iter_entries(*catalog.HA_TOOK_OVER):
-        if entry.values[0] == name and not was_shutdown_planned(episodes.history, name, entry.time_ns):
-            expired = _add_lock_expiry(episodes, entry)
-            onset = episodes.find_onset(node, expired.time_ns - INCIDENT_S * SECOND, expired.time_ns)
-            episodes.add_episode(finding, [onset, expired])
+        silence = episodes.add_silence(replace(finding, evidence=[first], earlier_ms=0), (node,), "missed")
+        silence.cause = _find_lost_contact(episodes, silence) if cause is None else None
+        steps.append(silence)
+    if isinstance(takeover := finding.values.get("confirmed_at"), LogEntry):
+        steps.append(_add_lock_expiry(episodes, takeover))
+        if cause is not None and episodes.diagnosis.graph.find_direct_cause(cause) is None:
+            _add_end_of_renewals(episodes, cause)
+    episodes.add_episode(finding, steps)
+
+
+def _add_end_of_renewals(episodes: EpisodeBuilder, cause: Finding) -> None:
+    """If the cause of an expired lock is an unexplained countdown, add the moment at which that began."""
+    stages = episodes.by_finding.get(cause, []) if cause.case != "clock_jumped" else []
+    for stage in filter(_is_timed_stage, stages[:1]):
+        place = _get_missed_update_ns(stage), stage.position, stage.node
+        episodes.add_episode(cause, [episodes.events.add_at(*place, _RENEWALS_STOPPED), stage])
+        episodes.events.add_at(*place, ev.WatchdogChanged("unknown"))
 
 
 def _find_lost_contact(episodes: EpisodeBuilder, miss: DraftEvent) -> DraftEvent | None:
     """Return the loss of the last link to a node shortly before the HA master missed it, unless a link came back."""
-    since_ns = miss.time_ns - (get_failure_detection_s(episodes.history) + HA_ROUND_S) * SECOND
-    for draft in reversed(episodes.events.drafts):
+    since_ns = miss.time_ns - round((get_failure_detection_s(episodes.history) + HA_ROUND_S) * SECOND)
+    for draft in reversed(select_draft_events_between(episodes.link_changes, since_ns, miss.time_ns - 1)):
         body = draft.body
-        if isinstance(body, ev.LinkChanged) and body.target == miss.node and since_ns <= draft.time_ns < miss.time_ns:
+        if isinstance(body, ev.LinkChanged) and body.target == miss.node:
             return draft if body.cut else None
     return None
 
@@ -267,11 +205,11 @@ def add_takeovers_after_clean_stops(episodes: EpisodeBuilder, master: HostLog) -
         node, since_ns = episodes.events.find_node_id(name), entry.time_ns - INCIDENT_S * SECOND
         left = episodes.find_departure(node, since_ns, entry.time_ns)
         is_released = host and host.select(*catalog.WATCHDOG_CLOSED).has_any_within(entry.time_ns, INCIDENT_S, 0)
-        has_waited = left and entry.time_ns - left.time_ns >= (HA_LOCK_S - HA_ROUND_S - REACTION_S) * SECOND
+        has_waited = left and entry.time_ns - left.time_ns >= (HA_LOCK_S - HA_OVERDUE_S) * SECOND
         if left and has_waited and not is_released and was_shutdown_planned(episodes.history, name, entry.time_ns):
             expired = _add_lock_expiry(episodes, entry)
-            expired.cause = episodes.find_onset(node, since_ns, left.time_ns) or left
-            episodes.add_episode(Finding((name,), [entry], kind="node_fenced"), [expired])
+            stand_in = Finding((name,), [entry], "", {"confirmed_at": entry}, (entry.time_ns - left.time_ns) / MS)
+            episodes.add_episode(replace(stand_in, kind="node_fenced", caused_by=("node_left_in_order",)), [expired])
             if host is None and node != ev.UNKNOWN:  # A node that keeps its lock also keeps its watchdog armed.
                 episodes.events.add_at(expired.time_ns, expired.position - 0.25, node, _MAYBE_FENCED)
 
@@ -307,16 +245,10 @@ def add_pmxcfs_block(episodes: EpisodeBuilder, entry: LogEntry) -> DraftEvent:
     return episodes.events.add(entry, episodes.events.node_ids[entry.node], body, inferred=True)
 
 
-def add_slow_loops(episodes: EpisodeBuilder, host: HostLog) -> None:
-    """Add a card for each slow loop of an HA daemon, unless the node has another problem that began during the loop."""
-    node = episodes.events.node_ids.get(host.name, ev.WORLD)
-    own = (draft for drafts in episodes.by_finding.values() for draft in drafts if draft.node == node)
-    problems = (draft for draft in own if not isinstance(draft.body, MembershipInstalled | StateEntered))
-    shown = sorted(problems, key=BY_ORDER)
-    for line in host.select(*catalog.HA_SLOW_LOOP):
-        time_ns, duration_s = episodes.events.locate(line)[0], round(parse_number(line.values[0]))
-        if not select_draft_events_between(shown, time_ns - (duration_s + HA_ROUND_S) * SECOND, time_ns):
-            duration = f"{duration_s} s" if duration_s else "too long"
-            text = f"a loop of an HA daemon on {{node}} took {duration}, so /etc/pve might have been blocked"
-            body = ev.ProblemReported("ha_loop_slow", "{node} HA loop", "took too long", "watchdog", description=text)
-            insort(shown, episodes.events.add(line, node, body), key=BY_ORDER)
+def add_slow_loops(episodes: EpisodeBuilder) -> None:
+    """Add a card for each slow loop of an HA daemon that the report lists because no finding explains it."""
+    for line in find_unexplained_slow_loops(episodes.history, episodes.diagnosis.events):
+        duration = f"{duration_s} s" if (duration_s := round(parse_number(line.values[0]))) else "too long"
+        text = f"a loop of an HA daemon on {{node}} took {duration}, so /etc/pve might have been blocked"
+        body = ev.ProblemReported("ha_loop_slow", "{node} HA loop", "took too long", "watchdog", description=text)
+        episodes.events.add(line, episodes.events.node_ids.get(line.node, ev.WORLD), body)

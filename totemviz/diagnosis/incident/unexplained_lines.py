@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from math import inf
 
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
     FAILOVER_S,
+    HA_ROUND_S,
     INCIDENT_S,
     RESTART_S,
     SAME_MOMENT_S,
@@ -57,7 +59,29 @@ def find_unexplained_lines(history: LogHistory, events: Sequence[Finding]) -> li
             lines.append(entry)
     for host in history.hosts if not has_failed else ():  # After a failure, known errors are its symptoms.
         lines += [entry for entry in _iter_known_errors(host) if id(entry) not in explained]
+    lines += find_unexplained_slow_loops(history, events)
     return sorted({id(entry): entry for entry in lines}.values(), key=lambda entry: (entry.time_ns, entry.line))
+
+
+def find_unexplained_slow_loops(history: LogHistory, events: Sequence[Finding]) -> list[LogEntry]:
+    """Return the slow loops of the HA daemons during which their node logged no other problem.
+
+    Such a loop is only a warning, but it can be the only sign that pmxcfs was blocked.
+    """
+    loops = []
+    problems = [each for each in events if each.type.category is not FindingCategory.HARMLESS]
+    for host in (host for host in history.hosts if host.select(*catalog.HA_SLOW_LOOP)):
+        own = (
+            each for each in problems if each.kind != "token_lost" and host.name in history.resolve_names(each.nodes)
+        )
+        signs, last_ns = TimeIndexedList(line for each in own for line in each.evidence), -inf
+        for line in host.select(*catalog.HA_SLOW_LOOP):
+            period_s = parse_number(line.values[0]) + HA_ROUND_S
+            is_repeat = line.time_ns - last_ns <= period_s * SECOND  # The CRM and the LRM log the same delay.
+            if not (is_repeat or signs.has_any_within(line.time_ns, period_s, SAME_MOMENT_S)):
+                loops.append(line)
+                last_ns = line.time_ns
+    return loops
 
 
 def might_have_caused(lines: Sequence[LogEntry], finding: Finding) -> bool:
@@ -95,8 +119,6 @@ def _is_in_transition(history: LogHistory, entry: LogEntry) -> bool:
 
 def _iter_known_errors(host: HostLog) -> Iterator[LogEntry]:
     """Yield the errors in the catalog that a node logged outside a start or a planned shutdown."""
-    # A slow HA loop is logged as a warning, but it can be the only sign that pmxcfs was blocked.
-    yield from host.iter_entries(*catalog.HA_SLOW_LOOP)
     for entry in host.entries:
         is_error = entry.process in CLUSTER_DAEMONS and entry.template not in HARMLESS_TEMPLATES
         is_error = is_error and entry.template != UNKNOWN_ERROR and is_error_line(entry.level, entry.text)

@@ -89,9 +89,13 @@ def _make_reset_finding(
     """Create the finding for a reset after an expiry. Its time is that of the reset, which follows its lines."""
     first, block = reset.entries[0], find_blocked_pmxcfs_evidence(host, reset.time_ns)
     case = "pmxcfs_blocked" if block is not None else _classify_watchdog_expiry(host, first, isolation_lines)
+    causes: tuple[str, ...] | None
     causes = {"clock_jumped": ("clock_stepped",), "services_stopped": ("node_left_in_order",)}.get(case)
-    if is_reset_without_expiry(host, reset):
-        case, causes = "", ("process_not_scheduled",)
+    closed, statuses = None, host.select(*catalog.HA_STATUS).find_within(first.time_ns, WATCHDOG_S, 0)
+    if _is_reset_without_expiry(host, reset):
+        lines = host.select(*catalog.WATCHDOG_ABANDONED).find_within(reset.time_ns, EXPIRY_TO_RESET_NS / SECOND, 0)
+        closed = next(iter(lines), None)
+        case, causes = ("", ("process_not_scheduled",)) if closed is None else ("mux_exited", ())
     return make_finding(
         [host.name],
         reset.entries,
@@ -103,12 +107,14 @@ def _make_reset_finding(
         is_confirmed=is_reset_confirmed(history, host, reset) or None,
         is_time_logged=any(entry.template in catalog.WATCHDOG_FIRES for entry in reset.entries) or None,
         has_expired=first.template not in catalog.WATCHDOG_FIRES or None,
+        lock_lost_at=next((line for line in reversed(statuses) if line.values[1] == "lost_agent_lock"), None),
+        mux_exited_at=closed,
         blocked_at=block,
         blocked_for=(reset.time_ns - block.time_ns) / MS if block is not None else None,
     )
 
 
-def is_reset_without_expiry(host: HostLog, reset: WatchdogReset) -> bool:
+def _is_reset_without_expiry(host: HostLog, reset: WatchdogReset) -> bool:
     """Return whether a log includes watchdog-mux, but no expiry before a reset, so watchdog-mux hung or exited."""
     start = host.select(*catalog.WATCHDOG_STARTS).find_last_before(reset.time_ns)
     return start is not None and reset.entries[0].template in catalog.WATCHDOG_FIRES
@@ -148,7 +154,8 @@ def detect_watchdog_warning(history: LogHistory, host: HostLog) -> Iterator[Find
         continues = host.entries[-1].time_ns - last.time_ns > WARNING_TO_RESET_S * SECOND
         case = "" if is_updated or continues else "at_end_of_log"
         expiries = host.select(*catalog.WATCHDOG_EXPIRED).find_within(last.time_ns, 0, WARNING_TO_RESET_S)
-        yield make_finding([host.name], expiries or warnings, "not_reset" if expiries else case)
+        update = TimeRelativeToEntry(last if expiries else warnings[0], 1000.0 * CLIENT_WARNING_S)
+        yield make_finding([host.name], expiries or warnings, "not_reset" if expiries else case, last_update=update)
 
 
 def _find_isolation_lines(host: HostLog) -> TimeIndexedList[LogEntry]:
@@ -213,19 +220,14 @@ def was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:
 def detect_fenced_node(history: LogHistory) -> Iterator[Finding]:
     """Detect that the HA master fenced a node, according to the logs or to `ha-manager status`.
 
-    The rule yields one finding for each fenced node in the logs, and one for each status output that shows fencing. A
+    The rule yields one finding for each fencing in the logs, and one for each status output that shows fencing. A
     node that was shut down on purpose isn't reported.
     """
-    by_node: dict[str, list[LogEntry]] = {}
-    for entry in history.iter_entries(*catalog.HA_NODE_STATE, *catalog.HA_TOOK_OVER, *catalog.GUEST_RECOVERED):
-        if entry.template not in catalog.HA_NODE_STATE or entry.values[2] == "fence":
-            by_node.setdefault(entry.values[entry.template in catalog.GUEST_RECOVERED], []).append(entry)
-    for node, lines in by_node.items():
-        lines.sort(key=lambda entry: entry.time_ns)
+    for node, previous_ns, lines in _iter_fencings(history):
         first = lines[0]
         if was_shutdown_planned(history, node, first.time_ns):
             continue
-        since_ns = find_last_contact_ns(history, node, NO_TIME, first.time_ns)
+        since_ns = find_last_contact_ns(history, node, previous_ns, first.time_ns)
         silent_ms = (first.time_ns - since_ns) / 1e6 if since_ns != NO_TIME else 0.0
         confirmation = next((entry for entry in lines if entry.template in catalog.HA_TOOK_OVER), None)
         case, master = "" if silent_ms else "undated", [first.node]
@@ -235,6 +237,23 @@ def detect_fenced_node(history: LogHistory) -> Iterator[Finding]:
     for ha in history.get_outputs(HaManagerStatus):
         if fenced := ha.fenced:
             yield make_finding(fenced, ha.to_entries(*ha.find_services("fence")), "current", master=ha.master)
+
+
+def _iter_fencings(history: LogHistory) -> Iterator[tuple[str, int, list[LogEntry]]]:
+    """Yield (node, end of the node's previous fencing or `NO_TIME`, lines of the HA master) for each fencing."""
+    by_node: dict[str, list[LogEntry]] = {}
+    for entry in history.iter_entries(*catalog.HA_NODE_STATE, *catalog.HA_TOOK_OVER, *catalog.GUEST_RECOVERED):
+        if entry.template not in catalog.HA_NODE_STATE or entry.values[2] == "fence":
+            by_node.setdefault(entry.values[entry.template in catalog.GUEST_RECOVERED], []).append(entry)
+    for node, entries in by_node.items():
+        previous_ns, lines = NO_TIME, list[LogEntry]()
+        for entry in sorted(entries, key=lambda entry: entry.time_ns):
+            is_over = lines and lines[-1].template not in catalog.HA_NODE_STATE and lines[-1].time_ns < entry.time_ns
+            if is_over and entry.template not in catalog.GUEST_RECOVERED:
+                yield node, previous_ns, lines
+                previous_ns, lines = lines[-1].time_ns, []
+            lines.append(entry)
+        yield node, previous_ns, lines
 
 
 def _has_ha_activity(history: LogHistory, ha: HaManagerStatus, node: str) -> bool:

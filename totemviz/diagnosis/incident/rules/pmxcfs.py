@@ -209,18 +209,18 @@ def _iter_stalled_syncs(host: HostLog) -> Iterator[tuple[LogEntry, LogEntry | No
 def find_late_sync_members(history: LogHistory, start: LogEntry) -> list[HostLog]:
     """Return the nodes that noticed the members of a stalled synchronization only when it was about to complete."""
 
-    def select(host: HostLog, *templates: str) -> TimeIndexedList[LogEntry]:
-        return TimeIndexedList(entry for entry in host.iter_entries(*templates) if entry.tag == start.tag)
+    def find_next(host: HostLog, templates: Sequence[str], since_ns: float) -> LogEntry | None:
+        return next((line for line in host.select(*templates).iter_since(since_ns) if line.tag == start.tag), None)
 
     own = history.find_host(start.node)
-    if own is None or (done := select(own, *catalog.DATA_SYNCED).find_first_since(start.time_ns)) is None:
+    if own is None or (done := find_next(own, catalog.DATA_SYNCED, start.time_ns)) is None:
         return []
-    reports = select(own, *catalog.PMXCFS_MEMBERS).find_within(start.time_ns, SAME_MOMENT_S, 0)
-    members = [line.values for line in reports]
+    reports = own.select(*catalog.PMXCFS_MEMBERS).find_within(start.time_ns, SAME_MOMENT_S, 0)
+    members = [line.values for line in reports if line.tag == start.tag]
     return [
         host
         for host in history.hosts
-        if (line := select(host, *catalog.PMXCFS_MEMBERS).find_first_since(start.time_ns - SAME_MOMENT_S * SECOND))
+        if (line := find_next(host, catalog.PMXCFS_MEMBERS, start.time_ns - SAME_MOMENT_S * SECOND))
         if line.values in members and abs(done.time_ns - line.time_ns) <= SAME_MOMENT_S * SECOND
     ]
 
