@@ -96,7 +96,7 @@ def test_nodes_that_ha_misses_in_the_same_second_both_fail(tmp_path: Path) -> No
     change = "{} pve1 pve-ha-crm[5]: node '{}': state changed from '{}' => '{}'"
     steps = ("00", "online", "unknown"), ("50", "unknown", "fence")
     lines = (change.format(time, name, old, new) for time, old, new in steps for name in ("pve4", "pve5"))
-    assert "pve4 and pve5 don't respond" in draw_cluster(open_lines(tmp_path, *lines), 20)
+    assert "pve4 and pve5 as missing" in draw_cluster(open_lines(tmp_path, *lines), 20)
 
 
 def test_warnings_of_a_start_are_no_failure_and_no_extra_node(tmp_path: Path) -> None:

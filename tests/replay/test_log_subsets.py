@@ -10,10 +10,12 @@ from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.report import render_text
+from totemviz.replay.logs.to_timeline import find_first_anomaly
 from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.totem.effects import Log
+from totemviz.trace.events import NodePoweredOff
 
 START = "pve3 corosync[{}]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up"
 JOIN = "pve3 corosync[{}]: [TOTEM ] A new membership (1.{}) was formed. Members joined: 1 2"
@@ -374,3 +376,67 @@ def test_departure_that_the_next_synchronization_repeats_is_shown_once() -> None
     lists = "members[2]: 1 2", "left[1]: 3", "members[3]: 1 2 3", "joined[1]: 3", "left[1]: 3"
     timeline = replay(*(f"00:00 pve1 corosync[5]: [QUORUM] Sync {each}" for each in lists))
     assert "left and rejoined" not in draw_lanes(timeline)
+
+
+def test_late_start_of_watchdog_mux_is_not_an_outage() -> None:
+    timeline = replay(
+        "00:00 pve1 pmxcfs[6]: [dcdb] notice: all data is up to date",
+        "00:12 pve1 watchdog-mux[4]: Watchdog driver 'Software Watchdog', version 0",
+        f"00:15 {LRM} starting service vm:100",
+        f"00:17 {LRM} service status vm:100 started",
+    )
+    assert "down" not in draw_lanes(timeline)
+
+
+def test_node_that_the_master_misses_might_have_been_stopped() -> None:
+    screen = draw_cluster(replay(f"00:00 {CRM} node 'pve3': state changed from 'online' => 'unknown'"), 1)
+    assert "a failure or a planned stop" in screen
+    assert "silent" not in screen
+
+
+def test_exit_of_watchdog_mux_implies_a_reset_but_no_expiry() -> None:
+    lines = f"00:00 {JOIN.format(5, 9)}", "00:20 pve3 watchdog-mux[4]: exit watchdog-mux with active connections"
+    assert "probably fenced" in draw_cluster(replay(*lines), 30)
+    assert "fenced by watchdog" not in draw_lanes(replay(*lines))  # That would be a second card.
+    assert "expire" not in summarize_incident(diagnose(*lines))
+    assert "fenced" not in draw_lanes(replay("00:10 pve3 systemd-logind[2]: System is rebooting.", lines[1]))
+
+
+def test_acquired_lock_is_held_before_the_lrm_reports_its_state() -> None:
+    idle = f"00:00 {LRM} status change startup => wait_for_agent_lock"
+    timeline = replay(idle, f"00:20 {LRM} successfully acquired lock 'ha_agent_pve1_lock'")
+    assert "not held" in draw_cluster(timeline, 10)
+    assert "not held" not in draw_cluster(timeline, 20)
+
+
+def test_corosync_is_not_shown_as_running_if_the_log_ends_during_its_stop() -> None:
+    timeline = replay(f"00:00 {JOIN.format(5, 9)}", "00:20 pve3 corosync[5]: [MAIN  ] Node was shut down by a signal")
+    assert "running" not in draw_cluster(timeline, 20)
+
+
+def test_link_that_comes_up_outdates_the_last_report_of_its_other_end() -> None:
+    timeline = replay(
+        "00:00 pve2 corosync[5]: [KNET  ] link: host: 1 link: 0 is down",
+        "00:00 pve2 corosync[5]: [KNET  ] host: host: 1 has no active links",
+        "00:20 pve1 corosync[5]: [KNET  ] rx: host: 2 link: 0 is up",
+    )
+    assert "no link" in draw_cluster(timeline, 10)
+    assert "no link" not in draw_cluster(timeline, 20)
+
+
+def test_unknown_node_does_not_share_the_row_of_a_member() -> None:
+    line = "pve1 corosync[5]: [QUORUM] Sync"
+    timeline = replay(
+        f"00:00 {line} members[3]: 1 2 3",
+        f"00:20 {line} members[2]: 1 2",
+        f"00:20 {line} left[1]: 3",
+        f"00:50 {line} members[3]: 1 2 3",
+        f"00:50 {line} joined[1]: 3",
+    )
+    assert "nodes 2, 3" not in draw_lanes(timeline)
+
+
+def test_log_opens_where_it_breaks_off() -> None:
+    last = "01:00 pve3 pmxcfs[6]: [dcdb] notice: data verification successful"
+    timeline = replay(f"00:00 {JOIN.format(5, 9)}", last, "02:00 pve3 kernel: Linux version 6.8.12-4-pve")
+    assert isinstance(timeline[find_first_anomaly(timeline)[0]].body, NodePoweredOff)

@@ -65,7 +65,7 @@ class HaLockChanged(Observation, frozen=True, gc=False, tag="ha_lock_changed"):
     """The LRM acquired its HA lock, failed to renew it, or gave it up.
 
     `state` is `held`, `lost`, or `released`. While watchdog-mux isn't running, each renewal is also reported as `held`.
-    In a log, a successful retry is `regained`. Later renewals aren't logged, so the lock's age is unknown.
+    In a log, a successful attempt is `regained`. Later renewals aren't logged, so the lock's age is unknown.
     """
 
     state: str

@@ -132,6 +132,7 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
         "guest_failed": add_guest_failure,
         "write_lost": _add_lost_write,
         "pmxcfs_missing": _add_missing_pmxcfs,
+        "fenced_by_watchdog": _add_reset_without_countdown,
     }
     ranks = {kind: rank for rank, kind in enumerate(handlers)}
     findings = [finding for finding in diagnosis.events if not finding.is_current]
@@ -369,6 +370,16 @@ def _add_crash(episodes: EpisodeBuilder, finding: Finding) -> None:
     onsets = select_draft_events_between(episodes.onsets[episodes.events.node_ids[last.node]], since_ns, until_ns)
     if not any(isinstance(onset.body, ev.NodeFenced | ev.NodePoweredOff) for onset in onsets):
         episodes.add_episode(finding, [_add_power_off(episodes, last, boot)])
+
+
+def _add_reset_without_countdown(episodes: EpisodeBuilder, finding: Finding) -> None:
+    """Link a finding to its reset if the log shows no step of the countdown, such as a warning or an expiry."""
+    node = episodes.events.node_ids[finding.writer]
+    if reset := episodes.find_onset(node, finding.time_ns, finding.began_ns + SECOND):
+        episodes.events.add(finding.evidence[0], node, ev.WatchdogChanged("unknown"), inferred=True)
+        episodes.add_episode(finding, [reset])
+    else:
+        episodes.add_card(finding)
 
 
 def _add_power_failure(episodes: EpisodeBuilder, finding: Finding) -> None:

@@ -123,10 +123,12 @@ class NodesSilent(Statement, frozen=True):
     Attributes:
         nodes: The IDs of these nodes.
         are_isolated: Whether the recording shows that they kept running, so that the network is at fault.
+        are_missed_by_ha: Whether only the HA master's log shows their absence.
     """
 
     nodes: tuple[int, ...]
     are_isolated: bool = False
+    are_missed_by_ha: bool = False
 
 
 class TokenDelayAhead(Statement, frozen=True):
@@ -225,7 +227,8 @@ def report_silent_nodes(state: ClusterState, now_ns: int) -> Iterator[Statement]
     """
     event = state.silence_event
     if silent := tuple(nodeid for nodeid, node in state.nodes.items() if measure_silence_ns(state, node, now_ns)):
-        yield NodesSilent(silent, all(state.nodes[nodeid].get_silence(now_ns) == "cut off" for nodeid in silent))
+        kinds = {state.nodes[nodeid].get_silence(now_ns) for nodeid in silent}
+        yield NodesSilent(silent, kinds == {"cut off"}, kinds == {"missed"})
     elif event is not None and isinstance(event.body, ev.NodeSilent) and event.body.is_ongoing_at(now_ns):
         # A delay is dated back to the last token that was on time.
         is_ahead = not (event.body.is_attributed or state.is_from_logs) and now_ns - event.time_ns < STALL_NS

@@ -501,7 +501,7 @@ class _LineReader:
         return self._hosts[entry.node].select(*catalog.WATCHDOG_EXPIRED).has_any_within(entry.time_ns, 0, 1)
 
     def _read_lock_state(self, entry: LogEntry) -> str:
-        """Return `lost` if an LRM fails to renew its lock, `regained` if one of its retries succeeds, or else ""."""
+        """Return `lost` if an LRM fails to renew its lock, `regained` if only this line shows it held, or else ""."""
         daemon = entry.node, entry.pid
         is_about_lock = entry.template in catalog.NO_HA_WRITE or entry.template in catalog.HA_LOCK_TAKEN
         if entry.process == "pve-ha-crm" or (is_about_lock and not entry.values[0].startswith("ha_agent_")):
@@ -509,10 +509,18 @@ class _LineReader:
         if entry.template in catalog.NO_HA_WRITE:
             self._retrying.add(daemon)
             return "lost"
+        if is_about_lock and self._is_activation_missing(entry):
+            return "regained"
         if daemon not in self._retrying or not (is_about_lock or entry.template in catalog.HA_STATUS):
             return ""
         self._retrying.remove(daemon)
         return "regained" if is_about_lock else ""
+
+    def _is_activation_missing(self, entry: LogEntry) -> bool:
+        """Return whether the LRM that wrote a line is still waiting for its lock in the last state that it logs."""
+        changes = reversed(self._hosts[entry.node].select(*catalog.HA_STATUS))
+        last = next((line for line in changes if line.pid and line.pid == entry.pid), None)
+        return last is not None and last.values[1] == "wait_for_agent_lock" and entry.follows(last)
 
     def _is_only_sign_of_lost_master(self, entry: LogEntry) -> bool:
         """Return whether a CRM loses the manager lock, and then neither gets it back nor reports its new state in time.

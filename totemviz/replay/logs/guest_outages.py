@@ -46,6 +46,8 @@ _SAME_CHANGE_S = 10
 _MAX_WAITS_AFTER_WARNING = 2.5
 """A token warning comes after 0.75 token timeouts and the removal after 2.2, which is about 2 such waits later."""
 _MIN_BOOT_NS = 5 * SECOND
+_STARTUP_NS = 30 * SECOND
+"""The longest time by which the other daemons start before watchdog-mux."""
 _STILL_LOGGING_THRESHOLD_NS = 15 * SECOND
 _NODE_NAME_PATTERN = re.compile(r"\bnode = ([\w.-]+)")
 
@@ -470,6 +472,9 @@ def _find_last_boot_ns(host: HostLog, after_ns: int, before_ns: int) -> int:
         for starts in (host.starts, host.select(*catalog.PMXCFS_STARTS))  # pmxcfs starts before corosync.
         for entry in starts.find_within(boot_entry.time_ns, _SAME_BOOT_WINDOW_NS / SECOND, 0)
     ]
+    first = host.entries.find_first_since(NO_TIME + 1)
+    if first and boot_entry.template in catalog.WATCHDOG_STARTS and boot_entry.time_ns - first.time_ns < _STARTUP_NS:
+        start_times_ns.append(first.time_ns)  # The excerpt probably begins during this boot.
     return min([boot_entry.time_ns, *(ns for ns in start_times_ns if ns > after_ns)])
 
 

@@ -4,6 +4,7 @@ A healthy node logs nothing for days, so a pause alone proves nothing. Lines are
 deadline, if a membership change doesn't start from the previous membership, or if corosync starts twice in a row.
 They are also missing if pmxcfs on another node stops listing a node, and no log shows what happened to that node,
 or if pmxcfs lists a node again although that node's own log ends while it is in another partition.
+Finally, they are missing if a log ends while corosync stops, or before a link comes up at its other end.
 """
 
 from __future__ import annotations
@@ -53,6 +54,8 @@ def find_log_gaps(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iter
         deadlines_ns = (*_iter_missed_deadlines(own, drafts[-1], max_forming_ns), *_iter_missed_boots(own, drafts[-1]))
         deadlines_ns += (*_iter_unwitnessed_hangs(own, is_only_log=witnesses == {node}),)
         deadlines_ns += (*_iter_unwitnessed_exits(own if witnesses == {node} else []),)
+        # If the logs have memberships, those outdate the reports about links.
+        deadlines_ns += (*(_iter_unfinished_stop(own) if witnesses else _iter_missed_links(own, by_node)),)
         for time_ns in {*deadlines_ns, *_iter_missed_changes(own), *_iter_missed_lock_loss(own, drafts[-1])}:
             yield DraftEvent(time_ns, len(drafts), node, ev.LogInterrupted(), inferred=True)
 
@@ -147,6 +150,29 @@ def _iter_missed_boots(own: list[DraftEvent], last: DraftEvent) -> Iterator[int]
         is_logged = isinstance(following.body, ev.NodeBooted) and not following.inferred
         if isinstance(change.body, ev.NodeFenced) and not is_logged and following.time_ns > change.time_ns + _REBOOT_NS:
             yield change.time_ns + _REBOOT_NS
+
+
+def _iter_unfinished_stop(own: list[DraftEvent]) -> Iterator[int]:
+    """Yield the time at which corosync began to stop, if the log shows its membership but not its exit."""
+    stops_ns: list[int] = []
+    for draft in reversed(own):
+        body = draft.body
+        if isinstance(body, _COROSYNC_CHANGES):
+            yield from stops_ns[:1] if isinstance(body, StateEntered) else ()
+            return
+        if isinstance(body, ev.ProblemReported) and (body.finding, body.lane) == (PLANNED_STOP_FINDING, "corosync"):
+            stops_ns.append(draft.time_ns)
+
+
+def _iter_missed_links(own: list[DraftEvent], by_node: dict[int, list[DraftEvent]]) -> Iterator[int]:
+    """If a node's log ends without a link to a peer, yield the time at which that peer logs a working link."""
+    is_cut = {draft.body.target: draft.body.cut for draft in own if isinstance(draft.body, ev.LinkChanged)}
+    for peer in filter(is_cut.get, is_cut):
+        for draft in by_node.get(peer, ()):
+            match draft.body:
+                case ev.HostLinkChanged(host=host, change="up") if host == own[-1].node and draft.order > own[-1].order:
+                    yield draft.time_ns
+                    break
 
 
 def _iter_unwitnessed_hangs(own: list[DraftEvent], *, is_only_log: bool) -> Iterator[int]:

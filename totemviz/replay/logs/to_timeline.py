@@ -536,9 +536,9 @@ def estimate_log_offset_ns(capture_events: Iterable[ev.Event], epoch_ns: int, hi
 def find_first_anomaly(events: Iterable[ev.Event]) -> tuple[int, bool]:
     """Find the event at which to open a recording.
 
-    This is the first sign of a failure, or else the first failed link, logged loss of quorum, or captured departure.
-    Without those, it is the first other membership change in a capture, the last of the starts or simultaneous lines
-    with which logs begin, or else 0.
+    This is the first sign of a failure, or else the first failed link, unexplained reset, logged loss of quorum, or
+    captured departure. Without those, it is the first other membership change in a capture, the last of the starts or
+    simultaneous lines with which logs begin, or else 0.
 
     Args:
         events: All events of the recording, or only `Recording.notable_events`. For a simulation, the result is always
@@ -581,7 +581,7 @@ def _find_last_simultaneous(first: ev.Event, later: Iterable[ev.Event]) -> ev.Ev
 
 def _is_notable_change(event: ev.Event) -> bool:
     match event.body:
-        case ev.CaptureGap() | ev.HostLinkChanged(change="down"):
+        case ev.CaptureGap() | ev.HostLinkChanged(change="down") | ev.NodeFenced() | ev.NodePoweredOff(is_undated=True):
             return True
     return isinstance(event.body, QuorumChanged) and not (event.body.quorate or event.inferred)
 

@@ -13,6 +13,7 @@ from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S, DEVICE_
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.node_history import IMMINENT_RESET_TEMPLATES, HostLog, LogHistory
+from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.units import MS, SECOND
 
 EXPIRY_TO_RESET_NS = (1 + DEVICE_TIMEOUT_S) * SECOND
@@ -27,7 +28,8 @@ class WatchdogReset(NamedTuple):
     """One reset of a node by its watchdog, as inferred from the node's log.
 
     Attributes:
-        entries: The lines that show the reset: the expiry and the kernel's message, or the warning and the next boot.
+        entries: The lines that show the reset: the expiry and the kernel's message, the warning and the next boot,
+            or only the exit of watchdog-mux.
         delay_ns: The time from the first of these lines to the reset.
     """
 
@@ -65,6 +67,10 @@ def find_watchdog_resets(host: HostLog) -> list[WatchdogReset]:
         )
         if not is_known and (boot := _find_boot_after_warning(host, warning)) is not None:
             groups.append([warning, boot])
+    shown = TimeIndexedList(group[0] for group in groups)
+    # An excerpt can begin just after the expiry.
+    exits = (line for line in host.iter_entries(*catalog.WATCHDOG_MUX_EXITS) if not host.is_stopping(line.time_ns))
+    groups += [[line] for line in exits if line.time_ns != NO_TIME and not shown.has_any_within(line.time_ns, 30, 30)]
     resets = [WatchdogReset(entries, _estimate_delay_ns(host, entries)) for entries in groups]
     return sorted((reset for reset in resets if not _has_survived(host, reset)), key=lambda reset: reset.time_ns)
 
@@ -125,6 +131,8 @@ def _estimate_delay_ns(host: HostLog, entries: list[LogEntry]) -> int:
     if fired := next((entry for entry in entries if entry.template in catalog.WATCHDOG_FIRES), None):
         return fired.time_ns - first.time_ns
     delay_ns = WARNING_TO_RESET_NS if first.template in catalog.WATCHDOG_ABOUT_TO_EXPIRE else EXPIRY_TO_RESET_NS
+    if first.template in catalog.WATCHDOG_MUX_EXITS:
+        delay_ns = DEVICE_TIMEOUT_S * SECOND
     if first.time_ns != NO_TIME:
         for silence in host.select(TOKEN_DELAYED).find_within(first.time_ns + delay_ns, 2, 2):
             return silence.time_ns - first.time_ns - 1  # The reset precedes the silence that it causes.

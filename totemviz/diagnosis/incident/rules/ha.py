@@ -38,6 +38,8 @@ from totemviz.units import MS, SECOND
 
 WARNING_TO_RESET_S = WATCHDOG_S - CLIENT_WARNING_S + EXPIRY_TO_RESET_NS / SECOND + REACTION_S
 """The time from the watchdog's warning to the reset."""
+_RESET_WITHOUT_REASON = (*catalog.WATCHDOG_FIRES, *catalog.WATCHDOG_MUX_EXITS)
+"""The lines that show a reset, but not whether a watchdog had expired."""
 
 
 @register_rule("fenced_by_watchdog")
@@ -106,7 +108,7 @@ def _make_reset_finding(
         last_update=TimeRelativeToEntry(first, reset.last_update_ms),
         is_confirmed=is_reset_confirmed(history, host, reset) or None,
         is_time_logged=any(entry.template in catalog.WATCHDOG_FIRES for entry in reset.entries) or None,
-        has_expired=first.template not in catalog.WATCHDOG_FIRES or None,
+        has_expired=first.template not in _RESET_WITHOUT_REASON or None,
         lock_lost_at=next((line for line in reversed(statuses) if line.values[1] == "lost_agent_lock"), None),
         mux_exited_at=closed,
         blocked_at=block,
@@ -117,7 +119,7 @@ def _make_reset_finding(
 def _is_reset_without_expiry(host: HostLog, reset: WatchdogReset) -> bool:
     """Return whether a log includes watchdog-mux, but no expiry before a reset, so watchdog-mux hung or exited."""
     start = host.select(*catalog.WATCHDOG_STARTS).find_last_before(reset.time_ns)
-    return start is not None and reset.entries[0].template in catalog.WATCHDOG_FIRES
+    return start is not None and reset.entries[0].template in _RESET_WITHOUT_REASON
 
 
 def find_blocked_pmxcfs_evidence(host: HostLog, reset_ns: int) -> LogEntry | None:
@@ -196,7 +198,7 @@ def _classify_watchdog_expiry(host: HostLog, expired: LogEntry, isolation_lines:
         return "isolated"
     other_signs = host.select(*catalog.CLOCK_STEPPED, *catalog.RETRY).has_any_within(expired.time_ns, HA_LOCK_S, 0)
     has_rings = host.rings.find_last_before(expired.time_ns) is not None
-    return "hung" if has_rings and not other_signs and expired.template not in catalog.WATCHDOG_FIRES else ""
+    return "hung" if has_rings and not other_signs and expired.template not in _RESET_WITHOUT_REASON else ""
 
 
 def was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:

@@ -225,7 +225,7 @@ class _SceneBuilder:
             return create_label("nic_failed", Tone.PROBLEM, f"NIC {word}", "NIC", solid=True)
         if measure_silence_ns(self._state, node, self._now_ns):
             word = "isolated" if node.get_silence(self._now_ns) == "cut off" else "silent"
-            word = "no peers" if node.hears_no_peers else word
+            word = "no peers" if node.hears_no_peers else "missing" if node.is_missed_by_ha else word
             word = "split off" if 0 < len(node.get_split_group(self._now_ns)) < len(self._state.nodes) else word
             return create_label("silent", Tone.PROBLEM, f"{word} (inferred)", f"≈ {word}")
         if node.has_vanished:

@@ -206,10 +206,10 @@ class LaneRows:
         if logged and (not any(group.shapes for group in self._node_groups) or _has_only_gaps(rows, logged)):
             # A shared row would hide either that one node has become unknown, or that the other nodes haven't.
             rows = {key: LaneRow([key], sample_lane(data.lanes[key], edges_ns), key.component) for key in rows}
-            gaps = {node: _list_gaps(rows.get(FactKey(node, Component.COROSYNC))) for node in logged}
+            gaps = {node: _list_gaps(rows.get(FactKey(node, Component.COROSYNC))) for node in data.names}
             arrivals = (step for step in data.chain.steps if step.kind in ("joined", "booted"))
             joins = {node: step.time_ns for step in arrivals for node in step.nodes}
-            cohorts = {node: (joins.get(node), gaps.get(node)) for node in data.names}
+            cohorts = {node: (joins.get(node), gaps[node], node in logged) for node in data.names}
             self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, cohorts)
         self._guest_groups = _group_owners([*guests], (Component.GUEST,), rows, {})
 
