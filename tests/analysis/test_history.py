@@ -137,7 +137,7 @@ def test_explaining_an_event_omits_unrelated_steps():
     history = run_demo(1, 90, HostModel.ARTICLE)
     (stopped, _), *_ = find_events(history.timeline, ev.GuestStopped)
     steps = history.explain(stopped.id, "VM 130 on C stops with its host")
-    assert history.describe(steps[-1]) == ("VM 130 on C stops", "with its host")
+    assert history.describe(steps[-1]) == ("VM 130", "stops")
     kinds = [step.kind for step in steps]
     assert kinds == ["disk_fault", "pmxcfs_blocked", "watchdog_warned", "watchdog_expired", "fenced", "explained_event"]
 

@@ -487,7 +487,7 @@ def test_a_named_cause_does_not_skip_the_folded_fencing_of_another_node():
     history.update()
     text = get_text(draw_timeline(replace(show(history), is_compact=True), 135, 11).canvas)
     assert re.search(r"11 pve1 fenced .*27 pve1 no quorum", text)
-    assert "due to 11" not in text
+    assert re.findall(r"due to (\S+) ▶24 pve3 fenced", text) == ["11"]
 
 
 def test_a_card_that_names_a_cause_also_names_the_cause_that_has_an_arrow():

@@ -145,7 +145,7 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
     ]
     uncertain = set(surface.data.select_uncertain_effects(panel.steps))
     uses_symbol = surface.canvas.width < _MIN_WIDTH_FOR_LIKELY or not surface.data.is_simulation
-    label = "≈ due to" if height == 2 or (height == 1 and uses_symbol) else "likely due to"
+    label = "≈ due to" if height == 1 and uses_symbol else "likely due to"
     cards = [replace(card, cause_label=label) if card.step in uncertain else card for card in cards]
     shared = {card.step: card for card in make_shared_cards(surface, panel)}
 
@@ -355,12 +355,14 @@ def _fold(cards: list[StepCard], opened: set[StepCard], *, merges: bool) -> list
 def _measure_named_causes(card: StepCard, height: int) -> int:
     """Return the columns in front of a card for `due to 2 ▶`.
 
-    The text is wrapped if the card has three rows. Otherwise, a bar separates it from the previous card.
+    The text is wrapped if the card has three rows. In one row, a bar separates it from the previous card.
     """
     if not card.named_causes:
         return 0
     badges = card.format_named_causes()
-    return len(f" │ {card.cause_label} {badges} ▶") if height < 3 else max(len(" due to "), len(badges) + 4)
+    if height == 2:
+        return len(f" due to {badges} ▶")
+    return len(f" │ {card.cause_label} {badges} ▶") if height == 1 else max(len(" due to "), len(badges) + 4)
 
 
 def _confirm_no_timeout(surface: RunCanvas, panel: Panel) -> list[IncidentStep]:

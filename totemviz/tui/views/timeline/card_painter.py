@@ -119,8 +119,12 @@ def _draw_card(surface: RunCanvas, top: int, height: int, card: StepCard) -> Non
 
 def _draw_named_causes(surface: RunCanvas, top: int, height: int, card: StepCard, badges: str) -> None:
     canvas, color = surface.canvas, _get_arrow_color(card)
-    if badges and height < 3:  # If the text were wrapped, `due to` would be followed by the card's own number.
-        canvas.put_right(card.x, top + height - 1, f"│ {card.cause_label} {badges} ▶", color)
+    if badges and height == 1:
+        canvas.put_right(card.x, top, f"│ {card.cause_label} {badges} ▶", color)
+    elif badges and height == 2:  # In the first row, `due to` would be followed by the card's own number.
+        text = f"due to {badges} ▶"
+        canvas.fill(Region(card.x - len(text), top, len(text), height), tint(card.tone, 0.15))
+        canvas.put_right(card.x, top + 1, text, color)
     elif badges:
         width = max(len("due to"), len(badges) + 2) + 1  # The tint shows which of the two cards the text belongs to.
         canvas.fill(Region(card.x - width, top, width, height), tint(card.tone, 0.15))
