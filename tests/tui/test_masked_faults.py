@@ -398,3 +398,9 @@ async def test_a_forecast_keeps_the_harmful_action_open() -> None:
 def test_a_repair_explains_the_return_of_the_qdevice_vote() -> None:
     run = make_run(35, (10, "Disconnect", 2), (30, "Repair all links", 1), nodes=2, has_qdevice=True)
     assert "cut links restored" in list_known_causes(play(run, 35), "qdevice_regained")
+
+
+async def test_a_simultaneous_action_does_not_seem_to_cause_the_effect_of_the_first() -> None:
+    async with drive(TotemvizApp(play(make_random_run(80006), 120)), (200, 60)) as user:
+        await user.press("y")
+        assert "(meanwhile, you: fill the disk on B" in user.text

@@ -226,7 +226,8 @@ def narrate_chain(
         other_ids = {action.id for action in actions if action.id not in cause_ids and action.id not in remarks}
         is_too_long = len(other_ids) > MAX_LISTED_ACTIONS
         for action in actions:
-            if action.id in cause_ids:
+            # After two simultaneous actions, the next step would seem to follow from the second one.
+            if action.id in cause_ids and not (action.id in remarks and action.time_ns == before_ns):
                 before_ns = action.time_ns
                 yield action, _describe_other_cause(action, cursor, state, roles.get(action.id, "another cause"))
             elif action.id in remarks:  # The outcome depends on it, but the next step might not.

@@ -41,7 +41,7 @@ _PLACEHOLDERS = {
 }
 
 _FENCE_DELAY = "started its own 60 s wait for <nodes>"
-_MISSING_MINUTE = r"gives <nodes> 60 s to return(?: \(last seen (?:(?P<low>\d+) to )?<seconds> ago\))?"
+_MISSING_MINUTE = r"gives <nodes> 60 s to return(?: \(it has counted (?:(?P<low>\d+) to )?<seconds>\))?"
 _AND_LOCKS = " and waits for (?:its HA lock|their HA locks) to expire"
 
 
