@@ -404,3 +404,8 @@ async def test_a_simultaneous_action_does_not_seem_to_cause_the_effect_of_the_fi
     async with drive(TotemvizApp(play(make_random_run(80006), 120)), (200, 60)) as user:
         await user.press("y")
         assert "(meanwhile, you: fill the disk on B" in user.text
+
+
+def test_the_repair_of_a_failed_disk_is_a_cause_of_the_rejoin_after_a_reboot() -> None:
+    session = simulate(150, "disk_fault node=3 fault=io_error at=6s", "repair_disk node=3 at=100s")
+    assert "C disk repaired" in list_known_causes(session, "rejoined")

@@ -262,8 +262,8 @@ class WriteResult:
         has_failed, took = other.result < 0, format_duration(other.took_ns)
         is_normal = not has_failed and other.took_ns < SLOW_WRITE_NS
         if has_failed != (own.result < 0):
-            verb = "fails" if has_failed else "succeeds"
-            return ActionEffect(True, f"without this action, the write {verb} after {took}", is_normal)
+            verb, node = "fails" if has_failed else "succeeds", rerun.data.format_nodes([self.end.node])
+            return ActionEffect(True, f"without this action, the write on {node} {verb} after {took}", is_normal)
         if has_failed:
             return ActionEffect(False, "the write fails even without this action")
         if abs(other.took_ns - own.took_ns) <= min(SLOW_WRITE_NS, own.took_ns // 2):
