@@ -222,9 +222,7 @@ def test_the_start_of_a_service_does_not_replace_a_pending_reset_as_the_topic() 
 
 
 def test_a_new_write_does_not_hide_that_pmxcfs_is_blocked() -> None:
-    session = Simulation(*resolve_scenario(DiskTrial("usb-stick", HostModel.MEASURED, True).create_scenario(), "trial"))
-    session.advance(70 * SECOND)
-    assert read_headline(session).startswith("pmxcfs on C")
+    assert read_headline(run_disk_trial("usb-stick", HostModel.MEASURED, 70)).startswith("pmxcfs on C")
 
 
 def test_the_removal_of_one_node_is_not_blamed_on_the_fault_of_another() -> None:
@@ -409,3 +407,21 @@ async def test_a_simultaneous_action_does_not_seem_to_cause_the_effect_of_the_fi
 def test_the_repair_of_a_failed_disk_is_a_cause_of_the_rejoin_after_a_reboot() -> None:
     session = simulate(150, "disk_fault node=3 fault=io_error at=6s", "repair_disk node=3 at=100s")
     assert "C disk repaired" in list_known_causes(session, "rejoined")
+
+
+def run_disk_trial(disk: str, model: HostModel, until_s: int) -> Simulation:
+    session = Simulation(*resolve_scenario(DiskTrial(disk, model, True).create_scenario(), "trial"))
+    session.advance(until_s * SECOND)
+    return session
+
+
+def test_pmxcfs_resumes_only_after_the_last_of_several_consecutive_waits() -> None:
+    _, block, resume = index_world(run_disk_trial("sata-ssd", HostModel.MEASURED, 65).world).steps
+    assert resume.time_ns - block.time_ns > 1.4 * SECOND
+    assert (resume.ends, block.repeats_ns, resume.repeats_ns) == (block, [], [])
+
+
+def test_a_reset_during_a_slow_fsync_is_a_cause_of_the_removal() -> None:
+    session = run_disk_trial("73", HostModel.ARTICLE, 105)
+    assert "C fenced" in list_known_causes(session, "removed")
+    assert "the watchdog resets C" in explain_last(session, "membership_installed")

@@ -139,11 +139,15 @@ class CausalGraph(HaRules):
         return [self.timeline[event_id] for event_id in event_ids if after.id < event_id < before.id]
 
     def list_resets(self, chain: list[Event]) -> list[Event]:
-        """Return the resets of the nodes whose HA locks expire, or that start without quorum, in a chain of events."""
+        """Return the resets of the nodes that are removed, start without quorum, or lose their HA locks in a chain."""
         self._catch_up()
         verdicts = (one for one in chain if isinstance(one.body, QuorumChanged) and not one.body.quorate)
         restarts = (self._find_previous(ev.NodeFenced, one.node, one) for one in verdicts if self._is_simulated)
-        return [self.timeline[one] for one in (*map(self._find_reset_of_owner, chain), *restarts) if one > chain[0].id]
+        is_removal = self._is_simulated and isinstance(chain[-1].body, totem.MembershipInstalled)
+        causes = (cause.event_id for cause in self.find_causes(chain[-1]) if is_removal)
+        event_ids = (*map(self._find_reset_of_owner, chain), *restarts, *causes)
+        events = (self.timeline[one] for one in event_ids if one > chain[0].id)
+        return [event for event in events if isinstance(event.body, ev.NodeFenced)]
 
     def list_lost_copies(self, loss: Event, before: Event) -> list[Event]:
         """If `loss` is a simulated token drop, return the drops of all copies of that token that precede `before`."""

@@ -305,6 +305,7 @@ class MembershipRules(NetworkRules):
         """Return the IDs of the faults that keep a simulated node from hearing a peer, oldest first.
 
         A fault is left out if an earlier fault is still active, because the later fault makes no difference.
+        A wait for a slow disk doesn't hide later faults, because it might have ended in time.
         """
         since = self._find_previous(totem.MembershipInstalled, event.node, event)
         killed = self._find_previous(ev.ProcessKilled, ("corosync", peer), event)
@@ -312,7 +313,8 @@ class MembershipRules(NetworkRules):
         blocked = self._find_ongoing_block("corosync", peer, self.timeline[killed] if killed >= 0 else event)
         has_restarted = 0 <= killed < self._find_previous(ev.ProcessStarted, ("corosync", peer), event)
         faults = sorted(one for one in (killed, blocked, self._find_outage((event.node, peer), event)) if one >= 0)
-        return faults if has_restarted and faults[0] in (killed, blocked) else faults[:1]
+        is_slow = blocked >= 0 and self.timeline[blocked].body.disk and self._find_hang(self.timeline[blocked]) < 0
+        return faults if (has_restarted or is_slow) and faults[0] in (killed, blocked) else faults[:1]
 
     def _also_membership_installed(self, event: Event, body: totem.MembershipInstalled) -> Iterator[int]:
         """Find a clean stop, a second failure, and what led to a removal in a recording, which omits some steps."""

@@ -457,6 +457,18 @@ class StepChain:
         has_recovered = rejoin is not None and rejoin.last_ns > step.last_ns
         return time_ns - step.last_ns < RECURRENCE_WINDOW_NS and not has_recovered
 
+    def retract(self, event: ev.Event) -> None:
+        """Remove the latest event from its step, and remove the step if that was its only event."""
+        step = self.by_event.pop(event.id)
+        if step.event_id == event.id:
+            self.steps.remove(step)
+            self._open[step.kind] = [other for other in self.list_open(step.kind) if other is not step]
+            if self._latest.get(step.kind) is step:
+                del self._latest[step.kind]
+        else:
+            step.reports_ns[event.node].pop()
+            step.repeats_ns = [time_ns for time_ns in step.repeats_ns if time_ns != event.time_ns]
+
     def close(self, kind: str) -> None:
         """Make the next event of a kind begin a new step, instead of being merged into an earlier one."""
         self._open.pop(kind, None)

@@ -237,9 +237,7 @@ class StepBuilder:
             shown = next((step for step in stalls if abs(step.last_ns - began_ns) < REPEAT_WINDOW_NS), None)
             chain.by_event[event.id] = shown or chain.add("node_stalled", event, [event.node], time_ns=began_ns)
         elif new in BLOCKED_STATUSES and new is not Status.PAUSED:  # A pause has the step of its intervention.
-            # In the article model, one event blocks both daemons, and either of them can have made the request.
-            pmxcfs_block = chain.by_event.get(event.id) if new is Status.BLOCKED_BY_PMXCFS else None
-            chain.add_on_node(f"{daemon}_blocked", event, None if pmxcfs_block is None else [pmxcfs_block])
+            self._add_block(change, event)
         elif change.old_fact.status in BLOCKED_STATUSES and isinstance(event.body, ev.ProcessResumed):
             block = change.old_event
             origin = None if block is None else chain.by_event.get(block.id) or chain.find_causing_action(block)
@@ -249,6 +247,20 @@ class StepBuilder:
             # A repetition keeps the process name. Otherwise, the card would move to the corosync lane.
             is_only_daemon = len(event.body.processes) == 1 and (step.event_id == event.id or step.process == daemon)
             step.process = daemon if is_only_daemon else ""
+
+    def _add_block(self, change: FactChange, event: ev.Event) -> None:
+        """Add the step for a blocked daemon. Consecutive waits of pmxcfs with the same cause are a single block."""
+        chain, daemon, end = self._chain, change.key.component, change.old_event
+        resume = chain.by_event.get(end.id) if end is not None and end.time_ns == event.time_ns else None
+        if end and resume and resume.ends and (resume.process, resume.nodes) == (Component.PMXCFS, [event.node]):
+            has_effects = any(resume in step.causes for step in chain.steps)
+            if resume.ends.causes == chain.find_causes(event, can_add=False) and not has_effects:
+                chain.retract(end)
+                chain.by_event[event.id] = resume.ends
+                return
+        # In the article model, one event blocks both daemons, and either of them can have made the request.
+        pmxcfs_block = chain.by_event.get(event.id) if change.fact.status is Status.BLOCKED_BY_PMXCFS else None
+        chain.add_on_node(f"{daemon}_blocked", event, None if pmxcfs_block is None else [pmxcfs_block])
 
     # Interventions
 
