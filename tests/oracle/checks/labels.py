@@ -144,14 +144,16 @@ def shows_countdown(shown: Shown) -> bool:
 def shows_lock_age(shown: Shown) -> bool:
     """Return whether the lock is held, and is as old as the LRM's last update of the watchdog.
 
-    Without watchdog-mux, there are no updates, so the end of the node's last successful write to the lock counts. If
-    the answer was late, the time at which pmxcfs applied that write counts, unless it has synchronized since.
+    There are no updates without watchdog-mux or during a signal handler, so the end of the node's last successful
+    write to the lock counts. If the answer was late, the time at which pmxcfs applied that write counts, unless it
+    has synchronized since.
     """
     node = shown.node
     if not node.holds_ha_lock:
         return False
-    renewed_ns = node.host.ha._daemons["pve-ha-lrm"].fed_at_ns
-    if not node.host.processes.is_alive("watchdog-mux"):
+    lrm = node.host.ha._daemons["pve-ha-lrm"]
+    renewed_ns = lrm.fed_at_ns
+    if not node.host.processes.is_alive("watchdog-mux") or lrm.tasks[1:]:
         lock = f"ha_agent_{node.host.info.name}_lock"
         started = (event for event in shown.sample.list_events(ev.WriteStarted) if event.node == node.nodeid)
         writes = {event.body.write for event in started if event.body.path.endswith(lock)}

@@ -103,11 +103,10 @@ def check_sequence_notes(sample: Sample) -> Iterator[str]:
         elif isinstance(event.body, ev.DatagramReceived):
             packet = packets[event.body.sent]
             # A node that is still in recovery files an ordinary message under the old ring, so it has to request it.
-            # A node that has left recovery does the same with an encapsulated message.
+            # A node that has left recovery, or hasn't entered it yet, does the same with an encapsulated message.
             is_old = isinstance(packet, wire.Mcast) and packet.encapsulated == wire.ENCAPSULATED
-            if not isinstance(packet, wire.Mcast) or states.get(event.node) != (
-                "OPERATIONAL" if is_old else "RECOVERY"
-            ):
+            misfiling_states = ("OPERATIONAL", "COMMIT") if is_old else ("RECOVERY",)
+            if not isinstance(packet, wire.Mcast) or states.get(event.node) not in misfiling_states:
                 traffic.received[event.node].append(packet)
         elif isinstance(event.body, ev.DatagramSent):
             row, packet = rows[event.id], packets.setdefault(event.id, wire.decode(event.body.data))

@@ -132,7 +132,8 @@ class LanePainter:
             surface.put(start, y, character * (end - start), surface.shade(Tone.SUCCESS, 0.4, start))
         is_group_of_guests = span.state.mark is SpecialLaneState.RUNNING and len(row.keys) > 1
         labels = ("running",) if is_group_of_guests else _list_labels(span.state)
-        color: Paint = surface.shade(Tone.SUCCESS, 0.8, span.start)
+        is_connecting = span.state.mark is SpecialLaneState.CONNECTING
+        color: Paint = Tone.DIM if is_connecting else surface.shade(Tone.SUCCESS, 0.8, span.start)
         self._labels.append(_Label(span, y, labels, color))
 
     def _get_tone(self, row: LaneRow, span: LaneSegment) -> Tone:
