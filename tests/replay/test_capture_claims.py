@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.diagnosis.incident.test_timeline_events import ROOT, list_arrows, open_files
+from tests.replay.capture_files import read_frames, write_frames
 from tests.replay.read_back_captures import LONGEST_WAIT
 from tests.replay.recordings import DATA, KNET, TRACES, needs_lab_recordings
 from tests.replay.test_read_back import fold
@@ -25,7 +26,8 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_facts import read_qdevice
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import find_rings
-from totemviz.trace.events import DatagramSent, NodeSilent
+from totemviz.totem.effects import MessagesMulticast
+from totemviz.trace.events import CaptureGap, DatagramSent, NodeSilent
 from totemviz.tui.views.sequence.rows import RowBuilder
 from totemviz.units import SECOND
 
@@ -173,3 +175,93 @@ def test_membership_that_only_a_log_shows_is_delivered_on_all_members() -> None:
 def test_link_between_two_named_nodes_involves_no_third_node() -> None:
     timeline = open_example("packet-loss", "pve3.pcap.gz", "pve1.log").timeline
     assert any("between pve1 and node 3 go down" in str(event.body) for event in timeline)
+
+
+@cache
+def open_lab_node(recording: str, node: str) -> Inputs:
+    return open_files(TRACES / recording / f"{node}.pcap.gz", TRACES / recording / "corosync.conf")
+
+
+def draw_during_silence(inputs: Inputs, after_s: float, index: int = 0) -> str:
+    silences = [event for event in inputs.timeline if isinstance(event.body, NodeSilent)]
+    return draw_cluster(inputs.timeline, silences[index].time_ns / SECOND + after_s)
+
+
+@needs_lab_recordings
+def test_silent_node_has_no_token_timer() -> None:
+    assert "token timeout on pve2" not in draw_during_silence(open_lab_node("n-fast-restarts", "pve2"), 2, index=1)
+
+
+def test_countdown_ends_at_a_token_timeout_that_the_capture_does_not_show() -> None:
+    assert "token timeout in" in draw_during_silence(open_isolated_node(), 2)
+    assert "token timeout in" not in draw_during_silence(open_isolated_node(), 5)
+
+
+@needs_lab_recordings
+def test_token_stops_at_a_capturing_node_that_is_silent() -> None:
+    assert "token stopped for" in draw_during_silence(open_lab_node("c-kill", "pve3"), 2)
+
+
+@needs_lab_recordings
+def test_token_wait_is_unknown_while_the_capturing_node_is_silent() -> None:
+    assert re.search("token wait.* unknown ", draw_lanes(open_lab_node("c-kill", "pve3").timeline))
+
+
+@needs_lab_recordings
+def test_summary_includes_restarts_that_were_too_fast_to_delay_the_token() -> None:
+    summary = summarize_incident(open_lab_node("n-fast-restarts", "pve2").diagnosis)
+    assert "between 01:56:56 and 01:57:00, corosync started on pve2" in summary
+
+
+@needs_full_captures
+def test_summary_includes_a_restart_after_a_gap() -> None:
+    inputs = open_files(*(ALL_CAPTURES / "power-loss" / name for name in ("pve3.pcap.gz", "authkey")))
+    assert re.search("corosync started on node 3.*powered off", summarize_incident(inputs.diagnosis))
+
+
+@needs_lab_recordings
+def test_time_until_a_restart_counts_from_the_reported_start_of_the_silence() -> None:
+    assert re.search(r"appeared 5\.\d s later", summarize_incident(open_lab_node("n-fast-restarts", "pve1").diagnosis))
+
+
+def test_membership_change_is_only_the_latest_time_for_a_loss_of_contact() -> None:
+    assert summarize_incident(open_isolated_node().diagnosis).startswith("By 18:53:26, pve3 lost contact")
+
+
+@needs_lab_recordings
+def test_pause_is_not_compared_with_a_timeout_that_a_reload_might_have_changed() -> None:
+    findings = open_lab_node("n-token-reload", "pve2").diagnosis.findings
+    assert ("own_timeouts", "pause") not in [(finding.kind, finding.case) for finding in findings]
+
+
+def test_ring_that_outlasts_a_gap_keeps_its_members(tmp_path: Path) -> None:
+    frames = read_frames(KNET)
+    kept = [frame for frame in frames if not 6 < frame[0] - frames[0][0] < 10]
+    inputs = open_files(write_frames(tmp_path / "gap.pcap", kept))
+    end_ns = next(each.time_ns + each.body.lasted_ns for each in inputs.timeline if isinstance(each.body, CaptureGap))
+    assert {node.state for node in fold(inputs.timeline, end_ns).nodes.values()} == {"OPERATIONAL"}
+    assert "The token made laps" in summarize_incident(inputs.diagnosis)
+
+
+@needs_lab_recordings
+def test_node_that_has_just_resent_messages_has_only_nothing_new_to_send() -> None:
+    timeline = open_lab_node("f-loss", "pve2").timeline
+    idle = (event for event in timeline if isinstance(event.body, MessagesMulticast) and not event.body.count)
+    stage = next(event for event in idle if timeline[event.cause].body.resent)
+    state = fold(timeline, stage.time_ns)
+    assert "has nothing new to send" in render_headline(state, stage.time_ns)
+
+
+@needs_full_captures
+def test_recovered_write_is_not_shown_as_a_problem() -> None:
+    directory = ALL_CAPTURES.parent / "protocol" / "recovery"
+    history = History(open_files(directory / "pve3.pcap.gz", directory / "authkey").timeline)
+    history.update()
+    assert [step.is_problem for step in history.steps if step.kind == "finding:write_recovered"] == [False]
+
+
+@needs_lab_recordings
+def test_stop_precedes_the_departure_although_the_clock_is_slightly_ahead() -> None:
+    history = History(open_files(*sorted((TRACES / "l-late-nodes-slow-clock").glob("*.log"))).timeline)
+    history.update()
+    assert [step.kind for step in history.steps if 2 in step.nodes][-2:] == ["finding:node_left_in_order", "left"]

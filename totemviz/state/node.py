@@ -441,6 +441,10 @@ class NodeSnapshot(msgspec.Struct):
         """Return the `silence_kind` if a recording doesn't hear the node at the virtual time `now_ns`, or else ""."""
         return self.silence.silence_kind if self.silence is not None and self.silence.is_ongoing_at(now_ns) else ""
 
+    def is_silent(self, now_ns: int) -> bool:
+        """Return whether a recording doesn't hear the node, for a reason other than isolation."""
+        return self.get_silence(now_ns) not in ("", "cut off")
+
     @property
     def hears_no_peers(self) -> bool:
         """Whether the latest silence could be either the node's isolation or the failure of all of its peers."""

@@ -109,7 +109,7 @@ def _excludes(peer: NodeSnapshot, nodeid: int) -> bool:
 
 def _is_unresponsive(node: NodeSnapshot, now_ns: int) -> bool:
     """Return whether corosync is stalled, or a recording shows it silent for a reason other than isolation."""
-    is_silent = node.state == "OPERATIONAL" and node.get_silence(now_ns) not in ("", "cut off")
+    is_silent = node.state == "OPERATIONAL" and node.is_silent(now_ns)
     return is_silent or find_process_stall(node, "corosync", now_ns) is not None
 
 
@@ -294,6 +294,8 @@ def _locate_token(state: ClusterState, group: RingGroup, now_ns: int) -> RingGro
         stalled_ns = 0
     elif state.is_simulated:  # A resent token can reach the next node, and then be lost again.
         stalled_ns = min(stalled_ns, max(1, now_ns - seen_ns))
+    elif position.status == "at" and holder.is_silent(now_ns) and holder.ring_id == witness.ring_id:
+        stalled_ns = stalled_ns or now_ns - position.since_ns  # The capture might not show any node that waits.
     is_on_slow_link = is_token_on_slow_link(state, position, now_ns)
     is_partial = witness.state == "OPERATIONAL" and not witness.members
     return RingGroup(nodeids, status, group.witness, position, token, stalled_ns, is_on_slow_link, is_partial)

@@ -9,7 +9,7 @@ from typing import Literal, TypeAlias
 
 import msgspec
 
-from totemviz.totem.effects import Observation
+from totemviz.totem.effects import Observation, RingId
 from totemviz.units import MS, SECOND
 
 UNKNOWN = -1
@@ -94,11 +94,13 @@ class CaptureGap(Observation, frozen=True, gc=False, tag="not_recorded", omit_de
     """A gap in a capture: `lasted_ns` of traffic is missing, because tcpdump or its node wasn't running.
 
     `lasted_ns` is `UNKNOWN` at the end of a capture whose timeline continues with logs. `still_blocked` has the IDs of
-    the nodes whose pmxcfs is blocked both before and after the gap.
+    the nodes whose pmxcfs is blocked both before and after the gap. `surviving_rings` has the rings whose token made
+    laps during the gap and reappears after it.
     """
 
     lasted_ns: int
     still_blocked: tuple[int, ...] = ()
+    surviving_rings: tuple[RingId, ...] = ()
 
 
 class MembershipImplied(Observation, frozen=True, gc=False, tag="membership_implied"):

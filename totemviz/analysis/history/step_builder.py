@@ -62,6 +62,9 @@ MAX_REBOOT_NS = 600 * SECOND
 _SILENCE_KINDS = ("node_silent", "node_missed", "node_isolated", "node_stalled")
 
 _LINK_SETTINGS = ("delay", "duplicate", "loss")
+_FINDING_ROLES = {PLANNED_STOP_FINDING: StepRole.NEUTRAL, "write_recovered": StepRole.DATA}
+"""The roles of the findings that are neither warnings nor problems."""
+
 TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
 """The actions whose faults end at a scheduled time."""
 
@@ -363,7 +366,7 @@ class StepBuilder:
         if body.guest:
             step.add_guest(event, body.guest)
         role, weight = (StepRole.WARNING, 4) if body.is_harmless else (StepRole.PROBLEM, 7)
-        role = StepRole.NEUTRAL if body.finding == PLANNED_STOP_FINDING else role
+        role = _FINDING_ROLES.get(body.finding, role)
         subject, verb = _to_template(body.subject), _to_template(body.summary)
         step.custom_type = StepType(subject, verb, role, weight, body.lane, also_about=body.also_about)
         if body.finding == MIGHT_RUN_TWICE_FINDING:

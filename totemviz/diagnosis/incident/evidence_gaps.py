@@ -64,7 +64,8 @@ def find_evidence_gaps(history: LogHistory, *, is_healthy: bool) -> Iterator[Fin
         yield _make_gap("absent_at_start", others=absent)
     for capture_gap in history.iter_entries(CAPTURE_GAP):
         missing = _find_members_lost_in_gap(history, capture_gap.time_ns)
-        yield _make_gap("not_recorded", since=capture_gap, duration=float(capture_gap.values[0]), others=missing)
+        case = "laps_not_recorded" if capture_gap.values[1] else "not_recorded"
+        yield _make_gap(case, since=capture_gap, duration=float(capture_gap.values[0]), others=missing)
 
 
 def _find_members_lost_in_gap(history: LogHistory, gap_ns: int) -> list[str]:

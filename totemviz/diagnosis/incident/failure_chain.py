@@ -294,6 +294,14 @@ def find_captured_restarts(diagnosis: Diagnosis, incident: IncidentChain) -> lis
     ]
 
 
+def is_restart_of_member(diagnosis: Diagnosis, finding: Finding) -> bool:
+    """Return whether a finding is a captured start of corosync on a node that had already been in a membership."""
+    if finding.kind != "node_restarted" or not finding.first_entry or finding.first_entry.channel != CAPTURE_CHANNEL:
+        return False
+    host = diagnosis.history.find_host(finding.writer)
+    return host is not None and host.rings.find_last_before(finding.time_ns - SECOND) is not None
+
+
 def count_quorum_losses_before_fencing(diagnosis: Diagnosis, fencing: Finding) -> int:
     """Return how often a node lost quorum between the last update of its watchdog and its reset, or 0 if unknown."""
     update = fencing.values.get("last_update")

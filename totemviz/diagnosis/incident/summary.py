@@ -22,6 +22,7 @@ from totemviz.diagnosis.incident.failure_chain import (
     find_omitted_losses,
     find_recoveries,
     find_unreported_missing_nodes,
+    is_restart_of_member,
 )
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory, FindingValue
 from totemviz.diagnosis.incident.rules.membership.clean_shutdowns import HOST_SHUTDOWN_CASES
@@ -333,7 +334,8 @@ def _describe_earlier_failure(
         if finding.kind == "token_late" and finding.began_ns < first.began_ns and finding not in described
         if isinstance(delay_ms := finding.values.get("duration"), float) and delay_ms * MS > SAME_MOMENT_S * SECOND
     ]
-    earlier = earlier or pauses[-1:]
+    restarts = [each for each in diagnosis.events if is_restart_of_member(diagnosis, each) and each not in described]
+    earlier = earlier or pauses[-1:] or [each for each in restarts if each.time_ns < first.began_ns]
     if not earlier:
         return ""
     worst = min(earlier, key=lambda finding: (finding.type.rank, finding.time_ns))
@@ -374,7 +376,8 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
         if not finding.is_current and diagnosis.graph.find_superseding(finding) is None
     ]
     # A log usually begins with the start of the cluster, which isn't what the user asks about.
-    later = [*dropwhile(lambda finding: finding.kind in ("node_restarted", "node_joined"), minor)]
+    startup = ("node_restarted", "node_joined")
+    later = [*dropwhile(lambda each: each.kind in startup and not is_restart_of_member(diagnosis, each), minor)]
     minor = later if any(not finding.type.is_symptom for finding in later) else minor
     groups: dict[tuple[str, bool], list[Finding]] = {}
     notable = [each for each in minor if not each.type.is_symptom or each.kind in ("link_down", "link_flapping")]

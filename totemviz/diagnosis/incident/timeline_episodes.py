@@ -268,6 +268,14 @@ class EpisodeBuilder:
         memberships = select_draft_events_between(self._memberships, since_ns, until_ns)
         return next((draft for draft in reversed(memberships) if node in get_membership_event_body(draft).left), None)
 
+    def move_before_departure(self, stop: DraftEvent) -> None:
+        """Move a clean stop before the membership that it caused, because a small clock offset isn't corrected."""
+        for membership in select_draft_events_between(self._memberships, stop.time_ns - SECOND, stop.time_ns - 1):
+            body = get_membership_event_body(membership)
+            if stop.node in body.left and stop.node not in body.unannounced:
+                _move(stop, membership, -inf)
+                return
+
     def find_blameless_nodes(self, nodes: Collection[int], membership: DraftEvent) -> set[int]:
         """Return those `nodes` that the link failures before a membership change don't identify as faulty.
 

@@ -211,6 +211,7 @@ def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
     node, stops = episodes.events.node_ids[host.name], sorted(finding.evidence, key=episodes.events.locate)
     card = episodes.create_cards(replace(finding, nodes=(host.name,)), stops[0])[0]
     if "is_interrupted" not in finding.values:
+        episodes.move_before_departure(card)
         episodes.note_onset(card)
     assert isinstance(card.body, ev.ProblemReported)
     card.inferred |= stops[0].process == PMXCFS  # Its line doesn't say that the stop was requested.

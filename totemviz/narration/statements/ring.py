@@ -294,6 +294,7 @@ def report_token_timeout(state: ClusterState, now_ns: int) -> Iterator[Statement
     waiting = [node for node in state.nodes.values() if measure_token_wait_ns(state, node, now_ns)]
     if not state.is_simulated and state.token.status == "flying":  # The token might have restarted its target's timer.
         waiting = [node for node in waiting if node.info.nodeid != state.token.target]
+    waiting = [node for node in waiting if not node.is_silent(now_ns)]  # Its corosync might not be running.
     first = min(waiting, key=lambda node: node.token_deadline_ns, default=None)
     if first is None or first.token_deadline_ns <= now_ns or "token_timeout" in state.missing_rules:
         return
@@ -457,7 +458,10 @@ class TokenStageCompleted(RoutineActivityStatement, frozen=True):
         contents = [content for message in messages if message is not None for content in message.contents]
         content = describe_message(contents) if contents else ""
         name = format_node(state, self.node)
-        return render_statement_sentences(self.stage, state, node=name, nodeid=self.node, content=content)
+        has_resent = bool(state.visit and state.visit.checked and state.visit.checked.resent)
+        return render_statement_sentences(
+            self.stage, state, node=name, nodeid=self.node, content=content, has_resent=has_resent
+        )
 
 
 def report_token_stage(state: ClusterState) -> Iterator[Statement]:

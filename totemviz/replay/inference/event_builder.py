@@ -465,9 +465,12 @@ class EventBuilder:
                 started = self.pending.epoch_ns + anomaly.body.until_ns, node, ProcessStarted("corosync", UNKNOWN)
                 insort(self._scanned_events, started, key=itemgetter(0))
         else:
-            event.body = CaptureGap(anomaly.body.lasted_ns, self.pmxcfs.list_blocked_after(anomaly.until_ns))
+            blocked = self.pmxcfs.list_blocked_after(anomaly.until_ns)
+            event.body = CaptureGap(anomaly.body.lasted_ns, blocked, anomaly.body.surviving_rings)
             for observer in self._observers.values():
                 observer.handle_gap()
+                for ring in anomaly.body.surviving_rings:
+                    observer.confirm_ring(ring, anomaly.until_ns)
 
     def _plan_loss_of_sight(self, silence: NodeSilent, since_ns: int) -> None:
         """If all capturing members are silent until the ring breaks, make the state of the uncaptured nodes unknown.

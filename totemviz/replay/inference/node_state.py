@@ -60,6 +60,7 @@ RECOVERY_REASON = "it forwards the commit token for the second time"
 RECOVERY_COUNTERS_REASON = "the tokens that it sent show that recovery is complete"
 OWN_MESSAGE_REASON = "it sends a message that only an operational member can send"
 PEER_MESSAGE_REASON = "another member sends a message that requires an operational ring"
+SAME_TOKEN_REASON = "the token of its ring is still circulating after the gap"
 SINGLE_NODE_RING_REASON = "a later commit token shows that it formed a single-node ring"
 ISOLATION_REASON = f"{SINGLE_NODE_RING_REASON}, and the time is estimated from the timeouts"
 
@@ -151,6 +152,12 @@ class NodeObserver:
         """Forget the node's Totem state, so that it is inferred again after a gap in the capture."""
         self._state, self._has_gap = NO_STATE, True
         self._switch_ring(self._ring)
+
+    def confirm_ring(self, ring: RingId, time_ns: int) -> None:
+        """Record that a ring has outlasted a gap that ends at a Unix time. This affects only its known members."""
+        if ring == self._ring or self.nodeid in (self._facts.get_members(ring) or ()):
+            self._switch_ring(ring)
+            self._install_membership(SAME_TOKEN_REASON, time_ns)
 
     def assume_running(self) -> None:
         """Record that the node's corosync was already running when the capture began."""

@@ -225,17 +225,20 @@ class TokenDelayDetector:
             until_ns: A Unix time. A period without packets that ends at or after it is left for a later call.
         """
         self._nodes = nodes
+        skips = [wait for wait in self._waits if wait.hops > len(nodes)]
         gaps = self._gaps.collect_gaps(
             until_ns,
-            (wait.until_ns for wait in self._waits if wait.hops > len(nodes)),
+            (wait.until_ns for wait in skips),
             has_pings=self.silences.has_pings,
             # With two nodes, a capture on one of them looks like a capture of the whole network.
             is_from_node=len(nodes) == 2 or any(map(self.silences.is_captured, nodes)),
         )
         found = self._explain_waits(gaps, facts, epoch_ns)
         for begun_ns, ended_ns in dict(gaps).items():
+            rings = (wait.last.ring for wait in skips if wait.since_ns <= begun_ns < wait.until_ns)
+            body = CaptureGap(ended_ns - begun_ns, surviving_rings=tuple(map(wire.decode_ring_id, rings)))
             # A gap begins after the last packet, whose effects would otherwise seem to last throughout the gap.
-            found.append(CaptureAnomaly(begun_ns + 1, ended_ns, CaptureGap(ended_ns - begun_ns)))
+            found.append(CaptureAnomaly(begun_ns + 1, ended_ns, body))
         if until_ns == FOREVER_NS:  # In a live capture, a late token might still explain them.
             self._add_other_silences(found, facts, epoch_ns)
         self._waits, self._collected_ns = [], self.silences.now_ns

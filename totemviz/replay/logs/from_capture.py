@@ -129,7 +129,10 @@ def convert_capture_to_logs(recording: Recording, history: LogHistory | None = N
     begin_ns = started.epoch_ns + offset_ns
     period_ns = begin_ns, begin_ns + round(recording.summary.duration_seconds * SECOND)
     names_by_id = {str(node): name for node, name in names.items()}
-    return MergedLogs(entries, [stats], {}, names_by_id, captured_ns=period_ns, absent_at_start=absent)
+    has_reload = any(isinstance(event.body, TimeoutsChanged) for event in recording.notable_events)
+    return MergedLogs(
+        entries, [stats], {}, names_by_id, captured_ns=period_ns, absent_at_start=absent, has_captured_reload=has_reload
+    )
 
 
 def _list_absent_nodes(recording: Recording, started: RunStarted) -> tuple[str, ...]:
@@ -235,7 +238,7 @@ def _iter_equivalent_lines(
         if not up:
             yield node, catalog.NO_ACTIVE_LINKS[0], (str(body.host),)
     elif isinstance(body, CaptureGap):
-        yield started.nodes[0].nodeid, CAPTURE_GAP, (str(body.lasted_ns / MS),)
+        yield started.nodes[0].nodeid, CAPTURE_GAP, (str(body.lasted_ns / MS), "1" * bool(body.surviving_rings))
     elif isinstance(body, NodeSilent):
         lasted = (str(max(0, body.lasted_ns) / MS), str((body.until_ns - event.time_ns) / MS))
         for nodeid in body.nodes or (started.nodes[0].nodeid,):

@@ -64,6 +64,7 @@ class MergedLogs(msgspec.Struct):
         other_errors: Errors from other programs or with a low log level, in time order. They aren't in `entries`.
         absent_at_start: The IDs or addresses of the nodes that were outside the membership when a capture began.
         captured_ids: The IDs of the nodes in a capture that accompanies the logs.
+        has_captured_reload: Whether a capture shows a reload of corosync.conf, which might have changed the timeouts.
     """
 
     entries: list[LogEntry]
@@ -76,6 +77,7 @@ class MergedLogs(msgspec.Struct):
     other_errors: list[LogEntry] = []
     absent_at_start: tuple[str, ...] = ()
     captured_ids: tuple[str, ...] = ()
+    has_captured_reload: bool = False
 
     @property
     def known_line_count(self) -> int:

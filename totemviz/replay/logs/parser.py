@@ -175,7 +175,7 @@ FILE_TEMPLATES = (FILE_WRITTEN, FILE_DELETED, WRITE_LOST, WRITE_RECOVERED, FILES
 CAPTURE_ONLY_TEMPLATES = (TOKEN_DELAYED, PMXCFS_SILENT, *FILE_TEMPLATES)
 """The entries of a capture that add something to the logs, because no daemon logs them."""
 CAPTURE_GAP = "(a part of the capture is missing)"
-"""The template of a gap in a capture. Its value is the length of the gap in milliseconds."""
+"""The template of a gap in a capture. Its values are the length in milliseconds, and "1" if the token made laps."""
 UNKNOWN_ERROR = "(an unrecognized error)"
 """The template of a line that isn't in the catalog but looks like an error."""
 OTHER_ERROR = "(an error from another program)"

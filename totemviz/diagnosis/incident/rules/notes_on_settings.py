@@ -87,7 +87,8 @@ def report_configured_timeouts(history: LogHistory) -> Iterator[Finding]:
             "detection_ms": totem.failure_detection_ms,
         }
         yield make_finding([], [], "", timeouts, quorum=votes.quorum, expected=votes.expected, may_fail=votes.may_fail)
-    yield from _compare_pauses_with_timeout(history, conf)
+    if not (history.logs.has_captured_reload or any(history.iter_entries(*catalog.CONFIG_RELOAD))):
+        yield from _compare_pauses_with_timeout(history, conf)
     has_lost_quorum = any(history.iter_entries(*catalog.NOT_QUORATE, *catalog.PMXCFS_LOST_QUORUM))
     if has_lost_quorum and any(history.iter_entries(*IMMINENT_RESET_TEMPLATES)):
         left_ms = float(max(0, WATCHDOG_MS - totem.failure_detection_ms))

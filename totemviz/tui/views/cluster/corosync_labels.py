@@ -173,10 +173,11 @@ class CorosyncLabels:
             if self._now_ns - node.hold_ended_ns < waited_ns:  # The timeout also runs while the node holds the token.
                 wordings = [f"got the token {waited} ago", f"got token {waited} ago"]
             status = create_label("no_token", Tone.TEXT, *wordings, "no token")
-            if "token_timeout" in self._state.missing_rules or self._state.are_timeouts_assumed:
+            left_ns = node.token_deadline_ns - self._now_ns
+            is_unknown = self._state.are_timeouts_assumed or (left_ns < 0 and not self._state.is_simulated)
+            if "token_timeout" in self._state.missing_rules or is_unknown:
                 return status, NO_LABEL
             self.timeout_share = min(1.0, waited_ns / max(1, node.token_deadline_ns - node.token_armed_ns))
-            left_ns = node.token_deadline_ns - self._now_ns
             left = format_countdown(left_ns)
             wordings = [f"token timeout in {left}", f"timeout in {left}", left]
             timeout = create_label("token_timeout", Tone.TOKEN, *wordings, value=left_ns)

@@ -282,17 +282,21 @@ class TokenPlot:
                 unlabeled_ns = 0 if is_labeled else timeout_ns
         self._describe_calm_periods(self._verdicts, peak)
         self._label_forming_periods()
-        self._label_lone_periods()
+        if self._surface.data.source is TimelineSource.CAPTURE:
+            self._label_unseen_periods()
 
-    def _label_lone_periods(self) -> None:
-        """Explain why a capture has no bars while each known membership has only one node."""
-        data = self._surface.data
-        if data.source is TimelineSource.CAPTURE and (lane := data.lanes.get(MEMBERSHIP_KEY)):
-            facts = (lane.get_state(start_ns).fact for start_ns, _ in self._columns)
-            alone = [fact is not None and {*map(len, fact.memberships)} == {1} for fact in facts]
-            _annotate(
-                self._surface, self._top + self._height - 1, alone, ["a lone node's token isn't captured"], Tone.FAINT
-            )
+    def _label_unseen_periods(self) -> None:
+        """Label the periods in which a capture has no bars, which would otherwise suggest that no node waited."""
+        lane = self._surface.data.lanes.get(MEMBERSHIP_KEY) or Lane()
+        for has_bars, columns in _group_columns([*map(bool, self._waits_ns)]):
+            start_ns, end_ns = self._columns[columns[0]][0], self._columns[columns[-1]][1]
+            if has_bars or end_ns - start_ns < SECOND // 2:
+                continue
+            fact = lane.get_state((start_ns + end_ns) // 2).fact
+            is_alone = fact is not None and {*map(len, fact.memberships)} == {1}
+            labels = ["a lone node's token isn't captured"] * is_alone + ["unknown", "?"]
+            allowed = [column in columns for column in range(columns.stop)]
+            _annotate(self._surface, self._top + self._height - 1, allowed, labels, Tone.FAINT)
 
     def _label_forming_periods(self) -> None:
         """If a bar exceeds the timeout but no timeout occurred, label it with the reason that there is no token."""

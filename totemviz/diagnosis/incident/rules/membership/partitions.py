@@ -122,6 +122,8 @@ def _make_partition_finding(
         case = "" if case == "smaller" and _have_split_too(history, ring, gone) else case
         is_single_node = case == "smaller" and ring.size == 1 and len(gone) > 1
         values |= {"isolated_node": alone if is_single_node else None, "might_be_down": might_be_down}
+        if case == "lost_all_peers" and ring.entries[0].channel == CAPTURE_CHANNEL and not since_ms:
+            values["might_be_earlier"] = True
         return make_finding(alone, ring.entries, case, values, earlier_ms=since_ms, others=gone)
     if ring.size == len(gone):
         window_s = get_partition_window_s(history)

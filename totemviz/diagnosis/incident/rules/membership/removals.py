@@ -200,4 +200,5 @@ def _detect_silent_node_in_capture(history: LogHistory, host: HostLog) -> Iterat
         is_cut_off = entry.values[0] == "cut off"  # An isolated node lists the other nodes as gone.
         is_shown = (host.local_id in ring.gone or (is_cut_off and ring.unannounced) for ring in rings)
         if (case := _SILENCE_CASES.get(entry.values[0])) and not any(is_shown):
-            yield make_finding([host.name], [entry], case, duration=float(entry.values[2]))
+            rounded_ms, exact_ms = map(float, entry.values[2:])
+            yield make_finding([host.name], [entry], case, duration=exact_ms if case == "new_process" else rounded_ms)
