@@ -634,3 +634,86 @@ def test_token_does_not_seem_to_time_out_early(tmp_path: Path) -> None:
 def test_first_member_list_after_a_timeout_might_lack_nodes(tmp_path: Path) -> None:
     timeline = open_lines(tmp_path, f"00 oak {TIMEOUT}", "12 oak corosync[5]: [QUORUM] Members[2]: 2 3")
     assert "might have lost nodes" in draw_lanes(timeline)
+
+
+def summarize_lines(*lines: str) -> str:
+    """Summarize lines that start with the seconds after 10:00:00."""
+    return summarize_incident(diagnose(*(f"00:{line}" for line in lines)))
+
+
+BANNER = "corosync[5]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up"
+FULL_START = (
+    f"00 oak {BANNER}",
+    "00 oak corosync[5]: [TOTEM ] A new membership (1.5) was formed. Members joined: 1 2 3",
+    "00 oak corosync[5]: [QUORUM] This node is within the primary component and will provide service.",
+    "00 oak corosync[5]: [QUORUM] Members[3]: 1 2 3",
+)
+FULL_REMOVAL = (
+    f"30 oak {REMOVAL.format('1.9')}",
+    f"30 oak {FAILURE}",
+    "30 oak corosync[5]: [QUORUM] Members[2]: 1 2",
+    "30 oak corosync[5]: [MAIN  ] Completed service synchronization, ready to provide service.",
+)
+
+
+def test_detection_does_not_date_a_loss_of_contact() -> None:
+    assert summarize_lines(f"22 oak {TIMEOUT}", *FULL_REMOVAL).startswith("By 10:00:30")
+    assert summarize_lines("30 oak corosync-qdevice[7]: Connect timeout").startswith("By 10:00:30")
+
+
+def test_removal_without_a_token_warning_is_no_silence(tmp_path: Path) -> None:
+    assert "silent" not in draw_lanes(open_lines(tmp_path, *FULL_START, *FULL_REMOVAL))
+
+
+def test_stuck_retransmit_list_leads_to_a_removal(tmp_path: Path) -> None:
+    requests = (f"{20 + index // 10} oak corosync[5]: [TOTEM ] Retransmit List: 75" for index in range(100))
+    timeline = open_lines(tmp_path, *FULL_START, *requests, *FULL_REMOVAL)
+    assert "a node missed messages" in draw_cluster(timeline, 25.5)
+    arrows = list_arrows(open_files(tmp_path / "journal.txt"))
+    assert any(arrow.startswith("message_never_arrived") and "> removed" in arrow for arrow in arrows)
+
+
+def test_node_that_fails_to_receive_enters_gather(tmp_path: Path) -> None:
+    timeline = open_lines(tmp_path, *FULL_START, "25 oak corosync[5]: [TOTEM ] FAILED TO RECEIVE", *FULL_REMOVAL)
+    assert "Gather" in draw_cluster(timeline, 27)
+
+
+def test_restart_is_noticed_if_the_first_membership_formed_immediately() -> None:
+    assert "don't show why corosync" in summarize_lines(*FULL_START, f"50 oak {BANNER.replace('[5]', '[6]')}")
+
+
+def test_report_agrees_with_the_card_about_a_boot() -> None:
+    lines = (
+        *FULL_START,
+        "01 oak pmxcfs[4]: [status] notice: node has quorum",
+        f"50 oak {BANNER.replace('[5]', '[6]')}",
+        "51 oak pmxcfs[7]: [status] notice: node has quorum",
+        "52 oak watchdog-mux[8]: Watchdog driver 'Software Watchdog', version 0",
+    )
+    assert "oak probably rebooted" in str(build_incident_report(diagnose(*(f"00:{line}" for line in lines))))
+
+
+def test_warning_about_a_lost_lock_mentions_that_quorum_is_back(tmp_path: Path) -> None:
+    timeline = open_lines(
+        tmp_path,
+        "00 oak pmxcfs[4]: [status] notice: node lost quorum",
+        "02 oak pve-ha-lrm[6]: status change active => lost_agent_lock",
+        "20 oak pmxcfs[4]: [status] notice: node has quorum",
+    )
+    assert "oak has quorum, but might be fenced unless" in draw_cluster(timeline, 22)
+
+
+def test_card_names_the_redundant_link(tmp_path: Path) -> None:
+    knet = "00 oak corosync[5]: [KNET  ]"
+    lines = f"{knet} link: host: 2 link: 1 is down", f"{knet} host: host: 2 (passive) best link: 0 (pri: 1)"
+    assert "link 1 to node 2" in draw_lanes(open_lines(tmp_path, *lines))
+
+
+def test_log_of_the_master_does_not_show_the_downtime_of_a_relocation() -> None:
+    crm, change = "oak pve-ha-crm[6]:", "service 'ct:103': state changed from"
+    diagnosis = diagnose(
+        f"00:00 {crm} relocate service 'ct:103' to node 'ash'",
+        f"00:00 {crm} {change} 'started' to 'relocate'  (node = elm, target = ash)",
+        f"00:20 {crm} {change} 'relocate' to 'started'  (node = ash)",
+    )
+    assert "don't show the downtime" in str(build_incident_report(diagnosis))

@@ -380,6 +380,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *quorum.report_qdevice_keeps_quorum(state),
         *bad_links,
         *nodes.report_link_down(state),
+        *ring.report_logged_retransmits(state, now_ns),
         *qdevice,
         *nodes.report_rejected_conf(state),
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),

@@ -309,6 +309,8 @@ class NodeSnapshot(msgspec.Struct):
     """When each of these services starts, if it has already exited. Copies of the node share both dicts."""
     shutdown_since_ns: int = -1
     """When the simulated node began the clean shutdown that is in progress, or -1."""
+    retransmit_logged_ns: int = -1
+    """The virtual time of the latest retransmit list in the node's log, or -1 if there is none."""
     corosync_finding: str = ""
     """The latest of the `RUNNING_COROSYNC_FINDINGS` that the node's current corosync process has logged, if any."""
     is_stop_logged: bool = False

@@ -56,6 +56,8 @@ def on_retransmit_checked(state: ClusterData, event: ev.Event, body: totem.Retra
     """Record stage 2 of a token visit in `state.visit`, and the retransmissions that the event's node requested."""
     if body.requested:
         state.multicasts.record_retransmit_request(event.node, state.get_or_add_node(event).ring_id, body.requested)
+        if state.is_from_logs:
+            state.nodes[event.node].retransmit_logged_ns = event.time_ns
     if visit := _get_current_visit(state, event):
         visit.checked = body
         visit.stage = 2

@@ -86,7 +86,7 @@ def test_token_timeout_of_an_earlier_failure_does_not_date_a_later_one():
         *lose("01:07", "pve1", "1 3", "2"),
     )
     assert "At about 10:00:00, node 3 dropped out" in render(diagnosis)
-    assert "At 10:00:20, node 3 rejoined. At 10:01:07, node 2" in render(diagnosis)
+    assert "At 10:00:20, node 3 rejoined. By 10:01:07, node 2" in render(diagnosis)
 
 
 def test_wait_for_all_at_a_normal_start_is_not_a_problem():
@@ -127,7 +127,7 @@ def test_repeated_removals_are_counted_and_the_last_recovery_is_named():
         *rejoin("01:30"),
     ]
     summary = build_incident_report(diagnose_lines(*lines)).headline
-    assert "At 10:01:07, node 3 dropped out" in summary and "in the membership again at 10:01:30" in summary
+    assert "By 10:01:07, node 3 dropped out" in summary and "in the membership again at 10:01:30" in summary
 
 
 def test_corosync_that_failed_to_start_is_not_left_running():

@@ -159,7 +159,8 @@ class FindingGraph:
 
     def is_consequence(self, effect: Finding) -> bool:
         """Return whether a fault that is known to lead to this kind of finding explains it, so it needs no advice."""
-        listed = (cause for cause in self.find_causes(effect) if cause.kind in effect.type.caused_by)
+        kinds = effect.caused_by or effect.type.caused_by
+        listed = (cause for cause in self.find_causes(effect) if cause.kind in kinds)
         reported = (self.find_superseding(cause) or cause for cause in listed)
         return any(
             not cause.type.is_routine and effect.kind not in (cause.kind, *cause.type.caused_by) for cause in reported
@@ -333,7 +334,8 @@ def _get_countdown_start_ns(finding: Finding) -> int | None:
 
 def _is_dated(finding: Finding) -> bool:
     """Return whether a finding is a change of the membership or of quorum that was logged as soon as it happened."""
-    is_prompt = any(line.process in (COROSYNC, PMXCFS) for line in finding.evidence) and not finding.might_be_earlier
+    is_prompt = any(line.process in (COROSYNC, PMXCFS) for line in finding.evidence)
+    is_prompt &= finding.kind in ("split", "node_vanished") or not finding.might_be_earlier
     return is_prompt and finding.kind in (*_ABSENCES, "quorum_lost")
 
 

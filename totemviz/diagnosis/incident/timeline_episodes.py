@@ -516,6 +516,7 @@ class EpisodeBuilder:
         nodes, cards = self.find_node_ids(finding) or (ev.WORLD,), []
         guests = _get_guests(finding) if "{guest}" in card.subject else []
         subject = card.subject if guests else card.subject.replace("{guest}", "a guest")
+        subject = subject.replace("{link}", f"link {finding.values.get('link', '')}".strip())
         templates = get_finding_templates(finding)
         text = render_finding(templates.onset or templates.template, finding, self.history)
         description = text.partition(". ")[0].removesuffix(".").replace("`", "")

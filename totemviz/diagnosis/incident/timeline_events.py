@@ -480,7 +480,8 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
         if since_ns <= episodes.events.locate(entry)[0] <= logged_ns
     }
     resends = (host.select(*catalog.RETRANSMIT) for host in episodes.history.hosts)
-    if not finding.earlier_ms and any(lines.find_within(finding.time_ns, SAME_MOMENT_S / 2, 0) for lines in resends):
+    is_resending = any(lines.find_within(finding.time_ns, SAME_MOMENT_S / 2, 0) for lines in resends)
+    if finding.case == "gave_up" or (is_resending and not finding.earlier_ms):
         gave_up.update(nodes)  # The token was circulating until the removal.
     if memberships and not episodes.history.is_captured(logged_ns):
         gave_up |= episodes.find_blameless_nodes(nodes, memberships[0])

@@ -47,7 +47,9 @@ def add_nic_failures(episodes: EpisodeBuilder, finding: Finding) -> None:
 def add_packet_loss(episodes: EpisodeBuilder, finding: Finding) -> None:
     """Add a period of packet loss as the cause of the lost tokens and retransmissions in it."""
     (card,) = episodes.create_cards(finding)
-    card.time_ns -= 1  # It must precede its first symptom, even if a capture shows that.
+    card.position -= 0.25  # It must precede its first symptom.
+    if episodes.history.is_captured(card.time_ns):  # The events of a capture are ordered only by time.
+        card.time_ns -= 1
     episodes.add_episode(finding, [card])
     symptoms = episodes.events.find_stated(finding.evidence, RetransmitChecked)
     for entry in finding.evidence:

@@ -272,6 +272,19 @@ def report_stalled_sync(state: ClusterState, now_ns: int) -> Iterator[Statement]
         yield MembershipsRepeating(nodes)
 
 
+class RetransmitsLogged(Statement, frozen=True):
+    """A statement that the nodes with the IDs `nodes` have just logged a retransmit list."""
+
+    nodes: tuple[int, ...]
+
+
+def report_logged_retransmits(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about the nodes that logged a retransmit list in their current state, within the last 2 s."""
+    recent = (each for each in state.nodes.items() if now_ns - each[1].retransmit_logged_ns < 2 * SECOND)
+    if nodes := tuple(nodeid for nodeid, node in recent if node.retransmit_logged_ns > max(node.state_since_ns, -1)):
+        yield RetransmitsLogged(nodes)
+
+
 class TokenTimeoutPending(Statement, frozen=True):
     """A statement that the token is overdue.
 

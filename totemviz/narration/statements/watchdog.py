@@ -124,6 +124,7 @@ class LockLossLogged(Statement, frozen=True):
 
     nodes: tuple[int, ...]
     also_at_risk: tuple[int, ...] = ()
+    have_quorum: bool = False
 
 
 class WatchdogsNotArmed(Statement, frozen=True):
@@ -276,7 +277,8 @@ def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[Watch
     if nodeids := tuple(sorted(at_risk.keys() - warned - (restarting if state.is_simulated else set()))):
         inquorate = {key for key, node in state.nodes.items() if node.quorate is False and node.lrm_state == "active"}
         others = tuple(sorted(inquorate - at_risk.keys() - warned))
-        yield WatchdogsAtRisk(nodeids) if state.is_simulated else LockLossLogged(nodeids, others)
+        have_quorum = all(state.nodes[nodeid].quorate for nodeid in nodeids)
+        yield WatchdogsAtRisk(nodeids) if state.is_simulated else LockLossLogged(nodeids, others, have_quorum)
 
 
 def report_unarmed_watchdogs(state: ClusterState, now_ns: int) -> Iterator[WatchdogsNotArmed]:

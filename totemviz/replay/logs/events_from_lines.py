@@ -395,6 +395,9 @@ class _LineReader:
         elif template in (*catalog.TOKEN_LOST, *catalog.TOKEN_LOST_BEFORE_31):
             lost = GatherReason.TOKEN_LOST_OPERATIONAL
             yield StateEntered("GATHER", lost.value, lost.text, ring_id, (), ()), False
+        elif template in catalog.FAILED_TO_RECEIVE:
+            reason = GatherReason.FAILED_TO_RECEIVE
+            yield StateEntered("GATHER", reason.value, reason.text, ring_id, (), ()), False
         elif template in catalog.GATHER and entry.values[0].isdecimal():
             yield StateEntered("GATHER", round(parse_number(entry.values[0])), entry.values[1], ring_id, (), ()), False
         elif template in _STATES:

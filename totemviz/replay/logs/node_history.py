@@ -219,10 +219,16 @@ class HostLog(msgspec.Struct, dict=True):
         since_ns = NO_TIME
         for start in self.starts:
             ring, stop = self.rings.find_last_before(start.time_ns), self.stops.find_last_before(start.time_ns + 1)
-            if ring is not None and ring.time_ns > since_ns and (stop is None or stop.time_ns < since_ns):
+            has_formed = ring is not None and ring.time_ns != NO_TIME and ring.time_ns >= since_ns
+            if has_formed and (stop is None or stop.time_ns < since_ns):
                 return start
             since_ns = start.time_ns
         return None
+
+    def shows_boot(self, start: LogEntry) -> bool:
+        """Return whether the kernel or watchdog-mux started at about the time of `start`, which indicates a boot."""
+        signs = self.select(*BOOT_TEMPLATES, *catalog.WATCHDOG_STARTS)
+        return signs.has_any_within(start.time_ns, _BOOT_SEQUENCE_S / 10, _BOOT_SEQUENCE_S / 10)
 
     def is_start_omitted(self, first: LogEntry) -> bool:
         """Return whether `first`, the earliest line of a new corosync process, shows the start only by its new PID."""

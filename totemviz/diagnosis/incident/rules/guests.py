@@ -343,6 +343,7 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
         is_scattered=len({outage.node for outage in group if outage.node}) > 1 or None,
         shortest=lengths[0] if lengths[-1] - lengths[0] >= 1000 * SAME_MOMENT_S else None,
         longest=lengths[-1],
+        are_starts_logged=are_starts_logged or None,
         is_upper_bound=is_upper_bound or None,
         is_approximate=not (is_exact or is_upper_bound) or None,
         detection_time=fence_delay_ms if is_fenced and fence_delay_ms > 1000 * SAME_MOMENT_S else None,

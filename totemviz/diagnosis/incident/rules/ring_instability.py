@@ -32,7 +32,7 @@ PAUSE_MESSAGES = (*catalog.NOT_SCHEDULED, *catalog.PAUSED)
 """Messages in which corosync reports that it wasn't scheduled."""
 MIN_REPEATS = 3
 STUCK_RETRANSMIT_COUNT = 20
-"""A message is stuck if it is requested more often than this, for longer than `REACTION_S`."""
+"""A message is stuck if it is requested more often than this, for at least `REACTION_S`."""
 MIN_BACKLOG_SIZES = 6
 """A retransmit list that has had this many lengths without losing an entry, or keeps this many, isn't being served."""
 _LATE_TOKEN_CASES = {"kept": "held", "one of them": "holder_unknown", "lost": "lost"}
@@ -257,7 +257,7 @@ def _find_receiver(history: LogHistory, host: HostLog, request: LogEntry) -> lis
 
 
 def find_stuck_retransmit(host: HostLog, since_ns: int = NO_TIME) -> list[LogEntry]:
-    """Find a message whose retransmission was requested over 20 times in a row, for more than 5 seconds.
+    """Find a message whose retransmission was requested over 20 times in a row, for at least 5 seconds.
 
     Lines before `since_ns` are ignored.
 
@@ -273,7 +273,7 @@ def find_stuck_retransmit(host: HostLog, since_ns: int = NO_TIME) -> list[LogEnt
         requests = {number: requests.get(number, (entry, 0)) for number in entry.values[0].split()}
         for number, (first, times) in requests.items():
             requests[number] = first, times + entry.count
-            if entry.time_ns - first.time_ns > REACTION_S * SECOND and times > STUCK_RETRANSMIT_COUNT:
+            if entry.time_ns - first.time_ns >= REACTION_S * SECOND and times > STUCK_RETRANSMIT_COUNT:
                 return [first, entry]
     return []
 

@@ -156,6 +156,7 @@ def _detect_unplanned_restarts(history: LogHistory, host: HostLog) -> Iterator[F
             is_dated_by_exit=bool(exit_ms) or None,
             might_be_earlier=(not exit_ms and host.is_start_omitted(restart)) or None,
             has_booted=case == "all_new_processes" or None,
+            shows_boot=host.shows_boot(restart) or None,
             last_line=last,
             restarted_at=restart,
             times=len(restarts) if len(restarts) > 1 else None,

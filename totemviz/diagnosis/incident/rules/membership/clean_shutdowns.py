@@ -96,7 +96,7 @@ def _make_shutdown_finding(host: HostLog, stops: Sequence[LogEntry]) -> Finding:
         case = "power_key"
     elif not case and is_host:
         # The whole node was stopped. The LRM logs only the request, which can be minutes before the end.
-        case = "begun" if restart is None and all(entry.process == "pve-ha-lrm" for entry in stops) else "command"
+        case = "begun" if all(entry.process == "pve-ha-lrm" for entry in stops) else "command"
     is_off = restart is None and any(
         entry.template in catalog.STOPPED_BY_SYSTEMD and phrases.POWERING_OFF.search(entry.text) for entry in stops
     )

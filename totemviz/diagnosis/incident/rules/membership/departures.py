@@ -28,6 +28,8 @@ from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
 from totemviz.trace.events import STALLED
 from totemviz.units import MS, SECOND
 
+_SILENCE_SIGNS = (*catalog.TOKEN_LATE, *TOKEN_LOSS_MESSAGES, *catalog.LINK_DOWN)
+
 
 def find_clean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> frozenset[str]:
     """Return the IDs of the nodes that provably shut down cleanly in the membership change `ring`.
@@ -136,11 +138,29 @@ def is_unannounced(history: LogHistory, host: HostLog, ring: RingChange) -> bool
 
 
 def is_immediate(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
-    """Return whether a debug log shows a change without a timeout, so another node might have a leave message."""
-    lines = host.select(*catalog.GATHER, *catalog.TOKEN_LATE, *TOKEN_LOSS_MESSAGES)
+    """Return whether a log shows a change without a timeout, so another node might have a leave message."""
+    lines = host.select(*catalog.GATHER, *_SILENCE_SIGNS)
     first = lines.find_first_since(_find_start_of_change_ns(history, host, ring) + 1)
-    is_prompt = first is not None and first.template in catalog.GATHER and 0 <= ring.time_ns - first.time_ns < SECOND
+    if first is None or first.time_ns > ring.time_ns:  # A full log of corosync 3 would warn about a missing token.
+        start = host.select(*catalog.COROSYNC_STARTS).find_last_before(ring.time_ns)
+        is_full = start is not None and start.values and start.values[0].startswith("3.") and ring.completed
+        return bool(is_full) and not lines.has_any_within(ring.time_ns, 2 * get_failure_detection_s(history), 0)
+    is_prompt = first.template in catalog.GATHER and ring.time_ns - first.time_ns < SECOND
     return is_prompt and not _follows_token_loss(history, host, ring)
+
+
+def was_retransmitting(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
+    """Return whether the token was circulating with retransmit requests right up to a membership change."""
+    last = host.select(*catalog.RETRANSMIT).find_last_before(ring.time_ns)
+    if last is None or last.until_ns < ring.time_ns - SECOND or last.channel == CAPTURE_CHANNEL:
+        return False
+    sign = host.select(*_SILENCE_SIGNS).find_last_before(ring.time_ns + 1)
+    return sign is None or sign.time_ns < _find_start_of_change_ns(history, host, ring)
+
+
+def is_onset_unknown(ring: RingChange, delay_ms: float) -> bool:
+    """Return whether a log shows only when a failure was detected, given the estimated detection delay."""
+    return not delay_ms and ring.entries[0].channel != CAPTURE_CHANNEL
 
 
 def has_only_unannounced_stops(history: LogHistory, host: HostLog, ring: RingChange) -> bool:

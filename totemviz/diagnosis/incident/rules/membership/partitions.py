@@ -21,6 +21,7 @@ from totemviz.diagnosis.incident.rules.membership.departures import (
     find_unclean_leavers,
     has_working_links,
     is_in_minority,
+    is_onset_unknown,
     is_split_unlike_links,
 )
 from totemviz.diagnosis.incident.rules.qdevice import has_qdevice
@@ -101,6 +102,7 @@ def _make_partition_finding(
         {"remaining": ring.size, "total": ring.size + len(gone)} if ring.size is not None else {}
     )
     since_ms = estimate_detection_delay_ms(history, host, ring, gone)
+    values["might_be_earlier"] = is_onset_unknown(ring, since_ms) or None
     stalls = [entry for node in sorted(alive) for entry in find_token_stalls(history, node, ring)]
     if ring.entries[0].channel == CAPTURE_CHANNEL and not any(stall.values[0] == "cut off" for stall in stalls):
         values["might_be_reachable"] = True  # Heavy or one-way loss splits the membership too.
@@ -128,12 +130,14 @@ def _make_partition_finding(
     if ring.size == len(gone):
         window_s = get_partition_window_s(history)
         sides = (other for other in history.hosts if other.rings.has_any_within(ring.time_ns, window_s, window_s))
-        is_tie = 2 * len(gone) >= len(history.ids) and all(  # A QDevice or a quorum option lets one half continue.
+        is_remainder = 2 * len(gone) < len(history.ids)
+        is_tie = not is_remainder and all(  # A QDevice or a quorum option lets one half continue.
             side.select(*catalog.NOT_QUORATE).has_any_within(ring.time_ns, window_s, window_s) for side in sides
         )
         is_tie &= not has_qdevice(host)
         case = "halves_running" if alive else "halves"
-        values = {"is_tie": is_tie or None, "might_be_down": might_be_down, "is_lossy": values.get("is_lossy")}
+        values = {name: values.get(name) for name in ("is_lossy", "might_be_earlier")}
+        values |= {"is_tie": is_tie or None, "might_be_down": might_be_down, "is_remainder": is_remainder or None}
         return make_finding([], ring.entries, case, values, earlier_ms=since_ms, others=gone)
     values["isolated_node"] = alive if len(gone) == 1 and ring.size not in (None, 1) else None
     return make_finding(sorted(alive), ring.entries, "majority_continued", values, earlier_ms=since_ms)

@@ -22,11 +22,14 @@ from totemviz.diagnosis.incident.rules.membership.departures import (
     find_unclean_leavers,
     is_immediate,
     is_in_minority,
+    is_onset_unknown,
     is_split_unlike_links,
     is_unannounced,
+    was_retransmitting,
 )
 from totemviz.diagnosis.incident.rules.ring_instability import (
     PAUSE_MESSAGES,
+    find_stuck_retransmit,
 )
 from totemviz.diagnosis.incident.time_windows import (
     INCIDENT_S,
@@ -60,9 +63,8 @@ def detect_deleted_guest_configs(history: LogHistory, typed: TypedNodeDeletionCo
 def _has_rejoined(history: LogHistory, node: str, after_ns: int, before_ns: int) -> bool:
     """Return whether another node's log shows that a node joined the membership between two times."""
     seconds = (before_ns - after_ns) / SECOND
-    return any(
-        node in ring.joined for host in history.hosts for ring in host.rings.find_within(after_ns + 1, 0, seconds)
-    )
+    peers = (host for host in history.hosts if host is not history.find_host(node))
+    return any(node in ring.joined for host in peers for ring in host.rings.find_within(after_ns + 1, 0, seconds))
 
 
 def _classify_vanished_node(
@@ -87,6 +89,7 @@ def _classify_vanished_node(
             "restarted_at": first,
             "last_line": last if has_gap else None,
             "has_booted": has_booted or None,
+            "shows_boot": host.shows_boot(start) or None,
         }
     rejoin = history.find_rejoin(node, ring.time_ns)
     if rejoin is None or rejoin.has_restarted is None:
@@ -116,6 +119,9 @@ def _make_vanished_finding(
         cases = {"only_peer"}  # The two sides look the same to each other, whichever of them has the fault.
     if not is_unannounced(history, host, ring) or is_immediate(history, host, ring):
         cases = {"reason_unknown"}
+    if is_stuck := bool(ring.unannounced and was_retransmitting(history, host, ring) and find_stuck_retransmit(host)):
+        cases = {"gave_up"}
+    is_detected_late = cases.isdisjoint(("reason_unknown", "gave_up")) and is_onset_unknown(ring, earlier_ms)
     return make_finding(
         sorted(dead),
         ring.entries,
@@ -124,6 +130,8 @@ def _make_vanished_finding(
         has_no_log=has_no_log or None,
         observer=[host.name],
         earlier_ms=earlier_ms,
+        might_be_earlier=is_detected_late or None,
+        caused_by=("message_never_arrived",) if is_stuck else None,
     )
 
 
