@@ -322,6 +322,8 @@ def _name_moments(event: ev.Event) -> Iterable[tuple[int | str, str]]:
             yield event.node, "awaits updates"
         case Log(subsystem="dcdb", text="start sending inode updates"):
             yield event.node, "leads"
+        case Log(text=text) if text.startswith("Retransmit List:"):
+            yield event.node, "is asked to retransmit"
         case ev.ClockSet():
             yield event.node, "clock jumps"
         case ev.QdeviceVoted(votes=0):

@@ -91,6 +91,7 @@ _LANES = {
 """The conditions for a node's lane, if the simulation's own lane needn't have the same status."""
 _NODE_STATEMENTS: dict[type, str] = {
     ring.MembershipsRepeating: "installs",
+    ring.RetransmitsLogged: "is asked to retransmit",
     nodes.NodesShuttingDown: "shuts down",
     quorum.NodesWithoutQuorum: NO_QUORUM,
     quorum.QdeviceLossLogged: "loses the QDevice, has no QNetd host",  # After a boot, it had no vote to lose.
@@ -99,6 +100,7 @@ _NODE_STATEMENTS: dict[type, str] = {
 """The conditions for each node of a statement."""
 _PAST_STATEMENTS_S: dict[type, float] = {
     ring.MembershipsRepeating: 60,
+    ring.RetransmitsLogged: 2,
     quorum.QdeviceLossLogged: inf,
     watchdog.LockLossLogged: LOCK_S,
 }

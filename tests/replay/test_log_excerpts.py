@@ -658,7 +658,8 @@ FULL_REMOVAL = (
 
 def test_detection_does_not_date_a_loss_of_contact() -> None:
     assert summarize_lines(f"22 oak {TIMEOUT}", *FULL_REMOVAL).startswith("By 10:00:30")
-    assert summarize_lines("30 oak corosync-qdevice[7]: Connect timeout").startswith("By 10:00:30")
+    refusal = "30 oak corosync-qdevice[7]: Can't connect to qnetd host. (-5986): No route"
+    assert summarize_lines(refusal).startswith("By 10:00:30")
 
 
 def test_removal_without_a_token_warning_is_no_silence(tmp_path: Path) -> None:
@@ -685,7 +686,7 @@ def test_restart_is_noticed_if_the_first_membership_formed_immediately() -> None
 def test_report_agrees_with_the_card_about_a_boot() -> None:
     lines = (
         *FULL_START,
-        "01 oak pmxcfs[4]: [status] notice: node has quorum",
+        "00 oak pmxcfs[4]: [status] notice: node has quorum",
         f"50 oak {BANNER.replace('[5]', '[6]')}",
         "51 oak pmxcfs[7]: [status] notice: node has quorum",
         "52 oak watchdog-mux[8]: Watchdog driver 'Software Watchdog', version 0",

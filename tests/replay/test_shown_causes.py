@@ -246,7 +246,7 @@ def test_summary_names_a_reboot_after_a_restart_of_corosync(tmp_path: Path) -> N
 @needs_lab_recordings
 def test_planned_stop_without_a_leave_message_explains_the_token_timeout() -> None:
     headline = open_files(*sorted((TRACES / "ha" / "i-commands").glob("*.log"))).build_report().headline
-    assert "pve3 shut down cleanly" in headline
+    assert "pve3 began to shut down cleanly" in headline
     assert "root cause" not in headline
 
 

@@ -174,7 +174,7 @@ def _keeps_forming(node: NodeSnapshot, now_ns: int) -> bool:
     synced, current = node.synced_ring_id, node.ring_id
     is_behind = synced is not None and current is not None and current.seq - synced.seq > RING_SEQ_STEP
     age_ns = now_ns - node.state_since_ns
-    is_repeating = age_ns < 2 * node.repeat_interval_ns < 2 * _MAX_GATHER_NS
+    is_repeating = 0 < node.repeat_interval_ns < _MAX_GATHER_NS and age_ns < 2 * max(node.repeat_interval_ns, SECOND)
     return is_repeating or (is_behind and SECOND < age_ns < _MAX_GATHER_NS)
 
 

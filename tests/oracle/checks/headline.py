@@ -273,6 +273,7 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
             ring.MembershipLogged,
             ring.SyncStalled,
             ring.MembershipsRepeating,
+            ring.RetransmitsLogged,
             EventRecalled,
             quorum.HalfOfNodesRemain,
             nodes.NicsFailed,

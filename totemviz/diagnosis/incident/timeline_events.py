@@ -19,6 +19,7 @@ from totemviz.diagnosis.incident.rules.membership.departures import (
     was_stopped,
 )
 from totemviz.diagnosis.incident.rules.pmxcfs import find_late_sync_members, find_next_pmxcfs_start
+from totemviz.diagnosis.incident.rules.qdevice import is_failure_to_connect
 from totemviz.diagnosis.incident.rules.start_failures_and_exits import measure_corosync_uptime_ms
 from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
@@ -576,8 +577,8 @@ def _add_qdevice_outage(episodes: EpisodeBuilder, finding: Finding) -> None:
     episodes.add_card(finding)
     for card in episodes.by_finding[finding][:1]:
         first = finding.first_entry
-        if first and first.template in catalog.NO_QNETD and not phrases.QNETD_CONNECTION_LOST.search(first.text):
-            card.body = replace(card.body, might_be_older=True)  # A failure to connect doesn't date the loss.
+        if first and is_failure_to_connect(first):
+            card.body = replace(card.body, might_be_older=True)
         elif first and first.template in catalog.NO_QNETD and not finding.evidence[1:]:
             # A missed reply is logged so late that the outage can be over. No failed attempt to reconnect follows.
             period_ns = first.time_ns - QDEVICE_VOTE_S * SECOND, first.time_ns + SAME_MOMENT_S * SECOND

@@ -102,7 +102,15 @@ def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
         return make_finding([host.name], lines, "certificate", is_explained=True)
     if waited_ms > 1000 * (QDEVICE_VOTE_S - SETTLING_S):
         return make_finding([host.name], [*asked[-1:], *lines], "vote_timeout", is_explained=True, waited=waited_ms)
-    return make_finding([host.name], lines, "timeout" if phrases.CONNECT_TIMEOUT.search(lines[0].text) else "")
+    case = "timeout" if phrases.CONNECT_TIMEOUT.search(lines[0].text) else ""
+    return make_finding(
+        [host.name], lines, case, might_be_earlier=(not case and is_failure_to_connect(lines[0])) or None
+    )
+
+
+def is_failure_to_connect(entry: LogEntry) -> bool:
+    """Return whether a line is a failed attempt to reach the QNetd host, which doesn't show when contact was lost."""
+    return entry.template in catalog.NO_QNETD and not phrases.QNETD_CONNECTION_LOST.search(entry.text)
 
 
 @register_host_rule("qdevice_late")
