@@ -425,3 +425,8 @@ def test_a_reset_during_a_slow_fsync_is_a_cause_of_the_removal() -> None:
     session = run_disk_trial("73", HostModel.ARTICLE, 105)
     assert "C fenced" in list_known_causes(session, "removed")
     assert "the watchdog resets C" in explain_last(session, "membership_installed")
+
+
+def test_a_resume_between_brief_waits_is_shown_as_repeated() -> None:
+    resume = index_world(run_disk_trial("nvme", HostModel.ARTICLE, 38).world).steps[-1]
+    assert resume.kind == "resumed" and resume.repeats_ns

@@ -141,14 +141,20 @@ def on_line_watched(state: ClusterData, event: ev.Event, body: ev.LineWatched) -
 
 
 def on_write_started(state: ClusterData, event: ev.Event, body: ev.WriteStarted) -> None:
-    """Watch the line that a user's write changes, if it writes any data."""
+    """Watch the line that a user's write changes, if it writes any data. Remember a renewal of an HA lock."""
     if body.write > 0 and body.size:
         state.files.watch_write(event.node, body.path, body.content)
+    elif state.is_simulated and body.write < 0 and body.path.endswith(state.nodes[event.node].ha_lock_name):
+        state.files.lock_writes[event.node] = body.write
 
 
 def on_write_finished(state: ClusterData, event: ev.Event, body: ev.WriteFinished) -> None:
     """Record whether the client received an OK for its write."""
     state.files.record_write_finished(body)
+    if body.result == 0 and body.write == state.files.lock_writes.get(event.node):
+        node = state.nodes[event.node]
+        if node.ha_lock == "held":  # A signal can keep the LRM from reporting this renewal.
+            node.ha_lock_renewed_ns = node.lock_renewals_ns.get(node.ha_lock_name, event.time_ns)
 
 
 def on_cpg_confchg(state: ClusterData, event: ev.Event, body: corosync.CpgConfchg) -> None:

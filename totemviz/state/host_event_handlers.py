@@ -455,16 +455,6 @@ def on_change_applied(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeAp
             node.lock_renewals_ns = node.lock_renewals_ns | {name: event.time_ns}
 
 
-def on_write_finished(state: ClusterData, event: ev.Event, body: ev.WriteFinished) -> None:
-    """Record the end of a write. A renewal of the HA lock counts even if a signal keeps the LRM from reporting it."""
-    state.write_tracker.on_write_finished(event, body)
-    node = state.get_or_add_node(event)
-    if state.is_simulated and body.result == 0 and node.ha_lock == "held" and node.ha_lock_renewed_ns >= 0:
-        applied_ns = node.lock_renewals_ns.get(node.ha_lock_name, -1)
-        if applied_ns >= event.time_ns - body.took_ns:
-            node.ha_lock_renewed_ns = applied_ns
-
-
 def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
     """Record the mode of pmxcfs on the event's node. If it has failed, an uncommitted change stays only in memory."""
     node = state.get_or_add_node(event)

@@ -676,6 +676,8 @@ def _merge(step: IncidentStep, nodes: list[int], time_ns: int) -> None:
         is_repeat |= any(step.count_repeats(node) > len(step.repeats_ns) for node in nodes)
     elif step.kind == "links_restored":  # All links of one outage are restored at the same instant.
         is_repeat = time_ns > step.last_ns
+    elif step.kind == "resumed":
+        is_repeat = time_ns - step.last_ns >= VISIBLE_SPREAD_NS
     if is_repeat and (is_counted or not added):
         step.repeats_ns.append(time_ns)
     if added:
