@@ -240,7 +240,7 @@ def test_ring_that_outlasts_a_gap_keeps_its_members(tmp_path: Path) -> None:
     inputs = open_files(write_frames(tmp_path / "gap.pcap", kept))
     end_ns = next(each.time_ns + each.body.lasted_ns for each in inputs.timeline if isinstance(each.body, CaptureGap))
     assert {node.state for node in fold(inputs.timeline, end_ns).nodes.values()} == {"OPERATIONAL"}
-    assert "The token made laps" in summarize_incident(inputs.diagnosis)
+    assert "The token kept circulating" in summarize_incident(inputs.diagnosis)
 
 
 @needs_lab_recordings

@@ -208,7 +208,7 @@ async def test_fault_on_all_nodes_in_the_past_skips_a_node_on_which_it_has_no_ef
 
 async def test_a_refused_command_is_not_reported_as_done() -> None:
     async with drive(TotemvizApp(started())) as user:
-        for votes, reason in ((1, "the members still had more votes than that"), (9, "A would lose quorum")):
+        for votes, reason in ((1, "the value was below the total votes at that time"), (9, "A would lose quorum")):
             user.simulator.interventions.apply([do.SetExpectedVotes(node=1, votes=votes)])
             await user.settle()
             assert f"corosync refused pvecm expected {votes}, because {reason}." in user.text

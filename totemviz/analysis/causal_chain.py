@@ -226,7 +226,7 @@ def narrate_chain(
         other_ids = {action.id for action in actions if action.id not in cause_ids and action.id not in remarks}
         is_too_long = len(other_ids) > MAX_LISTED_ACTIONS
         for action in actions:
-            # After two simultaneous actions, the next step would seem to follow from the second one.
+            # A simultaneous action is shown as an aside, because it would otherwise seem to cause the next step.
             if action.id in cause_ids and not (action.id in remarks and action.time_ns == before_ns):
                 before_ns = action.time_ns
                 yield action, _describe_other_cause(action, cursor, state, roles.get(action.id, "another cause"))

@@ -93,7 +93,7 @@ def _describe_node(cluster: ClusterState, nodeid: int) -> str:
     if not node.is_blocked:
         state = "corosync isn't running" if node.state == "DOWN" else format_node_state(node)
         pmxcfs = LANE_TEMPLATES[read_pmxcfs(cluster, node).status]
-        return f"{state}{ring}{quorum}" + (f", pmxcfs {pmxcfs.labels[-1]}" if pmxcfs.is_problem else "")
+        return f"{state}{ring}{quorum}" + (f", pmxcfs: {pmxcfs.labels[-1]}" if pmxcfs.is_problem else "")
     up = [other for other, peer in cluster.nodes.items() if other != nodeid and peer.state == "OPERATIONAL"]
     excluded_by = [other for other in up if nodeid not in cluster.nodes[other].members]
     state = f"{' and '.join(node.blocked_processes) or 'all of it'} blocked"

@@ -126,7 +126,7 @@ class MembershipChanges:
         return rejoined
 
     def _add_unlogged_rejoins(self, state: ClusterState, nodeid: int, lost: set[int]) -> None:
-        """Count a node as rejoined if a log loses it twice in a row and its state in between is unknown."""
+        """Assume that a node in an unknown state had rejoined if a log shows it leaving twice in a row."""
         if not state.is_from_logs:
             return
         repeated = lost & self._last_losses.get(nodeid, set()) & state.nodes.keys()

@@ -41,7 +41,7 @@ _PLACEHOLDERS = {
 }
 
 _FENCE_DELAY = "started its own 60 s wait for <nodes>"
-_MISSING_MINUTE = r"gives <nodes> 60 s to return(?: \(it has counted (?:(?P<low>\d+) to )?<seconds>\))?"
+_MISSING_MINUTE = r"gives <nodes> 60 s to return(?: \(HA has waited (?:(?P<low>\d+) to )?<seconds>\))?"
 _AND_LOCKS = " and waits for (?:its HA lock|their HA locks) to expire"
 
 
@@ -476,7 +476,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         "idle" in claim.node.watchdog_states
     ),
     "The watchdog on <nodes> is counting down, but the pause ends before the deadline": ends_pause_before_expiry,
-    "The watchdogs on <nodes> are counting down, but the pauses end before the deadlines": ends_pause_before_expiry,
+    "The watchdogs on <nodes> are counting down, but the nodes will resume in time": ends_pause_before_expiry,
     "The watchdog on <nodes> is counting down, but the stall ends before the deadline": ends_stall_before_expiry,
     "The watchdog on <nodes> is counting down, but the restart ends before the deadline": ends_restart_before_expiry,
     "The watchdogs? on <nodes> <is> broken": lambda claim: "broken" in claim.node.watchdog_states,

@@ -429,7 +429,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "All processes on @ are frozen, so the token can't get past @": lambda sample, named, _: (
         named[0].is_frozen and is_awaited(sample, named[0])
     ),
-    rf"(pmxcfs|corosync) on @ {CAUSE} \(# (?:so far|for this request)\)": has_been_blocked,
+    rf"(pmxcfs|corosync) on @ {CAUSE} \(# (?:so far|for this I/O request)\)": has_been_blocked,
     f"@ can't read the token, because corosync on @ {CAUSE}": lambda _, named, __, cause: is_blocked_by(
         named[0], "corosync", cause
     ),

@@ -188,7 +188,7 @@ class HaRules(WatchdogRules):
                 yield elected  # The master of another partition has no effect on this copy of the lock.
 
     def _is_found_late(self, event: Event, body: pmxcfs.LockExpired) -> bool:
-        """Return whether a simulated agent lock expired long ago. After a clock change, its age doesn't show that."""
+        """Return whether a simulated agent lock expired long ago, and no clock was set in the meantime."""
         age_ns = body.age_s * SECOND
         is_old = self._is_simulated and age_ns > MAX_LOCK_EXPIRY_NS and bool(self._get_lock_owner(body))
         return is_old and self._find_latest(ev.ClockSet, self._votes, event, age_ns) < 0
@@ -322,7 +322,7 @@ class HaRules(WatchdogRules):
         return Cause(change, "so") if is_maintenance else None
 
     def _find_reason_to_move(self, event: Event, body: ev.HaStateChanged, previous: int) -> Cause | None:
-        """Find why the HA master moves a guest without a recent command. `previous` is its last change of state."""
+        """Find why HA moves a guest without a recent command. `previous` is the guest's last change of state."""
         if (failure := self._find_previous(ev.GuestStartFailed, body.name, event)) > previous:
             return Cause(failure, "the guest can't start on its node")
         if body.old == "started" and (removal := self._find_removal_of_config(event, body.name)):

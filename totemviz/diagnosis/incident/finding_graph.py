@@ -194,8 +194,9 @@ class FindingGraph:
         return self._select_timely(lasting, update_ns) or [_Sign(each.time_ns, each) for each in own]
 
     def _select_timely(self, signs: list[_Sign], update_ns: int) -> list[_Sign]:
-        """Return the candidates whose root had begun when a watchdog missed an update, or else those that might have.
+        """Return the candidates whose root cause began before a watchdog update was overdue.
 
+        If there are none other than splits, also include those whose root cause might have begun by then.
         A fault is always included, because it can be logged much later than its symptoms.
         """
         overdue_ns = update_ns + HA_OVERDUE_S * SECOND
@@ -207,7 +208,7 @@ class FindingGraph:
         return [sign for sign, root in roots.items() if root.began_ns <= noticed_ns or not _is_dated(root)]
 
     def _is_removal_of_peer(self, removal: Finding, effect: Finding) -> bool:
-        """Return whether a removal of several nodes goes back to the failure of a node that `effect` isn't about."""
+        """Return whether a removal goes back to the failure of a node that `effect` isn't about."""
         cause = self.find_direct_cause(removal) if removal.kind == "node_vanished" else None
         if cause is None or cause.kind == "split":
             return False
@@ -249,7 +250,7 @@ class FindingGraph:
         if cause.kind == "process_not_scheduled" and cause.earlier_ms:  # corosync has measured the pause.
             return cause.writer == effect.writer and cause.began_ns > effect.time_ns + SECOND
         if cause.kind == "quorum_lost" and isinstance(lost := effect.values.get("lock_lost_at"), LogEntry):
-            return cause.time_ns > lost.time_ns + HA_OVERDUE_S * SECOND  # The CRM would have noticed it sooner.
+            return cause.time_ns > lost.time_ns + HA_OVERDUE_S * SECOND  # The lock was lost much earlier.
         # HA reports a node long after the last contact, so an unrelated fault can begin in between.
         limit_s = get_window_s(cause.type.logged_within, self._history) + HA_ROUND_S
         is_late = cause.began_ns > effect.began_ns + limit_s * SECOND

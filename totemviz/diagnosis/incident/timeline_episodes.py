@@ -200,7 +200,7 @@ class EpisodeBuilder:
             # These don't depend on the membership, whose change at most reveals them.
             is_earlier = finding.type.is_fault or finding.kind in ("write_lost", "qdevice_unreachable")
             return not (is_timeout or is_silence or is_foreign or is_earlier)
-        if is_timeout and isinstance(draft.body, ev.NodeSilent):  # A long-silent node has left or rejoined since.
+        if is_timeout and isinstance(draft.body, ev.NodeSilent):  # The node must not have left or rejoined since.
             has_resumed = draft.node == effect.node and 0 <= effect.time_ns - draft.body.until_ns < SECOND
             changes = select_draft_events_between(self._memberships, draft.time_ns, effect.time_ns - SECOND)
             own = (get_membership_event_body(each) for each in changes if each.node == effect.node)

@@ -128,19 +128,22 @@ def _make_partition_finding(
             values["might_be_earlier"] = True
         return make_finding(alone, ring.entries, case, values, earlier_ms=since_ms, others=gone)
     if ring.size == len(gone):
-        window_s = get_partition_window_s(history)
-        sides = (other for other in history.hosts if other.rings.has_any_within(ring.time_ns, window_s, window_s))
         is_remainder = 2 * len(gone) < len(history.ids)
-        is_tie = not is_remainder and all(  # A QDevice or a quorum option lets one half continue.
-            side.select(*catalog.NOT_QUORATE).has_any_within(ring.time_ns, window_s, window_s) for side in sides
-        )
-        is_tie &= not has_qdevice(host)
+        is_tie = not is_remainder and _have_both_halves_lost_quorum(history, host, ring)
         case = "halves_running" if alive else "halves"
         values = {name: values.get(name) for name in ("is_lossy", "might_be_earlier")}
         values |= {"is_tie": is_tie or None, "might_be_down": might_be_down, "is_remainder": is_remainder or None}
         return make_finding([], ring.entries, case, values, earlier_ms=since_ms, others=gone)
     values["isolated_node"] = alive if len(gone) == 1 and ring.size not in (None, 1) else None
     return make_finding(sorted(alive), ring.entries, "majority_continued", values, earlier_ms=since_ms)
+
+
+def _have_both_halves_lost_quorum(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
+    """Return whether an even split is a tie. A QDevice or a quorum option can let one half continue."""
+    window_s = get_partition_window_s(history)
+    sides = (other for other in history.hosts if other.rings.has_any_within(ring.time_ns, window_s, window_s))
+    losses = (side.select(*catalog.NOT_QUORATE).has_any_within(ring.time_ns, window_s, window_s) for side in sides)
+    return all(losses) and not has_qdevice(host)
 
 
 def _has_other_partition_kept_links(history: LogHistory, ring: RingChange, alive: frozenset[str]) -> bool:
