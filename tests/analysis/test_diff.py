@@ -91,7 +91,7 @@ def test_a_lost_write_does_not_seem_to_be_safe() -> None:
 def test_a_missing_daemon_is_not_shown_as_a_healthy_or_offline_node() -> None:
     kills = KillProcess(at=at(3), node=1, process="pmxcfs"), KillProcess(at=at(3), node=2, process="corosync")
     rows = read_rows(simulate(3.05, *kills))
-    assert rows["A"].endswith("pmxcfs killed")
+    assert rows["A"].endswith("pmxcfs: killed")
     assert rows["B"].startswith("corosync isn't running")
 
 

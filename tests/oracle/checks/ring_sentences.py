@@ -625,7 +625,7 @@ CHECKED_ELSEWHERE = (
     "pmxcfs replies once it has applied the change. It doesn't wait for @",
     "@ receives the token(?:, so only @ can send| and sees that it is missing a message)|The token's seq is .*",
     "@ (?:finds a retransmit request|adds messages?|is missing message|updates the token|lowers aru to) .*",
-    "@ has nothing to (?:retransmit|send)|aru stays at .*|The sender raises aru to .*|.* wait for a later lap",
+    "@ has nothing (?:new )?to (?:retransmit|send)|aru stays at .*|The sender raises aru to .*|.* wait for a later lap",
     r"The messages? (?:carries|include|empties|creates|contains|deletes|changes) .*|memdb on @ is now at version \d+",
     "The client on @ (?:opens|writes|updates|creates|renames|deletes) .*",
     "(?:pmxcfs|corosync|SQLite) on @ (?:hands|delivers|rejects|applies|writes|calls) .*",
