@@ -195,7 +195,7 @@ def test_node_that_misses_only_large_packets_is_not_isolated() -> None:
 @needs_lab_recordings
 def test_packet_loss_does_not_explain_an_earlier_removal() -> None:
     cards = list_cards(open_files(TRACES / "n-one-way-loss" / "pve3.pcap.gz"))
-    assert cards.index("cluster packet loss") > cards.index("node 3 rejoined")
+    assert cards.index("some packets are lost") > cards.index("node 3 rejoined")
 
 
 @pytest.mark.slow

@@ -9,6 +9,7 @@ import pytest
 
 from tests.analysis.histories import index_world, list_arrows
 from tests.oracle.runs import make_random_run, make_run, make_varied_run
+from tests.replay.exported_runs import export_run
 from tests.tui.harness import drive
 from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, read_timeline, simulate
 from tests.tui.test_deciding_causes import list_known_causes
@@ -17,11 +18,14 @@ from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import explain_event
 from totemviz.analysis.event_to_explain import find_event_to_explain
+from totemviz.analysis.history import History
+from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.session.disk_comparison import DiskTrial
 from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import resolve_scenario
 from totemviz.state.cluster_facts import QDEVICE_KEY
+from totemviz.state.facts import Component, Status
 from totemviz.state.order_table import Absence, find_unapplied_packets
 from totemviz.trace import events as ev
 from totemviz.tui.app import TotemvizApp
@@ -430,3 +434,33 @@ def test_a_reset_during_a_slow_fsync_is_a_cause_of_the_removal() -> None:
 def test_a_resume_between_brief_waits_is_shown_as_repeated() -> None:
     resume = index_world(run_disk_trial("nvme", HostModel.ARTICLE, 38).world).steps[-1]
     assert resume.kind == "resumed" and resume.repeats_ns
+
+
+def test_a_disk_that_blocks_a_new_membership_is_the_cause_of_the_countdown() -> None:
+    assert list_known_causes(play(make_random_run(81006), 56), "watchdog_warned")[-2] == "E corosync blocked"
+
+
+def test_the_switch_does_not_seem_to_explain_the_reset_of_a_single_node() -> None:
+    assert "switch" not in read_headline(play(make_varied_run(81001), 77))
+
+
+def test_logs_show_that_only_two_nodes_lose_contact_with_each_other() -> None:
+    faults = "shutdown node=7 at=29.6s", "partition_one_way source=2 target=6 at=31.6s", "heal at=36.6s"
+    run = export_run(ClusterOptions(nodes=7, seed=81017, fault=faults), after_s=15)
+    history = History(run.open_logs(run.nodes).timeline)
+    history.update()
+    assert ("pve2 and pve6", "lose contact") in map(history.describe, history.steps)
+
+
+def test_a_fault_is_no_possible_cause_of_a_vmid_conflict() -> None:
+    faults = "write node=1 at=5s", "flap_link node=3 duration=4s at=7s", "write node=2 at=25s"
+    history = index_world(simulate(26, *faults, ha=False).world)
+    flap, *_, conflict = history.steps
+    assert conflict.kind == "name_in_use"
+    assert flap.event_id in history.find_unrelated_actions(conflict.event_id)
+
+
+def test_a_minority_that_has_not_counted_its_votes_is_not_shown_as_quorate() -> None:
+    run = make_varied_run(81034)
+    facts = index_world(play(run._replace(actions=run.actions[:1]), 38).world).data.facts
+    assert facts.get_fact(2, Component.QUORUM).status is Status.QUORUM_PENDING

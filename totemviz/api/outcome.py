@@ -331,7 +331,7 @@ def _list_restarted(quorum_changes: list[FactChange], session: Simulation) -> tu
     stopped = {
         change.key.owner
         for change in quorum_changes
-        if change.old_fact.status in (Status.QUORATE, Status.NO_QUORUM, Status.QUORUM_OUTDATED)
+        if change.old_fact.status in (Status.QUORATE, Status.NO_QUORUM, Status.QUORUM_OUTDATED, Status.QUORUM_PENDING)
         and change.fact.status in (Status.NO_COROSYNC, *OFFLINE_STATUSES)
     }
     nodes = sorted(session.cursor.state.nodes.items())

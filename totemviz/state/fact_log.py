@@ -293,6 +293,9 @@ class FactLog:
                 return True  # A new membership ends a synchronization that was stuck.
             # No other fact of a node depends on which of these states it is in.
             return event.body.state not in RING_STATES or self.state.nodes[event.node].state not in RING_STATES
+        if type(event.body) is totem.MembershipInstalled and event.node in self._node_facts:
+            status = self._node_facts[event.node][Component.QUORUM].status
+            return status is Status.QUORUM_PENDING or (status is Status.QUORATE and bool(event.body.left))
         return type(event.body) not in _EVENTS_WITHOUT_NODE_FACTS
 
     def _is_down_at_other_end(self, nodeid: int, change: ev.HostLinkChanged) -> bool:

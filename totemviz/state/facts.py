@@ -14,7 +14,7 @@ import msgspec
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guest import STOPPED_STATES, GuestSnapshot
 from totemviz.state.node import LEFT_CLEANLY, STOP_LOGGED, UNJOINED_MODES, NodeSnapshot, ProcessWait
-from totemviz.state.votes import can_keep_reforming
+from totemviz.state.votes import can_keep_reforming, is_quorum_stale
 from totemviz.state.watchdog import PASSING_CAUSES, WatchdogState, explain_late_update, read_watchdog
 from totemviz.trace import events as ev
 
@@ -384,6 +384,8 @@ def _read_quorum(state: ClusterState, node: NodeSnapshot) -> Fact:
         return Fact(Status.NO_COROSYNC) if has_ended else _UNUSED
     is_syncing = not state.is_simulated and node.ring_members and node.synced_ring_id not in (None, node.ring_id)
     if node.quorate is None and node.reported_quorate and is_syncing and not node.is_inferred:
+        return Fact(Status.QUORUM_PENDING)
+    if state.is_simulated and is_quorum_stale(state, node):
         return Fact(Status.QUORUM_PENDING)
     if node.quorate is None or (node.state == "SILENT" and node.state_text != "cut off"):
         return UNKNOWN_FACT

@@ -137,6 +137,15 @@ def _is_membership_stable(state: ClusterData, nodeid: int, now_ns: int) -> bool:
     )
 
 
+def is_quorum_stale(state: ClusterData, node: NodeSnapshot) -> bool:
+    """Return whether a simulated node reports quorum only because it hasn't counted a smaller membership yet.
+
+    Under heavy packet loss, one membership after another can end before its votes are counted.
+    """
+    is_uncounted = node.quorate and state.qdevice is None and node.quorum_ring_id != node.members_ring_id
+    return bool(is_uncounted) and count_votes(state, node.members) < node.quorum
+
+
 def are_votes_too_few(state: ClusterData, members: Collection[int], count: QuorumChanged | VotesChanged) -> bool:
     """Return whether a membership can't have quorum, even with a QDevice's vote. `count` says what quorum needs."""
     needed = count.expected_votes // 2 if _has_option(state, "auto_tie_breaker") else count.quorum

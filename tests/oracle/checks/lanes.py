@@ -157,6 +157,13 @@ def is_hung_and_removed(sample: Sample, node: Actual) -> bool:
 def is_quorum_fact_true(sample: Sample, node: Actual, fact: Fact) -> bool:
     if fact.status is Status.QUORUM_OUTDATED:
         return was_removed_since_last_count(sample, node)
+    if fact.status is Status.QUORUM_PENDING:
+        counts, rings = (
+            [event.body for event in sample.list_events(kind) if event.node == node.nodeid]
+            for kind in (QuorumChanged, MembershipInstalled)
+        )
+        votes = sum(sample.actual[member].host.info.votes for member in rings[-1].members)
+        return True in node.quorum_verdicts and votes < counts[-1].quorum
     if fact.status is Status.QUORATE and is_hung_and_removed(sample, node):
         return False
     return fact.status in list_quorum_statuses(node)

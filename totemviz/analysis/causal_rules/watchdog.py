@@ -160,6 +160,9 @@ class WatchdogRules(MembershipRules, WriteRules):
             is_late = began.time_ns > event.time_ns - silent_ns + LRM_OVERDUE_NS
             start = self._find_start_of_countdown(event, silent_ns) if self._is_simulated and is_late else None
             block = Cause(event.cause, "so its HA lock is not renewed")
+            is_gather = start is not None and isinstance(self.timeline[start.event_id].body, totem.StateEntered)
+            if is_gather and began.time_ns < event.time_ns - silent_ns // 2:
+                return block  # The membership change alone would have delayed the update by only a few seconds.
             return start if start and start.event_id < event.cause else block
         is_unexplained = self._is_simulated and isinstance(trigger, _HA_ROUTINE)
         return self._find_start_of_countdown(event, silent_ns) if is_unexplained else None

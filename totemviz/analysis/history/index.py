@@ -338,10 +338,12 @@ def _is_irrelevant(action: IncidentStep, effect: IncidentStep | None) -> bool:
     """Return whether an action changes nothing, or can't contribute to `effect`.
 
     No fault contributes to a recovery or a completed migration, or to a failed write on a node without power.
-    A drop that the user requested fully explains its retransmit.
+    A requested drop fully explains its retransmit, and an earlier write fully explains a name that is in use.
     """
     if effect is None or action.has_no_effect:
         return action.has_no_effect
+    if effect.kind == "name_in_use":
+        return True
     if effect.kind == "write_failed":
         return any(cause.kind == "power_loss" and cause.nodes == effect.nodes for cause in effect.causes)
     if effect.kind in ("token_resent", "message_lost", "messages_resent"):

@@ -157,7 +157,8 @@ class StepBuilder:
             case Component.PMXCFS | Component.COROSYNC if change.key.owner == event.node:
                 self._add_daemon_change(change, event)
             case Component.QUORUM if new is Status.NO_QUORUM:
-                self._add_quorum_loss(int(change.key.owner), event, had_quorum=old is Status.QUORATE)
+                had_quorum = old is Status.QUORATE or (old is Status.QUORUM_PENDING and self._data.is_simulation)
+                self._add_quorum_loss(int(change.key.owner), event, had_quorum=had_quorum)
             case Component.QUORUM if new is Status.QUORATE and (
                 old is Status.NO_QUORUM or self._restores_quorum(event, old)
             ):
@@ -177,6 +178,8 @@ class StepBuilder:
         """Return whether a node that has just started gains quorum together with nodes that had lost it."""
         if not isinstance(event.body, QuorumChanged) or (old is Status.UNKNOWN and not self._data.is_simulation):
             return False
+        if old is Status.QUORUM_PENDING and self._data.is_simulation:
+            return False  # The node has reported quorum all along.
         members = event.body.members or self._data.facts.state.nodes[event.node].members or (event.node,)
         statuses = (self._known_quorum.get(FactKey(node, Component.QUORUM)) for node in members)
         recent = self._chain.find_recent(["quorum_regained"], event.time_ns - SPREAD_WINDOW_NS, members)

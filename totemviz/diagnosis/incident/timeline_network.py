@@ -90,7 +90,7 @@ def add_unreachable_node(episodes: EpisodeBuilder, finding: Finding) -> None:
     elif splits <= {"halves"}:  # Each side of a partition is unreachable only for the other side.
         if _is_writer_at_fault(episodes, finding):
             shown = replace(finding, nodes=(finding.writer,))
-        episodes.add_card(finding, shown, _name_both_ends(episodes, shown))
+        episodes.add_card(finding, shown, _name_both_ends(episodes, shown) or _name_pair(episodes, finding))
 
 
 def _is_writer_at_fault(episodes: EpisodeBuilder, finding: Finding) -> bool:
@@ -115,3 +115,15 @@ def _name_both_ends(episodes: EpisodeBuilder, finding: Finding) -> CardText | No
     elif episodes.events.find_node_id(finding.writer) not in episodes.find_node_ids(finding):
         peers = "{node}"  # The card belongs to the peer, whose name the views might know.
     return replace(CARD_TEXTS[finding.kind], subject=observer, summary=f"can't reach {peers}")
+
+
+def _name_pair(episodes: EpisodeBuilder, finding: Finding) -> CardText | None:
+    """Return the text of a card for two nodes that have lost contact only with each other, or else None."""
+    alike = (other for other in episodes.diagnosis.events if other.kind == finding.kind)
+    nearby = [other for other in alike if abs(other.time_ns - finding.time_ns) < episodes.change_ns]
+    writers = {other.writer for other in nearby}
+    if len(writers) != 2 or episodes.history.resolve_names(node for each in nearby for node in each.nodes) != writers:
+        return None
+    return replace(
+        CARD_TEXTS[finding.kind], subject=" and ".join(sorted(writers)), summary="lose contact", summaries={}
+    )
