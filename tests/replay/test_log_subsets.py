@@ -8,6 +8,7 @@ from tests.replay.test_boxes_and_lanes import show_boxes
 from tests.replay.test_log_claims import ERROR_CLEARED, EXPIRY, diagnose, list_statuses, read_history, replay
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
+from tests.replay.test_shown_recoveries import render
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.report import render_text
 from totemviz.replay.logs.to_timeline import find_first_anomaly
@@ -440,3 +441,15 @@ def test_log_opens_where_it_breaks_off() -> None:
     last = "01:00 pve3 pmxcfs[6]: [dcdb] notice: data verification successful"
     timeline = replay(f"00:00 {JOIN.format(5, 9)}", last, "02:00 pve3 kernel: Linux version 6.8.12-4-pve")
     assert isinstance(timeline[find_first_anomaly(timeline)[0]].body, NodePoweredOff)
+
+
+def test_a_long_storm_of_retransmits_does_not_seem_to_end_early() -> None:
+    lines = (f"00:{number // 100:02} pve1 corosync[5]: [TOTEM ] Retransmit List: {number:x}" for number in range(3000))
+    events = [event for event in read_history(*lines).timeline if isinstance(event.body, Log)]
+    assert events[-1].time_ns - events[0].time_ns == 29 * 10**9
+    assert events[-1].body.text.endswith("(and 99 similar lines)")
+
+
+def test_evidence_does_not_give_the_first_start_time_to_every_node() -> None:
+    starts = (f"00:0{2 * node} {START.format(5).replace('pve3', f'pve{node}')}" for node in (1, 2, 3))
+    assert "from 10:00:02 corosync started on" in render(diagnose(*starts))

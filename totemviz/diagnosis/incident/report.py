@@ -374,7 +374,9 @@ def _build_evidence_item(diagnosis: Diagnosis, group: list[Finding], dates: bool
         time = (
             f"{format_date(first) if dates else ''} {format_time(first, group[0].earlier_ms).partition('.')[0]}".strip()
         )
-        time = f"{'by ' if group[0].might_be_earlier else mark_estimate(group[0].is_time_estimated)}{time}"
+        is_spread = group[0].nodes != group[-1].nodes and group[-1].began_ns - group[0].began_ns >= 2 * SECOND
+        mark = "by " if group[0].might_be_earlier else mark_estimate(group[0].is_time_estimated)
+        time = f"{mark or 'from ' * is_spread}{time}"
     text = finish_sentence(
         diagnosis.history,
         render_finding(get_finding_templates(finding).template, finding, diagnosis.history, dates=dates),

@@ -15,6 +15,7 @@ from totemviz.corosync.effects import ConfigReloaded, DaemonExited, QuorumChange
 from totemviz.ha.daemon_base import LOCK_RETRY_TIMEOUT_S
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
+from totemviz.narration.formatting import format_count
 from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import DfsmModeChanged, PmxcfsExited
 from totemviz.replay.logs import (
@@ -238,7 +239,8 @@ class LogEvents:
 def _to_log_event(entry: LogEntry) -> Log:
     wait_ns = round(parse_number(entry.values[0]) * MS) if entry.template in catalog.TOKEN_LATE else None
     level, is_whole = _LEVELS.get(entry.level, LogLevel.NOTICE), bool(_WHOLE_SECONDS.search(entry.stamp))
-    return Log(level, _name_writer(entry), entry.text, wait_ns, has_whole_seconds=is_whole)
+    text = f"{entry.text} (and {format_count(entry.count - 1, 'similar line')})" if entry.count > 1 else entry.text
+    return Log(level, _name_writer(entry), text, wait_ns, has_whole_seconds=is_whole)
 
 
 def _name_writer(entry: LogEntry) -> str:

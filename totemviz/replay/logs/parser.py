@@ -546,12 +546,23 @@ class LogFileParser:
             self._template_counts[key] > _COLLAPSE_THRESHOLD
             and latest is not None
             and abs(entry.time_ns - latest.until_ns) < 60 * SECOND
+            and not self._continues_storm(entry, latest)
         ):
             latest.count += entry.count
             latest.until_ns = max(latest.until_ns, entry.time_ns)
             return True
         self._latest[key] = entry
         return False
+
+    def _continues_storm(self, entry: LogEntry, latest: LogEntry) -> bool:
+        """Return whether a retransmit list starts a new series, so that the Timeline shows how long they continue.
+
+        The series get longer as the log grows, which limits their number.
+        """
+        if entry.template not in catalog.RETRANSMIT:
+            return False
+        length_s = self._template_counts[entry.node, entry.template] // _COLLAPSE_THRESHOLD
+        return entry.time_ns - latest.time_ns >= length_s * SECOND
 
 
 def _is_list_continuation(entry: LogEntry, text: str) -> bool:
