@@ -96,7 +96,8 @@ the default timeouts. The real values are from corosync 3.1.7 with corosync-qdev
 (`python -m tests.interop.qdevice_recorder`). `1 device ╳ 2` means that all links between the two sides are cut.
 `expect 1` means `pvecm expected 1` on node 1, which has no effect in a cluster with a QDevice. The delay depends on
 when in the heartbeat interval the failure occurs, so the simulated values are ranges
-(`python -m tests.sim.qdevice_cases`).
+(`python -m tests.sim.qdevice_cases`). The simulator assumes that the TCP connection to QNetd is unaffected by packet
+loss below 100%.
 
 | nodes, algorithm | what fails | real | simulated |
 |---|---|---|---|

@@ -29,6 +29,7 @@ from totemviz.state.facts import Component, Status
 from totemviz.state.order_table import Absence, find_unapplied_packets
 from totemviz.trace import events as ev
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.controllers.origin_and_link_dialogs import show_value_origins
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import SECOND
 
@@ -464,3 +465,21 @@ def test_a_minority_that_has_not_counted_its_votes_is_not_shown_as_quorate() -> 
     run = make_varied_run(81034)
     facts = index_world(play(run._replace(actions=run.actions[:1]), 38).world).data.facts
     assert facts.get_fact(2, Component.QUORUM).status is Status.QUORUM_PENDING
+
+
+def test_a_disk_is_not_called_slow_at_the_instant_at_which_its_stall_ends() -> None:
+    assert "too slow" not in read_headline(simulate(51, "stall_disk node=1 duration=18s at=33s", nodes=6))
+
+
+def test_the_explanation_of_a_resume_includes_the_first_of_several_waits() -> None:
+    history = index_world(run_disk_trial("sata-ssd", HostModel.MEASURED, 65).world)
+    lines = explain_event(history.timeline, history.steps[-1].event_id)
+    assert any(line.lstrip().startswith("60.000") and "consecutive waits" in line for line in lines)
+
+
+async def test_a_value_that_is_too_old_for_the_search_is_not_called_unchanged() -> None:
+    async with drive(TotemvizApp(simulate(57, "kill node=1 at=36s", nodes=6)), (120, 40)) as user:
+        show_value_origins(user.simulator.workspace, 1)
+        await user.wait_until(lambda: "Where does a value come from?" in user.text)
+        assert "No recent change" in user.text
+        assert "since the start" not in user.text

@@ -334,6 +334,8 @@ def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState, 
             role = _describe_reset(event, cursor)
         case ev.NodeBooted():
             role = "its LRM then requests its old HA lock"
+        case ev.ProcessBlocked(disk=str(disk)) if disk:
+            role = "this is the first of several consecutive waits"
         case ev.ProcessResumed():
             role = "HA had to wait for the master to resume"
     return f"{describe_event(event, state, cursor.timeline)} ({role})"

@@ -167,7 +167,7 @@ class CausalGraph(HaRules):
 
         For the second instance of a guest, they explain why the first one is still running. For an HA lock that has
         expired late, they show what the HA master was waiting for instead. For an expired watchdog, they are the other
-        faults that kept the node from renewing its HA lock.
+        faults that kept the node from renewing its HA lock. For one of a series of waits, it is the first wait.
         """
         self._catch_up()
         body, event_ids = event.body, []
@@ -176,6 +176,8 @@ class CausalGraph(HaRules):
         elif isinstance(body, ev.WatchdogExpired):
             causes = self._also_watchdog_expired(event, body)
             event_ids = [cause for cause in causes if isinstance(self.timeline[cause].body, ev.Intervened)]
+        elif isinstance(body, ev.ProcessBlocked) and body.processes == ("pmxcfs",) and self._is_simulated:
+            event_ids = [*{self._find_first_block(event.id)} - {event.id}]
         elif isinstance(body, LockExpired):
             event_ids = [*self._also_lock_expired(event, body), *self._find_end_of_wait(event, body)]
         return [self.timeline[event_id] for event_id in event_ids if event_id >= 0]

@@ -260,6 +260,7 @@ def list_watchdog_change_times_ns(node: NodeSnapshot, now_ns: int) -> list[int]:
         times_ns.append(node.state_since_ns + MAX_SYNC_NS)
     if node.waits:
         times_ns += [wait.since_ns + STALL_NS + 1 for wait in node.waits.values()]
+        times_ns.append(node.stalled_until_ns + STALL_NS)
     if report.lrm_reset_ns != report.reset_ns and _find_fence_cause(node, now_ns) in _LASTING_CAUSES:
         times_ns += (
             report.lrm_reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS,
@@ -318,7 +319,10 @@ def _classify_stall(node: NodeSnapshot, now_ns: int) -> FenceCause | None:
     if not all(wait.is_for_disk for wait in stalls):
         # A recording shows that a process is blocked, but not why.
         return FenceCause.UNKNOWN if node.is_watchdog_inferred else _classify_pause(node, now_ns)
-    return FenceCause.HUNG_DISK if node.is_disk_hung(now_ns) else FenceCause.SLOW_DISK
+    if node.is_disk_hung(now_ns):
+        return FenceCause.HUNG_DISK
+    has_stall_just_ended = 0 <= now_ns - node.stalled_until_ns < STALL_NS and not node.disk_fault
+    return None if has_stall_just_ended else FenceCause.SLOW_DISK
 
 
 def _find_fence_cause(node: NodeSnapshot, now_ns: int) -> FenceCause:

@@ -27,12 +27,15 @@ def show_value_origins(workspace: Workspace, nodeid: int) -> None:
     for name, value, event in (
         (o.name, o.value, o.event) for o in (*node_origins, *iter_cluster_wide_value_origins(session.cursor))
     ):
-        detail = "Unchanged since the start"
+        detail = "No recent change"  # The search doesn't go back to the start of a long run.
         if event is not None:
             detail = f"{format_duration(session.cursor_time_ns - event.time_ns)} ago: {describe_event(event, state)}"
-        items.append(MenuItem(event.id if event is not None else 0, f"{name} = {value}", detail))
+        items.append(MenuItem(event.id if event is not None else -1, f"{name} = {value}", detail))
 
     def go_to_origin(choice: MenuChoice[int]) -> None:
+        if choice.value < 0:
+            workspace.show_notice("No recent event set this value. Go to an earlier time and try again.")
+            return
         way_back = f"To return, press {workspace.keymap.describe('goto')} and enter #{session.cursor.position + 1}."
         workspace.picked_event_id = choice.value
         session.cursor.move_to(choice.value)
