@@ -31,6 +31,7 @@ from totemviz.trace import events as ev
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.controllers.origin_and_link_dialogs import show_value_origins
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
+from totemviz.tui.widgets.scrubber import TickIndex
 from totemviz.units import SECOND
 
 pytestmark = pytest.mark.slow
@@ -483,3 +484,10 @@ async def test_a_value_that_is_too_old_for_the_search_is_not_called_unchanged() 
         await user.wait_until(lambda: "Where does a value come from?" in user.text)
         assert "No recent change" in user.text
         assert "since the start" not in user.text
+
+
+def test_the_time_bar_marks_the_fencing_of_a_node_without_daemons() -> None:
+    world, ticks = simulate(80, "kill node=1 at=6s").world, TickIndex()
+    ticks.sync(world.timeline, len(world.timeline))
+    fencing = next(step for step in index_world(world).steps if step.kind == "fenced")
+    assert fencing.time_ns in ticks.list_anomaly_times()

@@ -49,7 +49,7 @@ def get_tick_glyph(event: Event) -> str:
             return "╂"
         case ev.Intervened() | ev.ProcessKilled() | ev.DatagramDropped(kind="orf_token") | ev.NodeSilent():
             return "✖"
-        case ev.HostLinkChanged(change="down"):
+        case ev.HostLinkChanged(change="down") | ev.NodeFenced():
             return "✖"
         case totem.RetransmitChecked(requested=requested) if requested:
             return "✖"
