@@ -13,6 +13,7 @@ import msgspec
 from tests.conformance.node_traffic import MAX_RESPONSE_NS, NodeTraffic, get_ring_seq
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture_loader import load_recording
+from totemviz.replay.inference.event_builder import EventBuilder
 from totemviz.replay.inference.link_state import LinkObserver
 from totemviz.replay.inference.node_silences import FOREVER_NS
 from totemviz.totem.config import RING_SEQ_STEP, TotemConfig
@@ -63,9 +64,13 @@ def infer_udp_reachability(traffic: NodeTraffic, configs: Sequence[TotemConfig])
 def load_complete_capture(path: Path, keys: Keyring | None = None) -> Timeline:
     """Load a capture from which no frame is missing, so that one missing pong takes a link down, as it does in knet.
 
-    A normal replay waits for a second missing pong, because tcpdump might have dropped the first one.
+    A normal replay waits for a second missing pong, because tcpdump might have dropped the first one. With two
+    nodes, it also can't tell which node made the capture, and so it doesn't assume that join messages have arrived.
     """
-    with patch.object(LinkObserver, "_are_two_pongs_missing", return_value=True):
+    with (
+        patch.object(LinkObserver, "_are_two_pongs_missing", return_value=True),
+        patch.object(EventBuilder, "_is_arrival_evident", return_value=True),
+    ):
         return load_recording([path], keys=keys).timeline
 
 

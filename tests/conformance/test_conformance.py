@@ -173,3 +173,10 @@ def test_all_lab_recordings_match_table() -> None:
     assert [name for name, (_, services) in results.items() if services.mismatches] == []
     table = TABLE.read_text().splitlines()
     assert [name for name, both in results.items() if format_row(name, *both) not in table] == []
+
+
+@needs_lab_recordings
+@pytest.mark.slow
+def test_node_in_a_cluster_of_two_receives_the_joins_of_its_peer() -> None:
+    ring, _ = both_shadowed(list_all_captures()["n-quorum-device pve2"])
+    assert ring.matched == ring.outbound
