@@ -491,3 +491,8 @@ def test_the_time_bar_marks_the_fencing_of_a_node_without_daemons() -> None:
     ticks.sync(world.timeline, len(world.timeline))
     fencing = next(step for step in index_world(world).steps if step.kind == "fenced")
     assert fencing.time_ns in ticks.list_anomaly_times()
+
+
+def test_a_timeout_that_a_paused_node_notices_late_is_no_repetition() -> None:
+    steps = index_world(simulate(17, "pause node=2 process=corosync duration=10s at=6s").world).steps
+    assert [step.repeats_ns for step in steps if step.kind == "token_timeout"] == [[]]

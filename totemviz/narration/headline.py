@@ -325,8 +325,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     threatened = {node for each in warnings if isinstance(each, watchdog.FencingPredicted) for node in each.nodes}
     losses = [*quorum.predict_quorum_loss(state, now_ns, threatened)]
     partitions = [*quorum.report_partitions(state, now_ns)]
-    # A single node needs no network, but a fault after a warning would seem to be its cause.
-    bad_links = [] if warnings and len(state.nodes) == 1 else [*ring.report_network_faults(state, now_ns)]
+    bad_links = _list_relevant_network_faults(state, now_ns, warnings)
     splits = () if ring_problems or bad_links else partitions
     repairs = [each for split in splits for each in quorum.report_restored_network(state, split)]
     split_causes = _select_causes_of_split(state, partitions, bad_links)
@@ -387,6 +386,11 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),
         *watchdog.explain_watchdog_timing(state, warnings),
     ]
+
+
+def _list_relevant_network_faults(state: ClusterState, now_ns: int, warnings: list[Statement]) -> list[Statement]:
+    """Return the network faults, unless they would seem to explain a warning about a node that needs no network."""
+    return [] if warnings and len(state.nodes) == 1 else [*ring.report_network_faults(state, now_ns)]
 
 
 def _select_causes_of_split(

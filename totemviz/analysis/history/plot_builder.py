@@ -289,6 +289,9 @@ class PlotBuilder:
         if not data.is_simulation and self._is_new_failure(event):
             data.chain.close("token_timeout")
         step = data.chain.add("token_timeout", event)
+        late_ns = getattr(data.graph.timeline[event.cause].body, "late_ns", 0) if data.is_simulation else 0
+        if step.repeats_ns == [event.time_ns] and event.time_ns - late_ns < step.time_ns + REPEAT_WINDOW_NS:
+            step.repeats_ns.clear()  # A node that was blocked reports the same timeout late.
         self._name_nodes_if_split(step, event)
         self._name_nodes_if_late(step, event, is_late=late_since_ns is not None)
         # The members' reports of one timeout are merged, but a node's second report is always another timeout.
