@@ -496,3 +496,9 @@ def test_the_time_bar_marks_the_fencing_of_a_node_without_daemons() -> None:
 def test_a_timeout_that_a_paused_node_notices_late_is_no_repetition() -> None:
     steps = index_world(simulate(17, "pause node=2 process=corosync duration=10s at=6s").world).steps
     assert [step.repeats_ns for step in steps if step.kind == "token_timeout"] == [[]]
+
+
+def test_brief_blocks_during_a_backup_are_shown_from_the_first_one() -> None:
+    load, block, *_ = index_world(run_disk_trial("nvme", HostModel.ARTICLE, 38).world).steps
+    assert block.causes == [load]
+    assert block.time_ns - load.time_ns < SECOND

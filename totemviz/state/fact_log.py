@@ -449,7 +449,8 @@ class FactLog:
             return change.time_ns + RECONNECT_NS  # The old fact is still true, and this node is only the last one.
         if status is Status.PAUSED or (status in BLOCKED_STATUSES and node is not None and node.disk_fault == "stuck"):
             return 0  # There is no need to wait and see.
-        if status in BLOCKED_STATUSES and self._has_just_resumed(change):
+        is_loaded = node is not None and node.loaded_until_ns > change.time_ns
+        if status in BLOCKED_STATUSES and (is_loaded or self._has_just_resumed(change)):
             return change.time_ns + STALL_NS
         if status is Status.KNET_LINK_DOWN and node is not None:
             named = self.get_fact(*change.key).nodes

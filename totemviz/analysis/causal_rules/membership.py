@@ -12,6 +12,7 @@ from totemviz.analysis.causal_index import (
 )
 from totemviz.analysis.causal_rules.cause import Cause
 from totemviz.analysis.causal_rules.network import NetworkRules, loses_everything
+from totemviz.analysis.causal_rules.processes import ProcessRules
 from totemviz.corosync import effects as corosync
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.pmxcfs import effects as pmxcfs
@@ -44,7 +45,7 @@ STOP_DELAY_NS = 30 * SECOND
 """The longest time from the start of a clean stop to the new membership, in a recording."""
 
 
-class MembershipRules(NetworkRules):
+class MembershipRules(NetworkRules, ProcessRules):
     """The rules for nodes that leave or join a membership, and for the votes that decide on quorum."""
 
     def _find_vote(self, event: Event, body: corosync.QuorumChanged) -> int:
