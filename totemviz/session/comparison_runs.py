@@ -117,8 +117,10 @@ def compare_without_root_cause(session: Simulation) -> ComparisonRun | None:
     return ComparisonRun(msgspec.structs.replace(scenario, interventions=kept), session.conf, label)
 
 
-def compare_with_branch(branch: Branch) -> ComparisonRun:
-    """Return a comparison run that repeats `branch` from its beginning. The branch itself isn't changed."""
+def compare_with_branch(session: Simulation, branch: Branch) -> ComparisonRun | None:
+    """Return a comparison run that repeats `branch` from its beginning, or None if the session is on that branch."""
+    if branch is session.branch:
+        return None
     return ComparisonRun(branch.to_scenario(), branch.conf, f"Branch “{branch.name}”")
 
 

@@ -142,6 +142,9 @@ async def test_another_branch_can_be_the_second_run():
         assert "same run without “B loses power”" in user.text, "without a disk fault, the other model comes last"
         await user.press("c")
         await user.wait_until(lambda: "C removed at" in user.text.partition("Branch “main”")[2])
+        session.switch_branch(session.branches[0])
+        await user.press("right")
+        assert "Branch “main”" not in user.text, "a branch isn't compared with itself"
 
 
 @pytest.mark.slow

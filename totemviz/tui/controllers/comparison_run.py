@@ -114,7 +114,7 @@ class ComparisonRunController:
         for branch in session.branches:
             if branch is not session.branch:
                 name = replace_node_ids(branch.name, self.workspace.nodes)
-                options.append(_Option(f"The branch “{name}”", partial(compare.compare_with_branch, branch)))
+                options.append(_Option(f"The branch “{name}”", partial(compare.compare_with_branch, session, branch)))
         return options
 
     @staticmethod
