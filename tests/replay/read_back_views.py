@@ -71,6 +71,7 @@ _LANES = {
     (Component.HOST, Status.ONLINE): "is off: False",
     (Component.COROSYNC, Status.RUNNING): "corosync runs: True",
     (Component.COROSYNC, Status.STOPPED): f"{STOPPED}, leaves",
+    (Component.COROSYNC, Status.STOPPING): STOPPED,
     (Component.COROSYNC, Status.CRASHED): DEAD,
     (Component.COROSYNC, Status.EXITED): DEAD,
     (Component.COROSYNC, Status.STALLED): PAUSED,

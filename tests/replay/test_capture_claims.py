@@ -25,7 +25,7 @@ from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_facts import read_qdevice
 from totemviz.state.facts import Component, FactKey, Status
-from totemviz.state.rings import find_rings
+from totemviz.state.rings import RingStatus, find_rings, group_rings
 from totemviz.totem.effects import MessagesMulticast
 from totemviz.trace.events import CaptureGap, DatagramSent, NodeSilent
 from totemviz.tui.views.sequence.rows import RowBuilder
@@ -265,3 +265,12 @@ def test_stop_precedes_the_departure_although_the_clock_is_slightly_ahead() -> N
     history = History(open_files(*sorted((TRACES / "l-late-nodes-slow-clock").glob("*.log"))).timeline)
     history.update()
     assert [step.kind for step in history.steps if 2 in step.nodes][-2:] == ["finding:node_left_in_order", "left"]
+
+
+@needs_lab_recordings
+def test_ring_without_a_member_list_leaves_out_unknown_nodes() -> None:
+    state = fold(
+        open_files(*(TRACES / "a-coldboot" / name for name in ("pve2.pcap", "corosync.conf"))).timeline, 12 * SECOND
+    )
+    rings = [ring for ring in group_rings(state, state.time_ns) if ring.status is not RingStatus.NONE]
+    assert [(ring.nodeids, ring.might_have_more_nodes) for ring in rings] == [((3,), True)]

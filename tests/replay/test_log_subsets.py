@@ -316,7 +316,7 @@ def test_stop_without_quorum_is_shown_before_its_exit_line() -> None:
         "[QUORUM] Members[1]: 1",
         "[MAIN  ] Node was shut down by a signal",
     )
-    assert "≈ stopped" in draw_cluster(replay(*(f"00:00 pve1 corosync[5]: {line}" for line in lines)), 0)
+    assert "stopping" in draw_cluster(replay(*(f"00:00 pve1 corosync[5]: {line}" for line in lines)), 0)
 
 
 def test_log_of_pmxcfs_shows_the_loss_and_the_return_of_a_peer() -> None:
@@ -453,3 +453,24 @@ def test_a_long_storm_of_retransmits_does_not_seem_to_end_early() -> None:
 def test_evidence_does_not_give_the_first_start_time_to_every_node() -> None:
     starts = (f"00:0{2 * node} {START.format(5).replace('pve3', f'pve{node}')}" for node in (1, 2, 3))
     assert "from 10:00:02 corosync started on" in render(diagnose(*starts))
+
+
+SIGNALED = (
+    "00:00 pve1 corosync[5]: [QUORUM] This node is within the primary component and will provide service.",
+    "00:00 pve1 corosync[5]: [QUORUM] Members[3]: 1 2 3",
+    "00:20 pve1 corosync[5]: [MAIN  ] Node was shut down by a signal",
+    "00:22 pve1 corosync[5]: [MAIN  ] Corosync Cluster Engine exiting normally",
+)
+
+
+def test_quorum_and_membership_end_with_the_shutdown_signal() -> None:
+    before, after = (draw_cluster(replay(*SIGNALED), time_s) for time_s in (19, 21))
+    assert all(word in before and word not in after for word in ("quorate", "running", "logical ring"))
+    assert "stopping" in after
+
+
+def test_stopped_node_is_not_listed_again_under_its_id() -> None:
+    peer = (f"00:20 pve3 {RING.format('2.d', 'left: 1')}", "00:20 pve3 corosync[5]: [QUORUM] Members[2]: 2 3")
+    synced = "00:20 pve3 corosync[5]: [MAIN  ] Completed service synchronization, ready to provide service."
+    diagnosis = diagnose(*SIGNALED[:3], *peer, synced, SIGNALED[2].replace("00:20 pve1", "00:21 pve3"))
+    assert "corosync on pve1 and pve3 was stopped cleanly" in summarize_incident(diagnosis)

@@ -23,6 +23,8 @@ STARTUP_NS, MAX_STARTUP_NS = 5 * SECOND, 10 * SECOND
 
 STOP_LOGGED = "stop logged"
 """The `state_text` of a node whose log shows only that corosync was being stopped."""
+STOPPING = "stopping"
+"""The `state_text` of a node whose log shows that its corosync has begun to stop, but not that it has exited."""
 REMOVED, LEFT_CLEANLY = "removed", "left cleanly"
 """The `state_text` values of a recorded node that left the membership. A removed node might be down or isolated."""
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from totemviz.corosync.effects import QuorumChanged, SyncCompleted
 from totemviz.state.cluster_data import MIGHT_RUN_TWICE_FINDING, NOT_RESET_FINDING, ClusterData
 from totemviz.state.guest import MIGRATING_STATES
-from totemviz.state.node import LEFT_CLEANLY, REMOVED, STOP_LOGGED, NodeSnapshot
+from totemviz.state.node import LEFT_CLEANLY, REMOVED, STOP_LOGGED, STOPPING, NodeSnapshot
 from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -196,11 +196,19 @@ def apply_log_gap(state: ClusterData, event: ev.Event) -> None:
 
 
 def apply_planned_stop(state: ClusterData, event: ev.Event, body: ev.ProblemReported) -> None:
-    """Forget the network faults and the lack of quorum of a node that is being stopped, because its log might end."""
+    """Forget the network faults and the lack of quorum of a node that is being stopped, because its log might end.
+
+    If corosync itself is being stopped, its membership and quorum end too, because it unloads votequorum first.
+    """
     node = state.get_or_add_node(event)
     node.failed_nics, node.is_stop_logged = {}, True
     if body.lane == "host" and state.is_from_logs and node.members and not node.is_inferred:
         node.shutdown_since_ns = event.time_ns  # The log of corosync will show when the node leaves.
+    elif body.lane == "corosync" and state.is_from_logs and node.members and node.corosync_alive and not event.inferred:
+        forget_witnessed(state, node, event.time_ns)
+        forget_membership(state, node, event.time_ns, STOPPING)
+        forget_corosync(state, node)
+        end_silence(state, node, event.time_ns)
     elif node.quorate is False and node.state == "OPERATIONAL":
         forget_membership(state, node, event.time_ns)
         forget_corosync(state, node)
@@ -412,7 +420,7 @@ def _infer_absence(state: ClusterData, event: ev.Event, body: MembershipInstalle
             forget_ha(peer)
         peer.forget_waits()
         _forget_lost_qdevice(state, peer)
-    if peer.state not in ("DOWN", "STARTING") and (peer.state or peer.state_text in ("", STOP_LOGGED)):
+    if peer.state not in ("DOWN", "STARTING") and (peer.state or peer.state_text in ("", STOP_LOGGED, STOPPING)):
         shutdown_since_ns = -1 if reason else peer.shutdown_since_ns  # The peer might still be shutting down.
         forget_membership(state, peer, event.time_ns, reason)
         peer.shutdown_since_ns, peer.is_leave_assumed = shutdown_since_ns, body.is_leave_assumed

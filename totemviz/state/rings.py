@@ -66,9 +66,19 @@ def group_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
     Nodes without a ring form one group with the status `NONE`. `now_ns` is the current virtual time.
     """
     groups = [_locate_token(state, group, now_ns) for group in find_rings(state, now_ns, includes_lagging=True)]
+    groups = [_omit_unknown_nodes(state, group) for group in groups]
     if ringless := sorted(set(state.nodes).difference(*(group.nodeids for group in groups))):
         groups.append(RingGroup(tuple(ringless), RingStatus.NONE, ringless[0]))
     return sorted(groups, key=lambda group: group.nodeids[0])
+
+
+def _omit_unknown_nodes(state: ClusterState, group: RingGroup) -> RingGroup:
+    """Keep only the nodes that were seen in an operational ring, if neither its members nor its token are recorded."""
+    witness = state.nodes[group.witness]
+    if witness.members or group.position is not None or group.status is not RingStatus.OPERATIONAL:
+        return group
+    nodeids = tuple(nodeid for nodeid in group.nodeids if state.nodes[nodeid].ring_id == witness.ring_id)
+    return replace(group, nodeids=nodeids, might_have_more_nodes=True)
 
 
 def find_rings(state: ClusterState, now_ns: int, *, includes_lagging: bool = False) -> list[RingGroup]:

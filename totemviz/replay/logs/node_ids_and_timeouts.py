@@ -42,8 +42,8 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
     """Return the ID of every node that appears in the logs, by node name.
 
     A node that is known only by its ID gets a name such as "node 3". If the logs don't prove the ID of a host, the host
-    gets the most likely ID, so that one node doesn't appear twice, or else an unused ID. No finding depends on that
-    choice. A QNetd host isn't a node, so it gets no ID.
+    gets the most likely ID, so that one node doesn't appear twice, or else an unused ID. No finding rests on that
+    choice alone. A QNetd host isn't a node, so it gets no ID.
     """
     known = {*history.ids, *history.names, *history.logs.captured_ids, *(host.local_id for host in history.hosts)}
     ids = sorted((node for node in known if is_node_id(node)), key=int)

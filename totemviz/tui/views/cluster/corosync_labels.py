@@ -121,8 +121,8 @@ class CorosyncLabels:
         status = read_corosync(self._state, self._node, self._now_ns).status
         if status is Status.STOPPED:
             return create_label("corosync_logged", Tone.DIM, "≈ stopped")
-        if status is Status.RUNNING:
-            return create_label("corosync_logged", Tone.DIM, "running")
+        if status in (Status.RUNNING, Status.STOPPING):
+            return create_label("corosync_logged", Tone.DIM, "running" if status is Status.RUNNING else "stopping")
         if status is Status.SILENT and not self._state.is_from_logs:  # It might be running in another partition.
             return create_label("corosync_silent", Tone.DIM, "≈ silent", "silent")
         if status in (Status.SILENT, Status.STALLED):
@@ -311,7 +311,7 @@ def label_ring(
         is_split: Whether the cluster has several groups of nodes, in which case the votes are always of interest.
         is_lesson: Whether a lesson is shown, which also names the ring.
     """
-    is_unlisted = state.is_from_logs and ring.might_have_more_nodes
+    is_unlisted = ring.might_have_more_nodes and ring.token is None
     if is_unlisted:
         yield create_label("ring", Tone.TEXT, "other members unknown", "members unknown", "members?")
     if ring.status is RingStatus.FORMING:

@@ -11,7 +11,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component, FactKey, Status, read_power_off
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import Guarantee, check_guarantees
-from totemviz.state.node import LEFT_CLEANLY, STOP_LOGGED, NodeSnapshot
+from totemviz.state.node import LEFT_CLEANLY, STOP_LOGGED, STOPPING, NodeSnapshot
 from totemviz.state.order_table import list_order_blocks
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated, is_removal_pending
 from totemviz.state.stall_detection import STALL_NS, measure_silence_ns
@@ -235,7 +235,7 @@ class _SceneBuilder:
         if (
             ring.status is RingStatus.NONE
             and node.state not in ("STARTING", "DOWN")
-            and (node.members or node.state_text not in ("", STOP_LOGGED))
+            and (node.members or node.state_text not in ("", STOP_LOGGED, STOPPING))
         ):
             is_pending = is_removal_pending(self._state, node.info.nodeid)
             wordings = ["being removed", "dropping"] if is_pending else ["removed from membership", "removed"]

@@ -27,6 +27,7 @@ from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import RECORD_CHANNEL
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import HostLog, LogHistory
+from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
 from totemviz.replay.logs.time_index import split_at_gaps
 from totemviz.units import MS, SECOND
 
@@ -40,6 +41,10 @@ def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
     The rule yields findings from the node's own log or, if that doesn't show the shutdown, from the logs of its peers.
     """
     reported = {host.name for host in history.hosts if host.stops or host.select(*catalog.CONFIG_VERSION_MISMATCH)}
+    # A host whose ID is only likely is the departed node with that ID if it was stopping at the time.
+    stopped = [host for host in history.hosts if host.stops and not host.local_id]
+    node_ids = assign_node_ids(history) if stopped else {}
+    unidentified = {str(node_ids[host.name]): host for host in stopped if host.name in node_ids}
     for host in history.hosts:
         yield from (_make_shutdown_finding(host, stops) for stops in _group_by_stop(host))
     for host in history.hosts:
@@ -49,6 +54,7 @@ def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
                 for node in find_clean_leavers(history, host, ring)
                 if history.names.get(node, node) not in reported and not did_node_keep_running(history, node, ring)
             }
+            left -= {node for node, other in unidentified.items() if other.is_stopping(ring.time_ns)}
             if left and not host.is_stopping(ring.time_ns, after_s=0):
                 frozen = find_guest_freezes(history, ring)
                 earlier = frozen[:1] or _find_earlier_departure(host, ring, left)
