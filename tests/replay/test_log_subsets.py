@@ -2,13 +2,13 @@
 
 import pytest
 
+from tests.diagnosis.incident.test_claims import render
 from tests.diagnosis.incident.test_timeline_events import open_files
 from tests.replay.recordings import TRACES, needs_lab_recordings
 from tests.replay.test_boxes_and_lanes import show_boxes
 from tests.replay.test_log_claims import ERROR_CLEARED, EXPIRY, diagnose, list_statuses, read_history, replay
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
-from tests.replay.test_shown_recoveries import render
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.report import render_text
 from totemviz.replay.logs.to_timeline import find_first_anomaly

@@ -112,14 +112,14 @@ def test_order_and_packaging_do_not_affect_the_result(tmp_path, monkeypatch):
         assert run.timeouts_ms["token"] == 7650, names
         assert session.build_report is not None
         report = "\n".join(render_text(session.build_report(), 80))
-        assert report.startswith("At 03:10:00, gamma dropped out"), names
+        assert report.startswith("By 03:10:00, gamma dropped out"), names
         for command in ([], ["explain"]):
             text, _, hint = run_totemviz(*command, *names).stdout.rpartition("\n\n")
             assert (text, hint[:25]) == (report, "To see this as a picture,"), (command, names)
     argument_lists = ("log", "c.conf"), ("c.conf", "log"), ("log", "--conf", "c.conf")
     (transcript,) = {run_totemviz("replay", *names, "--transcript").stdout for names in argument_lists}
     assert "token=7650" in transcript
-    assert "At 03:10:00, gamma dropped out" in analyze_files(["c.conf", "log"])
+    assert "By 03:10:00, gamma dropped out" in analyze_files(["c.conf", "log"])
 
 
 def test_pipe_is_read_once_and_archive_size_is_limited(tmp_path, monkeypatch):

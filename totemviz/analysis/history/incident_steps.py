@@ -465,7 +465,7 @@ class StepChain:
             self._open[step.kind] = [other for other in self.list_open(step.kind) if other is not step]
             if self._latest.get(step.kind) is step:
                 del self._latest[step.kind]
-        else:
+        elif step.reports_ns.get(event.node, [])[-1:] == [event.time_ns]:
             step.reports_ns[event.node].pop()
             step.repeats_ns = [time_ns for time_ns in step.repeats_ns if time_ns != event.time_ns]
 
@@ -667,6 +667,9 @@ def _can_join(step: IncidentStep, nodes: list[int], time_ns: int) -> bool:
 
 def _merge(step: IncidentStep, nodes: list[int], time_ns: int) -> None:
     added = [node for node in nodes if node not in step.nodes]
+    is_second_resume = step.kind == "resumed" and not added
+    if is_second_resume and time_ns - step.reports_ns.get(nodes[0], [step.time_ns])[-1] < VISIBLE_SPREAD_NS:
+        return  # Both daemons of the node resume together.
     for node in nodes:
         step.reports_ns.setdefault(node, [] if node in added else [step.time_ns]).append(time_ns)
     # Every node reports a timeout or a new membership, so reports that are close together aren't repetitions.
@@ -676,8 +679,7 @@ def _merge(step: IncidentStep, nodes: list[int], time_ns: int) -> None:
         is_repeat |= any(step.count_repeats(node) > len(step.repeats_ns) for node in nodes)
     elif step.kind == "links_restored":  # All links of one outage are restored at the same instant.
         is_repeat = time_ns > step.last_ns
-    elif step.kind == "resumed":
-        is_repeat = time_ns - step.last_ns >= VISIBLE_SPREAD_NS
+    is_repeat |= is_second_resume
     if is_repeat and (is_counted or not added):
         step.repeats_ns.append(time_ns)
     if added:

@@ -374,7 +374,8 @@ def _build_evidence_item(diagnosis: Diagnosis, group: list[Finding], dates: bool
         time = (
             f"{format_date(first) if dates else ''} {format_time(first, group[0].earlier_ms).partition('.')[0]}".strip()
         )
-        is_spread = group[0].nodes != group[-1].nodes and group[-1].began_ns - group[0].began_ns >= 2 * SECOND
+        spread_ns = group[-1].began_ns - group[0].began_ns
+        is_spread = group[0].nodes != group[-1].nodes and spread_ns >= SAME_MOMENT_S * SECOND
         mark = "by " if group[0].might_be_earlier else mark_estimate(group[0].is_time_estimated)
         time = f"{mark or 'from ' * is_spread}{time}"
     text = finish_sentence(
