@@ -167,7 +167,7 @@ class CausalGraph(HaRules):
 
         For the second instance of a guest, they explain why the first one is still running. For an HA lock that has
         expired late, they show what the HA master was waiting for instead. For an expired watchdog, they are the other
-        faults that kept the node from renewing its HA lock. For one of a series of waits, it is the first wait.
+        faults that kept the node from renewing its HA lock. For a wait in a series, the result is the first wait.
         """
         self._catch_up()
         body, event_ids = event.body, []

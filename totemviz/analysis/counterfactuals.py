@@ -196,10 +196,10 @@ class MissingQuorum:
 
 
 def _list_quorum_changes(history: History, nodeids: Iterable[int], after_ns: int, until_ns: int) -> set[Status]:
-    """Return the quorum statuses that some nodes have entered between two virtual times."""
+    """Return the settled quorum statuses that some nodes have entered between two virtual times."""
     keys = {FactKey(nodeid, Component.QUORUM) for nodeid in nodeids}
     changes = (each for each in history.data.facts.changes if after_ns < each.time_ns <= until_ns)
-    return {each.fact.status for each in changes if each.key in keys}
+    return {each.fact.status for each in changes if each.key in keys} - {Status.QUORUM_PENDING}
 
 
 @dataclass(frozen=True)

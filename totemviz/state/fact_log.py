@@ -445,7 +445,7 @@ class FactLog:
         is_interruption = self.state.is_simulated and status in _ROUTINE_IF_BRIEF and old_status in _INTERRUPTIBLE
         if self.state.is_from_logs or not (is_interruption or status in _MEMBERSHIP_CHANGES):
             return 0
-        if old_status is Status.OTHER_LINKS_UP and change.fact.nodes in ((), self.get_fact(*change.key).nodes):
+        if old_status is Status.OTHER_LINKS_UP and self._affects_only_named_peers(change):
             return change.time_ns + RECONNECT_NS  # The old fact is still true, and this node is only the last one.
         if status is Status.PAUSED or (status in BLOCKED_STATUSES and node is not None and node.disk_fault == "stuck"):
             return 0  # There is no need to wait and see.
@@ -457,6 +457,12 @@ class FactLog:
             if named not in ((), change.fact.nodes) or find_unreachable_peers(self.state, node.info.nodeid):
                 return 0  # The lane would keep naming the wrong peers.
         return change.time_ns + BRIEF_NS
+
+    def _affects_only_named_peers(self, change: FactChange) -> bool:
+        """Return whether a node's network lane already names each peer that a change affects or that is cut off."""
+        named = self.get_fact(*change.key).nodes
+        cut = find_unreachable_peers(self.state, int(change.key.owner))
+        return change.fact.nodes in ((), named) and {*cut} <= {*named}
 
     def _has_just_resumed(self, change: FactChange) -> bool:
         """Return whether pmxcfs or corosync on the node resumed so recently that a change is part of the same stall."""

@@ -126,7 +126,7 @@ class MembershipChanges:
         return rejoined
 
     def _add_unlogged_rejoins(self, state: ClusterState, nodeid: int, lost: set[int]) -> None:
-        """Assume that a node in an unknown state had rejoined if a log shows it leaving twice in a row."""
+        """If a log shows a node leaving twice in a row and its state is unknown, assume that it rejoined in between."""
         if not state.is_from_logs:
             return
         repeated = lost & self._last_losses.get(nodeid, set()) & state.nodes.keys()

@@ -73,7 +73,7 @@ def group_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
 
 
 def _omit_unknown_nodes(state: ClusterState, group: RingGroup) -> RingGroup:
-    """Keep only the nodes that were seen in an operational ring, if neither its members nor its token are recorded."""
+    """If neither the members nor the token of an operational ring are known, keep only the nodes with its ring ID."""
     witness = state.nodes[group.witness]
     if witness.members or group.position is not None or group.status is not RingStatus.OPERATIONAL:
         return group

@@ -196,7 +196,7 @@ class FindingGraph:
     def _select_timely(self, signs: list[_Sign], update_ns: int) -> list[_Sign]:
         """Return the candidates whose root cause began before a watchdog update was overdue.
 
-        If there are none other than splits, also include those whose root cause might have begun by then.
+        If no candidate qualifies, or only splits do, also include those whose root cause might have begun by then.
         A fault is always included, because it can be logged much later than its symptoms.
         """
         overdue_ns = update_ns + HA_OVERDUE_S * SECOND

@@ -546,7 +546,7 @@ class LogFileParser:
             self._template_counts[key] > _COLLAPSE_THRESHOLD
             and latest is not None
             and abs(entry.time_ns - latest.until_ns) < 60 * SECOND
-            and not self._continues_storm(entry, latest)
+            and not self._starts_retransmit_series(entry, latest)
         ):
             latest.count += entry.count
             latest.until_ns = max(latest.until_ns, entry.time_ns)
@@ -554,8 +554,8 @@ class LogFileParser:
         self._latest[key] = entry
         return False
 
-    def _continues_storm(self, entry: LogEntry, latest: LogEntry) -> bool:
-        """Return whether a retransmit list starts a new series, so that the Timeline shows how long they continue.
+    def _starts_retransmit_series(self, entry: LogEntry, latest: LogEntry) -> bool:
+        """Return whether a retransmit list starts a new series, so that the Timeline shows how long a storm lasts.
 
         The series get longer as the log grows, which limits their number.
         """

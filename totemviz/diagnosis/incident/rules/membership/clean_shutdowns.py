@@ -41,7 +41,7 @@ def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
     The rule yields findings from the node's own log or, if that doesn't show the shutdown, from the logs of its peers.
     """
     reported = {host.name for host in history.hosts if host.stops or host.select(*catalog.CONFIG_VERSION_MISMATCH)}
-    # A host whose ID is only likely is the departed node with that ID if it was stopping at the time.
+    # If a host was stopping when the node with its inferred ID left, assume that they are the same node.
     stopped = [host for host in history.hosts if host.stops and not host.local_id]
     node_ids = assign_node_ids(history) if stopped else {}
     unidentified = {str(node_ids[host.name]): host for host in stopped if host.name in node_ids}
