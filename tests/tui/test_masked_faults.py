@@ -502,3 +502,9 @@ def test_brief_blocks_during_a_backup_are_shown_from_the_first_one() -> None:
     load, block, *_ = index_world(run_disk_trial("nvme", HostModel.ARTICLE, 38).world).steps
     assert block.causes == [load]
     assert block.time_ns - load.time_ns < SECOND
+
+
+def test_the_repair_of_a_slow_disk_is_no_cause_of_a_rejoin() -> None:
+    actions = (6, "Slow down", 3), (9, "Cut the power", 3), (18, "Repair the disk", 3), (20, "Start", 3)
+    session = play(make_run(28, *actions, host_model=HostModel.ARTICLE), 28)
+    assert "C disk repaired" not in list_known_causes(session, "rejoined")

@@ -338,7 +338,7 @@ def _is_irrelevant(action: IncidentStep, effect: IncidentStep | None) -> bool:
     """Return whether an action changes nothing, or can't contribute to `effect`.
 
     No fault contributes to a recovery or a completed migration, or to a failed write on a node without power.
-    A requested drop fully explains its retransmit, and an earlier write fully explains a name that is in use.
+    A requested drop fully explains its retransmit. Only a rerun shows whether a fault decided which write took a name.
     """
     if effect is None or action.has_no_effect:
         return action.has_no_effect

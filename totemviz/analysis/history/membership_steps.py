@@ -112,8 +112,10 @@ class MembershipSteps:
             return []
         kinds = "disk_fault", "repair_disk", "rejoined"
         own = [step for step in self._chain.steps if step.kind in kinds and nodes[0] in step.nodes][-2:]
-        has_failed = own and any(own[0] in step.causes and step.is_problem for step in self._chain.steps)
-        is_needed = has_failed and [step.kind for step in own] == ["disk_fault", "repair_disk"]
+        if [step.kind for step in own] != ["disk_fault", "repair_disk"]:
+            return []
+        has_failed = any(own[0] in step.causes and step.is_problem for step in self._chain.steps)
+        is_needed = has_failed and self._data.graph.timeline[own[0].event_id].body.arguments.get("fault") != "slow"
         return own[1:] if is_needed and own[1] not in collect_origins(causes) else []
 
     def _find_unseen_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:

@@ -327,7 +327,7 @@ class PlotBuilder:
         if (nodes := self._nodes_in_split.get(timeout)) is None:
             return
         if event.time_ns - timeout.time_ns > SPREAD_WINDOW_NS:
-            # For another node, the card's time would be wrong, and for the named nodes, the repetition would be.
+            # If another node times out much later, no list of names fits both the card's time and its repetition.
             timeout.detail = timeout.detail if event.node in nodes else ""
             return
         nodes.add(event.node)

@@ -430,10 +430,8 @@ class StepBuilder:
 
     def _on_node_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:
         # For a frozen node, the recorded cause of both the expiry and the reset is the pause.
-        causes, expiries = (
-            self._chain.find_causes(event),
-            self._chain.find_recent(["watchdog_expired"], 0, [event.node]),
-        )
+        causes = self._chain.find_causes(event)
+        expiries = self._chain.find_recent(["watchdog_expired"], 0, [event.node])
         is_frozen = self._data.is_simulation and any(expiry.causes == causes for expiry in expiries)
         step = self._chain.add_on_node("fenced", event, expiries if is_frozen else causes)
         if body.is_assumed:

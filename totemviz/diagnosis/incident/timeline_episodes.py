@@ -300,7 +300,7 @@ class EpisodeBuilder:
         return [draft for draft in memberships if get_membership_event_body(draft).joined != (draft.node,)]
 
     def _find_linked_peers(self, removal: DraftEvent) -> set[int]:
-        """Return the IDs of the removed nodes whose links were still up, because these fail only during the absence."""
+        """Return the IDs of the removed nodes whose links stayed up until well after the removal."""
         links = select_draft_events_between(self._links, removal.time_ns, removal.time_ns + FAILOVER_S * SECOND)
         firsts = {getattr(link.body, "host", 0): link for link in reversed(links) if link.node == removal.node}
         return {

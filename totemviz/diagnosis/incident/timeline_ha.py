@@ -142,7 +142,7 @@ def _get_missed_update_ns(stage: DraftEvent) -> int:
 
 
 def mark_late_causes_of_countdowns(episodes: EpisodeBuilder) -> None:
-    """Mark the time of each root cause as only a limit if it was logged after a watchdog's updates had stopped."""
+    """Mark each root cause as possibly older if it was logged after a watchdog's updates had stopped."""
     for stage in filter(_is_timed_stage, episodes.events.drafts):
         root = stage
         while root.cause is not None and root.cause.order < root.order:
