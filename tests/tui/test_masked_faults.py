@@ -287,14 +287,14 @@ def test_why_explains_the_fencing_in_the_headline_instead_of_the_new_master() ->
 def test_an_exit_of_corosync_folds_before_a_fencing() -> None:
     history = index_world(play(make_random_run(79036), 180).world)
     key = get_text(draw_timeline(show(history), 120, 36).canvas)
-    assert "18 node C fenced" not in key
+    assert re.search(r"\d+ C corosync exits", key)
+    assert not re.search(r"\d+ node C fenced", key)
 
 
-@pytest.mark.parametrize(
-    "faults", [("drop_message target=1 at=15s",), ("skew_clock node=1 offset=1s at=15s", "reload_conf node=1 at=17s")]
-)
-def test_cards_have_no_offsets_if_their_origin_would_be_unclear(faults: tuple[str, ...]) -> None:
-    assert not re.search(r"\+\d+\.\d s", read_timeline(simulate(25, *faults)))
+def test_cards_use_the_same_times_as_the_axis() -> None:
+    text = read_timeline(simulate(25, "power_loss node=3 at=15s"))
+    assert re.search(r"C removed at 2[12]\.\d s", text)
+    assert not re.search(r"\+\d+\.\d s", text)
 
 
 def test_two_brief_freezes_are_not_announced_as_a_fencing() -> None:

@@ -713,11 +713,10 @@ def list_cards(sample: Sample, cursor_ns: int, width: int = 4000) -> list[StepCa
     return arrange_cards(surface, panel, 3, has_arrow_row=True) if panel.card_steps else []
 
 
-def read_period(card: StepCard, first: StepCard) -> tuple[int, int]:
-    """Return the earliest and the latest time that a card's `at 5.0 s`, `+63.0 s`, or `from +63.0 s` can mean."""
-    number = re.search(r"[\d.]+", card.time)[0]
-    time_ns = round(float(number) * SECOND) + (first.step.time_ns if "+" in card.time else 0)
-    rounding_ns = 51 * MS if "." in number else SECOND
+def read_period(card: StepCard) -> tuple[int, int]:
+    """Return the earliest and the latest time that a card's `at 5.0 s` or `from 63.0 s` can mean."""
+    number = re.fullmatch(r"(?:at|from) (\d+\.\d) s", card.time)[1]
+    time_ns, rounding_ns = round(float(number) * SECOND), 51 * MS
     spread_ns = card.step.spread_ns if card.time.startswith("from") else 100 * MS
     return time_ns - rounding_ns, time_ns + rounding_ns + spread_ns
 
@@ -730,13 +729,13 @@ def split_count(card: StepCard) -> tuple[str, int, bool]:
     return match[1], int(match[2] or (2 if match[3] else 1)), bool(match[2]) or is_always_exact
 
 
-def find_false_parts(sample: Sample, card: StepCard, first: StepCard, cursor_ns: int) -> Iterator[str]:
+def find_false_parts(sample: Sample, card: StepCard, cursor_ns: int) -> Iterator[str]:
     """Yield what is wrong with a card. An exact count must include everything that belongs to it."""
     text, minimum, is_exact = split_count(card)
     if (found := find_reports(sample, text)) is None:
         yield "has no entry"
         return
-    (words, reports), (start_ns, end_ns) = found, read_period(card, first)
+    (words, reports), (start_ns, end_ns) = found, read_period(card)
     named = words.groupdict()
     nodes = parse_nodes(sample, named["nodes"]) or card.step.nodes if named.get("nodes") else ()
     for owner in [*nodes, *(card.step.guests if named.get("guests") else ())] or [None]:
@@ -784,5 +783,5 @@ def check_card_words(sample: Sample) -> Iterator[str]:
                 )
                 problems = ["is false"] if any(timeout.time_ns in period for timeout in timeouts[1]) else []
             else:  # The forecast of a reset has its own checks.
-                problems = find_false_parts(sample, card, cards[0], cursor_ns) if card.step.event_id >= 0 else []
+                problems = find_false_parts(sample, card, cursor_ns) if card.step.event_id >= 0 else []
             yield from (f"“{card.subject} {card.verb}” ({card.time}) {problem}" for problem in problems)

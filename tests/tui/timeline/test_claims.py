@@ -10,6 +10,7 @@ import pytest
 from tests.analysis.histories import list_arrows, run_demo, simulate
 from tests.analysis.test_event_to_explain import ask_why
 from tests.replay.exported_runs import export_run
+from tests.replay.test_log_claims import EXPIRY, read_history
 from tests.sim.runs import seconds
 from tests.tui.timeline.situations import HA, get_scene, show
 from tests.tui.timeline.test_pictures import get_text
@@ -443,7 +444,7 @@ def test_a_cause_is_named_by_number_only_if_the_screen_explains_that_number():
     cuts = do.CutLinks(at=seconds(5), nodes=(1, 2)), do.CutLinks(at=seconds(17), nodes=(5,))
     scene = show(simulate(90, *cuts, ha=HA, cluster=ClusterSpec(nodes=5)))
     with_key, without_key = (get_text(draw_timeline(scene, 100, height).canvas) for height in (19, 12))
-    assert re.search(r"4 A B .* 7 node E .*\n.* 4,7 ▶ +fenced", with_key)
+    assert re.search(r"4 A B .* 7 node E .* likely .*\n.* 4,7 ▶ +fenced", with_key)
     assert re.findall(r"due to (\S+)", without_key) == ["1,7"]
     assert re.search(" 1 A B split off .* 7 E isolated ", without_key)
 
@@ -517,3 +518,8 @@ def test_an_arrow_has_no_duration_if_the_repetition_that_caused_the_effect_is_un
     steps = [history.data.chain.get_latest(kind) for kind in ("flap_link", "fenced")]
     scene = replace(show(history), explanation=EventExplanation(steps, []))
     assert re.search(r"flaps ×\d +─{15,}▶ +fenced", get_text(draw_timeline(scene, 140, 30).canvas))
+
+
+def test_a_tooltip_marks_an_inferred_time_and_a_likely_cause():
+    tooltips = (spot.tooltip for spot in draw_timeline(show(read_history(EXPIRY)), 120, 35).canvas.hotspots)
+    assert any("fenced\n≈ 10:01:05\nlikely caused by" in tooltip for tooltip in tooltips)

@@ -207,7 +207,7 @@ def test_every_log_case_is_drawn_as_logs():
 def test_a_comparison_names_a_fencing_that_is_under_way(until_s):
     article = run_demo(1, until_s, HostModel.ARTICLE)
     text = get_text(draw_timeline(show(run_demo(1), article, at_s=70, can_grow=True), *SMALL).canvas)
-    assert "C removed at +7.9 s · C will be fenced at +71.0 s" in text
+    assert "C removed at 12.9 s · C will be fenced at 76.0 s" in text
 
 
 def test_a_second_run_that_lags_behind_has_no_verdict():

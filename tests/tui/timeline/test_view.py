@@ -38,7 +38,7 @@ async def test_selecting_a_step_moves_the_cursor_and_the_cluster_view_shows_that
     async with drive(TotemvizApp(session)) as user:
         assert user.find("token wait")[1] > user.find(" lap ")[1], "the history strip is below the cluster"
         await user.press("2")
-        await user.click_text("+2.7 s")
+        await user.click_text("at 7.7 s")
         timeout = next(step for step in session.history.steps if step.kind == "token_timeout")
         assert session.cursor.position == timeout.event_id
         for kind in ("lock_lost", "token_lost"):
@@ -95,7 +95,7 @@ async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alo
     digest = session.timeline.digest()
     async with drive(TotemvizApp(session)) as user:
         await user.press("c")
-        await user.wait_until(lambda: "C removed at +7.9 s" in user.text)
+        await user.wait_until(lambda: "C removed at 12.9 s" in user.text)
         assert user.find("MEASURED MODEL")[1] < user.find("ARTICLE MODEL")[1]
         assert "The lower timeline shows the same run in the article model." in user.text
         await user.press("1")
@@ -119,8 +119,8 @@ async def test_a_new_user_sees_the_hung_disk_in_both_models_within_ten_keys():
         user.workspace.refresh()
         await user.wait_until(user.simulator.comparison.update)
         await user.settle()
-        assert "C fenced at +71.0 s · C removed at +77.4 s" in user.text
-        await user.wait_until(lambda: "C removed at +7.9 s · C fenced at +71.0 s" in user.text)
+        assert "C fenced at 76.0 s · C removed at 82.4 s" in user.text
+        await user.wait_until(lambda: "C removed at 12.9 s · C fenced at 76.0 s" in user.text)
 
 
 async def test_the_second_run_gets_the_faults_that_are_injected_later():

@@ -21,14 +21,12 @@ from totemviz.analysis.history.incident_steps import (
 )
 from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.analysis.history.step_graph import trace_ancestors
-from totemviz.narration.event_text import is_only_implied
 from totemviz.narration.forecast_text import format_seconds_range
 from totemviz.state.facts import Component
-from totemviz.totem.effects import MembershipInstalled
-from totemviz.trace.events import NodeSilent, ProblemReported, might_be_older
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.timeline.panels import Panel
 from totemviz.tui.views.timeline.run_canvas import ROLE_TONES, RunCanvas
+from totemviz.tui.views.timeline.step_times import describe_time
 from totemviz.units import SECOND
 
 WIDE_GAP, NARROW_GAP = 3, 1
@@ -41,17 +39,6 @@ _TOKEN_THREATS = frozenset(
 
 _UNCOUNTED_KINDS = frozenset({"reformed", "watchdog_warned"})
 """The verb of the first kind already says that it is repeated, and one countdown has a warning for each HA daemon."""
-
-_INFERABLE_KINDS = frozenset(
-    {"fenced", "powered_off", "quorum_lost", "quorum_regained", "guest_crashed", "corosync_restarted", "pmxcfs_blocked"}
-)
-"""The steps, other than silences and findings, whose time might have to be inferred from a capture."""
-
-_DATED_BY_THEIR_LINES = frozenset({"lock_expired", "guest_restarted"})
-"""The steps whose `inferred_verb` says only what a log line states at that time."""
-
-_DATED_BY_A_LATER_SIGN = frozenset({"booted", "corosync_restarted"})
-"""The steps that can be inferred from evidence at any later time in a recording."""
 
 _WORST_OUTCOMES = frozenset({"fenced", "corosync_exited", "guest_duplicated", "guest_given_up", "write_lost"})
 """The kinds of steps whose cards are among the last to collapse."""
@@ -82,12 +69,13 @@ class StepCard:
             symbol.
         subject: The first line, such as `C disk`.
         verb: The second line, such as `hangs`.
-        time: The third line, such as `+1.0 s`.
+        time: The third line, such as `at 6.0 s`.
         is_ahead: Whether the step is after the cursor.
         is_selected: Whether the cursor is on the step.
         width: The number of columns.
         x: The canvas column of the left edge.
         is_gray: Whether both runs of a comparison share the step, or it is a recovery that didn't last.
+        is_uncertain: Whether the step's causes are only likely.
         cause_label: The words in front of the numbers of `named_causes`.
         folded: The cards that this one stands for if it shows only their numbers, and otherwise empty.
         causes: The cards that are the nearest causes of this one.
@@ -104,6 +92,7 @@ class StepCard:
     width: int
     x: int = 0
     is_gray: bool = False
+    is_uncertain: bool = False
     cause_label: str = "due to"
     folded: list[StepCard] = field(default_factory=list)
     causes: list[StepCard] = field(default_factory=list)
@@ -146,7 +135,7 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
     uncertain = set(surface.data.select_uncertain_effects(panel.steps))
     uses_symbol = surface.canvas.width < _MIN_WIDTH_FOR_LIKELY or not surface.data.is_simulation
     label = "≈ due to" if height == 1 and uses_symbol else "likely due to"
-    cards = [replace(card, cause_label=label) if card.step in uncertain else card for card in cards]
+    cards = [replace(card, is_uncertain=True, cause_label=label) if card.step in uncertain else card for card in cards]
     shared = {card.step: card for card in make_shared_cards(surface, panel)}
 
     def lay_out(opened: set[StepCard], gap: int, *, merges: bool) -> tuple[list[StepCard], list[int], bool]:
@@ -407,7 +396,6 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
         subject = f"node {subject}"
     is_ahead = _is_after_cursor(surface, step)
     verb += format_repeats(surface, step)
-    time = scene.format_step_time(step.time_ns - surface.run.origin_ns)
     if step.kind == "no_timeout":
         time = "so far" if scene.can_grow else ""
     elif step.kind == "watchdog_due":  # The narration and the Cluster view show the same countdown.
@@ -422,15 +410,8 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
         time = ""
     elif step.kind == "note" and step.event_id < 0:
         time = "not recorded"
-    elif is_undated(surface, step):
-        time = "no time"
-    elif is_time_latest(surface, step):
-        time = "by " + scene.format_step_time(step.time_ns + step.spread_ns - surface.run.origin_ns).removeprefix("at ")
-    elif step.is_spread or (not surface.data.is_simulation and step.last_ns - step.time_ns >= SECOND):
-        # The time applies only to the first node or the first occurrence.
-        time = f"from {'≈ ' if is_time_inferred(surface, step) else ''}{time.removeprefix('at ')}"
-    elif is_time_inferred(surface, step):
-        time = f"≈ {time}"
+    else:
+        time = describe_time(surface, step, is_brief=True)
     widths = {
         1: len(badge) + cell_len(subject) + cell_len(verb) + 3,
         2: max(len(badge) + cell_len(subject), cell_len(verb)) + 2,
@@ -480,43 +461,6 @@ def _count_repeats(surface: RunCanvas, step: IncidentStep) -> int:
     count = bisect_right(step.repeats_ns, surface.cursor_ns if step.time_ns <= surface.cursor_ns else step.last_ns)
     is_per_node = len(step.nodes) > 1 and step.kind not in (*FULLY_COUNTED_KINDS, "split")
     return min(count, *map(step.count_repeats, step.nodes)) if is_per_node else count
-
-
-def is_undated(surface: RunCanvas, step: IncidentStep) -> bool:
-    """Return whether a step comes from a log line without a timestamp, which only has the time of a neighboring line.
-
-    The event of a step comes just before its line, or just after the last line with the same time.
-    """
-    timeline, line_ids = surface.run.history.timeline, surface.data.log_event_ids
-    index = bisect_right(line_ids, step.event_id)
-    neighbors = (timeline[line_id] for line_id in reversed(line_ids[max(0, index - 1) : index + 1]))
-    return step.event_id >= 0 and next((line.inferred for line in neighbors if line.time_ns == step.time_ns), False)
-
-
-def is_time_latest(surface: RunCanvas, step: IncidentStep) -> bool:
-    """Return whether a recording shows only that a step had happened by its time."""
-    if step.kind == "qdevice_lost" and getattr(surface.run.history.timeline[step.event_id].body, "is_undated", False):
-        return True
-    if step.kind == "missing":
-        return True
-    if step.kind in _DATED_BY_A_LATER_SIGN:
-        return is_time_inferred(surface, step)
-    return step.event_id >= 0 and might_be_older(surface.run.history.timeline[step.event_id].body)
-
-
-def is_time_inferred(surface: RunCanvas, step: IncidentStep) -> bool:
-    """Return whether a recording only implies the time of a step."""
-    if any(0 <= step.time_ns - end_ns <= SECOND for end_ns in surface.data.gap_ends_ns):
-        return True  # It might have happened while nothing was captured.
-    if step.kind in _DATED_BY_THEIR_LINES:
-        return False
-    event = surface.run.history.timeline[step.event_id] if step.event_id >= 0 else None
-    if event is None or not is_only_implied(event, surface.data.facts.state):
-        return False
-    # A fault begins before a packet goes unanswered. Other steps in a capture get their time from a packet.
-    is_fault = step.kind in _INFERABLE_KINDS or isinstance(event.body, NodeSilent | ProblemReported)
-    is_alone = isinstance(event.body, MembershipInstalled) and not event.body.members[1:]  # Such a ring is silent.
-    return is_fault or is_alone or surface.data.source is TimelineSource.LOG
 
 
 def _link_cards(

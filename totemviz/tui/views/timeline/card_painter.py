@@ -9,14 +9,13 @@ from rich.cells import cell_len
 from textual.geometry import Region
 
 from totemviz.analysis.history.incident_steps import StepRole
-from totemviz.narration.formatting import format_duration, format_seconds
+from totemviz.narration.formatting import format_duration
 from totemviz.tui.drawing.canvas import Hotspot
 from totemviz.tui.drawing.palette import Paint, Tone
 from totemviz.tui.drawing.text import choose_label
-from totemviz.tui.views.timeline.card_layout import StepCard, is_time_inferred, is_time_latest, is_undated
+from totemviz.tui.views.timeline.card_layout import StepCard
 from totemviz.tui.views.timeline.run_canvas import RunCanvas, tint
-from totemviz.tui.views.timeline.scene import WHOLE_SECONDS_NS
-from totemviz.units import SECOND
+from totemviz.tui.views.timeline.step_times import is_time_inferred, is_time_latest, is_undated
 
 MAX_TOOLTIP_STEPS = 8
 
@@ -44,9 +43,10 @@ def _add_target(surface: RunCanvas, region: Region, card: StepCard) -> None:
         lines = [f"Steps {card.badge}", *lines, *["…"] * (len(card.folded) > MAX_TOOLTIP_STEPS)]
     else:
         lines = [f"{card.subject} {card.verb}"]
-        lines += [f"at {surface.scene.format_time(axis_ns, 3)}"] if surface.data.has_times else []
+        lines += [card.time] if card.time else []
         causes = (cause for cause in dict.fromkeys((*card.causes, *card.named_causes)) if len(cause.folded) <= 1)
-        lines += [f"caused by {cause.badge}: {cause.subject} {cause.verb}" for cause in causes]
+        relation = "likely caused by" if card.is_uncertain else "caused by"
+        lines += [f"{relation} {cause.badge}: {cause.subject} {cause.verb}" for cause in causes]
     has_event = step.event_id >= 0 and surface.run is surface.scene.runs[0]
     surface.canvas.hotspots.append(
         Hotspot(region, tooltip="\n".join(lines), time_ns=axis_ns, event_id=step.event_id if has_event else -1)
@@ -124,6 +124,7 @@ def _draw_named_causes(surface: RunCanvas, top: int, height: int, card: StepCard
     elif badges and height == 2:  # In the first row, `due to` would be followed by the card's own number.
         text = f"due to {badges} ▶"
         canvas.fill(Region(card.x - len(text), top, len(text), height), tint(card.tone, 0.15))
+        canvas.put(card.x - len(text), top, "likely" if card.is_uncertain else "", color)
         canvas.put_right(card.x, top + 1, text, color)
     elif badges:
         width = max(len("due to"), len(badges) + 2) + 1  # The tint shows which of the two cards the text belongs to.
@@ -155,9 +156,7 @@ def _draw_gap(surface: RunCanvas, top: int, height: int, previous: StepCard, car
         canvas.put(start, y, f" {'─' * (room - 3)}▶" if room > 2 else "▸", color)
         if previous.step.repeats_ns and previous.step.repeats_ns[0] <= card.step.time_ns:
             return  # The card has the time of the first occurrence, but a later one might be the cause.
-        delay_ns = card.step.time_ns - previous.step.time_ns
-        is_in_whole_seconds = WHOLE_SECONDS_NS <= delay_ns < 1000 * SECOND  # Longer delays are in minutes.
-        delay = f" {format_seconds(delay_ns) if is_in_whole_seconds else format_duration(delay_ns)} "
+        delay = f" {format_duration(card.step.time_ns - previous.step.time_ns)} "
         is_estimate = is_time_inferred(surface, previous.step) or is_time_inferred(surface, card.step)
         is_minimum = is_time_latest(surface, previous.step) and not is_time_latest(surface, card.step)
         delay = f" ≥{delay}" if is_minimum else f" ≈{delay}" if is_estimate else delay

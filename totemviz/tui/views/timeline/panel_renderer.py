@@ -21,9 +21,6 @@ from totemviz.tui.views.timeline.card_layout import (
     arrange_cards,
     arrange_key,
     format_repeats,
-    is_time_inferred,
-    is_time_latest,
-    is_undated,
     list_needed_entries,
     make_shared_cards,
 )
@@ -36,6 +33,7 @@ from totemviz.tui.views.timeline.panels import Panel
 from totemviz.tui.views.timeline.plots import Plot, TokenPlot, choose_plots, draw_plot, draw_plot_scale_label
 from totemviz.tui.views.timeline.run_canvas import RunCanvas
 from totemviz.tui.views.timeline.scene import EventExplanation
+from totemviz.tui.views.timeline.step_times import describe_time
 from totemviz.units import SECOND
 
 _READING_NOTICES = "Still reading the events…", "Reading…"
@@ -293,7 +291,7 @@ class PanelRenderer:
         if is_comparison and (fencing := next(filter(self._is_pending_fencing, self._steps), None)):
             nodes, verb = surface.data.format_nodes(fencing.nodes), "might" if fencing.detail else "will"
             steps.append(fencing)
-            outcomes.append(f"{nodes} {verb} be fenced {self._format_when(fencing)}")
+            outcomes.append(f"{nodes} {verb} be fenced {describe_time(surface, fencing)}")
         if is_comparison and not self._steps:
             return ["Nothing has gone wrong"]
         # A later fencing is worse than the first outcome, so it is the last to be left out.
@@ -325,17 +323,8 @@ class PanelRenderer:
 
     def _format_outcome(self, step: IncidentStep) -> str:
         count = format_repeats(self.surface, step) if self.surface.data.is_simulation else ""
-        return f"{' '.join(self.surface.run.history.describe(step))}{count} {self._format_when(step, bool(count))}"
-
-    def _format_when(self, step: IncidentStep, is_repeated: bool = False) -> str:
-        """Return a phrase such as `at +63.0 s`, or `from +63.0 s` if the step stands for different times."""
-        if is_undated(self.surface, step):
-            return "at an unknown time"
-        time = self.surface.scene.format_step_time(step.time_ns - self.surface.run.origin_ns).removeprefix("at ")
-        if is_time_latest(self.surface, step) and not (step.is_spread or is_repeated):
-            return f"by {time}"
-        mark = "≈ " if is_time_inferred(self.surface, step) else ""
-        return f"{'from' if step.is_spread or is_repeated else 'at'} {mark}{time}"
+        when = describe_time(self.surface, step, is_repeated=bool(count))
+        return f"{' '.join(self.surface.run.history.describe(step))}{count} {when}"
 
     def _is_pending_fencing(self, step: IncidentStep) -> bool:
         """Return whether a step is a reset after the cursor, and its watchdog already has a problem at the cursor."""

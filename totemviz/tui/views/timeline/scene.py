@@ -8,15 +8,12 @@ from heapq import merge
 from typing import NamedTuple
 
 from totemviz.analysis.history import History
-from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
+from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.analysis.history.index import INCIDENT_GAP_NS
 from totemviz.analysis.history.step_matching import match_steps
-from totemviz.narration.formatting import format_seconds, format_time_of_day
+from totemviz.narration.formatting import format_time_of_day
 from totemviz.state.facts import Component
 from totemviz.units import MS, SECOND
-
-WHOLE_SECONDS_NS = 100 * SECOND
-"""The shortest duration that cards and the arrows between them round down to whole seconds."""
 
 SAME_TIME_NS = 250 * MS
 """Two runs share a step if it happens in both within this time."""
@@ -223,40 +220,6 @@ class TimelineScene:
         reached = [step for step in first_run if step.event_id <= self.cursor_event_id]
         return next(iter([*reached[::-1], *first_run, *(step for run in other_runs for step in run)]), None)
 
-    @cached_property
-    def fault_ns(self) -> int:
-        """The time on the shared axis of the earliest step of the shown incidents, or 0 if there is none.
-
-        The cards of the steps give their times relative to this one.
-        """
-        firsts = zip(self.runs, self.steps, strict=True)
-        return min((steps[0].time_ns - run.origin_ns for run, steps in firsts if steps), default=0)
-
-    @cached_property
-    def _has_later_fault(self) -> bool:
-        """Whether a shown problem, outcome, or effect of a fault goes back to an intervention after the first step.
-
-        This is also the case if one of two simulations begins with a later intervention than the other.
-        """
-        firsts = [(run, steps[0]) for run, steps in zip(self.runs, self.steps, strict=True) if steps]
-        roots = (
-            (run, step.root)
-            for run, steps in zip(self.runs, self.steps, strict=True)
-            for step in steps
-            if step.is_problem or step.type.is_outcome or (step.causes and not step.root.is_recovery)
-        )
-        return any(
-            root.type.role is StepRole.ACTION and root.time_ns - run.origin_ns > self.fault_ns
-            for run, root in (*roots, *(firsts if all(run.history.data.is_simulation for run in self.runs) else ()))
-        )
-
-    @cached_property
-    def _is_origin_unclear(self) -> bool:
-        """Whether a single run has several interventions, or a step whose time depends on a later write or message."""
-        steps = self.runs[0].history.steps if len(self.runs) == 1 else []
-        actions_ns = {step.time_ns for step in steps if step.type.role is StepRole.ACTION}
-        return len(actions_ns) > 1 or any(step.kind in ("message_lost", "name_in_use") for step in steps)
-
     @property
     def clock_offset_ns(self) -> int:
         """The value to add to a time on the shared axis to get the time that the labels show.
@@ -303,17 +266,3 @@ class TimelineScene:
         if not self.has_date:
             return f"{(axis_ns + self.clock_offset_ns) / SECOND:.{decimals}f} s"
         return format_time_of_day(axis_ns + self.clock_offset_ns)[: 9 + decimals].removesuffix(".")
-
-    def format_step_time(self, axis_ns: int) -> str:
-        """Format the time of an incident's step for its card. `axis_ns` is a time on the shared axis.
-
-        For a single run with a date, the result is the time of day, such as `03:04:05`. Otherwise, it is the time since
-        the first step, such as `+1.0 s`. Without a date, the first step itself gives `at 12.5 s`. So does every step if
-        an offset could seem to count from another step, such as a later intervention.
-        """
-        if self.has_date and len(self.runs) == 1:
-            return self.format_time(axis_ns, 0)
-        if (axis_ns == self.fault_ns or self._is_origin_unclear or self._has_later_fault) and not self.has_date:
-            return f"at {self.format_time(axis_ns)}"
-        elapsed_ns = axis_ns - self.fault_ns
-        return f"+{elapsed_ns / SECOND:.1f} s" if elapsed_ns < WHOLE_SECONDS_NS else f"+{format_seconds(elapsed_ns)}"
