@@ -567,3 +567,16 @@ def test_a_lost_commit_token_is_not_blamed_on_another_link() -> None:
 def test_the_verdict_on_the_files_includes_the_nodes_without_pmxcfs() -> None:
     assert "✓ same files" in read_cluster(play(make_varied_run(51055), 44))
     assert "files not in sync" in read_cluster(play(make_random_run(51036), 140.9))
+
+
+def test_a_crash_on_a_node_without_guests_leaves_the_node_healthy() -> None:
+    faults = "migrate_guest node=3 vmid=130 target=1 duration=1s at=5s", "crash_guest node=3 at=9s"
+    text = read_timeline(simulate(12, *faults, "power_loss node=2 at=10s", ha=False))
+    assert "no guests" in text
+    assert "crashed here" not in text
+
+
+def test_all_nodes_rejoin_after_a_boot_even_if_half_of_them_get_the_qdevice_first() -> None:
+    run = make_varied_run(84124)
+    history = index_world(play(run._replace(actions=run.actions[:1]), 150).world)
+    assert {node for step in history.steps if step.kind == "rejoined" for node in step.nodes} == {1, 2, 3, 4}

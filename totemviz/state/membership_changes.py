@@ -100,7 +100,7 @@ class MembershipChanges:
             self.departed |= {nodeid for nodeid in stayed if members.isdisjoint(state.nodes[nodeid].members)} - members
         rejoined = self._allow_for_unseen_changes(state, event.node, body, rejoined)
         is_merge = bool(body.joined) or not (state.is_simulated or state.is_from_logs)  # A capture can miss a split.
-        rejoined = _omit_quorate_side(state, rejoined, members)
+        rejoined = _omit_quorate_side(state, rejoined, members, event.time_ns)
         joined = self._find_newcomers(state, event, body)
         return MembershipChange(
             removed=tuple(sorted(removed)),
@@ -163,10 +163,11 @@ class MembershipChanges:
         return newcomers if is_settled else tuple(sorted(late & unseen))
 
 
-def _omit_quorate_side(state: ClusterState, rejoined: set[int], members: set[int]) -> set[int]:
+def _omit_quorate_side(state: ClusterState, rejoined: set[int], members: set[int], now_ns: int) -> set[int]:
     """Return the nodes that rejoin, without the side of a simulated split that has kept quorum with a QDevice."""
     if state.is_simulated and state.qdevice is not None and rejoined == members:
-        return {nodeid for nodeid in members if not state.nodes[nodeid].quorate} or members
+        rebooted = {each for each in members if state.nodes[each].booted_ns > max(0, now_ns - SETTLED_MEMBERSHIP_NS)}
+        return {nodeid for nodeid in members if nodeid in rebooted or not state.nodes[nodeid].quorate} or members
     return rejoined
 
 

@@ -717,7 +717,7 @@ def read_period(card: StepCard) -> tuple[int, int]:
     """Return the earliest and the latest time that a card's `at 5.0 s` or `from 63.0 s` can mean."""
     number = re.fullmatch(r"(?:at|from) (\d+\.\d) s", card.time)[1]
     time_ns, rounding_ns = round(float(number) * SECOND), 51 * MS
-    spread_ns = card.step.spread_ns if card.time.startswith("from") else 100 * MS
+    spread_ns = max(100 * MS, card.step.spread_ns if card.time.startswith("from") else 0)
     return time_ns - rounding_ns, time_ns + rounding_ns + spread_ns
 
 

@@ -523,3 +523,25 @@ def test_an_arrow_has_no_duration_if_the_repetition_that_caused_the_effect_is_un
 def test_a_tooltip_marks_an_inferred_time_and_a_likely_cause():
     tooltips = (spot.tooltip for spot in draw_timeline(show(read_history(EXPIRY)), 120, 35).canvas.hotspots)
     assert any("fenced\n≈ 10:01:05\nlikely caused by" in tooltip for tooltip in tooltips)
+
+
+def draw_strip(history: History) -> str:
+    return draw_timeline(replace(show(history), is_compact=True), 120, 5).canvas.get_text(0)
+
+
+def test_a_forecast_is_shown_with_the_loss_of_quorum_that_explains_it():
+    assert "B no quorum" in draw_strip(simulate(22, do.CutLinks(at=START, nodes=(2,)), ha=HA))
+
+
+def test_the_strip_merges_folded_cards_because_it_has_no_key():
+    assert not re.search(r"…\W*\d+…", draw_strip(simulate(78, do.CutLinks(at=START, nodes=(2,)), ha=HA)))
+
+
+def test_an_unneeded_repair_does_not_hide_the_recovery_before_it():
+    outage = do.FailSwitch(at=START, duration=seconds(10))
+    assert "A B C quorate" in draw_strip(simulate(23, outage, do.RestoreLinks(at=seconds(22))))
+
+
+def test_the_time_of_a_repeated_step_is_marked_as_the_first():
+    flap = do.FlapLink(at=START, node=2, duration=seconds(6), interval=seconds(2), downtime=seconds(0.1))
+    assert "from 5.0 s" in draw(simulate(10, flap))

@@ -243,6 +243,13 @@ class IncidentStep:
         return self.is_ineffective or self.type.has_no_effect
 
     @property
+    def is_incidental(self) -> bool:
+        """Whether the step says nothing about the health of the cluster, like an unneeded repair or a name conflict."""
+        if self.kind == "messages_resent":  # A node that has just joined can miss the first messages.
+            return bool(self.causes) and self.causes[0].kind in ("joined", "rejoined")
+        return self.is_ineffective or self.kind == "name_in_use" or (self.kind == "crash_guest" and not self.guests)
+
+    @property
     def is_recovery(self) -> bool:
         """Whether the step is a repair, a boot, the start of a service, or a success."""
         return self.type.role is StepRole.SUCCESS or self.kind in (*_REPAIRS, "service_started") or self.ends_fault

@@ -51,8 +51,8 @@ _BEFORE_FENCING = frozenset({"watchdog_warned", "watchdog_expired"})
 _COMMANDS = frozenset({"expected_votes", "ha_manager", "reload_conf"})
 """The actions that run a command, which can fail."""
 
-_MIN_WIDTH_FOR_LIKELY = 100
-"""In a narrower single row of cards, `≈` marks a likely cause, because the word would displace a card."""
+_ROOMY_WIDTH = 100
+"""In a narrower view, a card has no margin after its time, and a single row of cards marks a likely cause with `≈`."""
 
 _UNNUMBERED_BADGES = {"no_timeout": "✓", "watchdog_due": "?"}
 """The badges of cards that aren't steps of the run, by kind. Any other such card gets a bullet."""
@@ -119,9 +119,9 @@ class StepCard:
 def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_row: bool) -> list[StepCard]:
     """Return one row of cards for the steps of a panel, from left to right. Nothing is drawn.
 
-    If not all cards fit, the least important ones fold to their numbers. If that leaves no room for the outcomes,
-    neighboring folded cards become one. Each card is placed as close to its time as possible. If the token was at risk
-    but hasn't timed out, a card that says so is added.
+    If not all cards fit, the least important ones fold to their numbers. Neighboring folded cards become one if the
+    outcomes need the room, and in a compact scene, which doesn't explain the numbers. Each card is placed as close to
+    its time as possible. If the token was at risk but hasn't timed out, a card that says so is added.
 
     Args:
         surface: The drawing area of the panel.
@@ -133,7 +133,7 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
         _make_card(surface, panel, step, height) for step in (*panel.card_steps, *_confirm_no_timeout(surface, panel))
     ]
     uncertain = set(surface.data.select_uncertain_effects(panel.steps))
-    uses_symbol = surface.canvas.width < _MIN_WIDTH_FOR_LIKELY or not surface.data.is_simulation
+    uses_symbol = surface.canvas.width < _ROOMY_WIDTH or not surface.data.is_simulation
     label = "≈ due to" if height == 1 and uses_symbol else "likely due to"
     cards = [replace(card, is_uncertain=True, cause_label=label) if card.step in uncertain else card for card in cards]
     shared = {card.step: card for card in make_shared_cards(surface, panel)}
@@ -146,14 +146,15 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
 
     opened, merges = set(cards), False
     if not lay_out(opened, NARROW_GAP, merges=False)[2]:
-        if sum(card.is_action for card in cards) > 1 and cards[-1].step.short_detail:
-            # The headline has the full condition of a forecast, which would hide the faults here.
+        worst = _list_worst_outcomes(cards)
+        if (worst or sum(card.is_action for card in cards) > 1) and cards[-1].step.short_detail:
+            # The headline has the full condition of a forecast, which would hide faults or outcomes here.
             cards[-1] = _make_card(surface, panel, replace(cards[-1].step, detail=cards[-1].step.short_detail), height)
         essential, others = _rank_cards(surface, cards)
-        worst = _list_worst_outcomes(cards)
         further_causes = _list_further_causes(worst, cards)
         outcomes = (card for card in others if card.step.type.is_outcome)
-        opened, merges = set(essential[:1]), not lay_out({*essential, *outcomes}, NARROW_GAP, merges=False)[2]
+        opened = set(essential[:1])
+        merges = surface.scene.is_compact or not lay_out({*essential, *outcomes}, NARROW_GAP, merges=False)[2]
         for card in (*essential, *others):
             if card in others and card.step.is_recovery and worst and opened.isdisjoint(worst):
                 continue  # The incident would seem to have ended well.
@@ -221,7 +222,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     selected = [index for index, card in enumerate(cards) if card.is_selected]
     neighbors = [cards[other] for index in selected for other in (index - 1, index + 1) if 0 <= other < len(cards)]
     worst = _list_worst_outcomes(cards)
-    problems = worst or [card for card in cards if card.step.is_problem]
+    problems = worst or [card for card in cards if card.step.is_problem and not card.step.is_incidental]
     culprit = _find_root_action(problems[-1], cards) if problems else []
     # The last problem comes with its action, before the root of another chain can take its room.
     roots = (*culprit, problems[-1], root) if culprit and root not in culprit else (root,)
@@ -232,8 +233,9 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     own_actions = _list_actions_behind_forecast(cards, actions)
     forecast = (cards[-1], *own_actions) if {*own_actions} - {roots[0]} else ()
     is_ending_first = not surface.data.is_simulation or cards[-1].step.kind == "watchdog_due"
-    before_ending = worst[-1:] if cards[-1].step.type.is_outcome else worst
-    endings = (cards[-1], *worst) if is_ending_first else (*before_ending, cards[-1], *worst)
+    last = next((card for card in reversed(cards) if not card.step.is_incidental), cards[-1])
+    before_ending = worst[-1:] if last.step.type.is_outcome else worst
+    endings = (last, *worst) if is_ending_first else (*before_ending, last, *worst)
     explained = (card for card in cards if scene.explanation and card.step is scene.explanation.steps[-1])
     anchors = [
         *(cards[index] for index in selected),
@@ -253,7 +255,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         step, weight = card.step, card.step.type.weight
         if len(scene.runs) > 1 and step not in matched:  # A comparison is about the differences.
             return weight * 2
-        if card.is_action or any(_ends_immediately(other.step, step) for other in cards):
+        if card.is_action or step.is_incidental or any(_ends_immediately(other.step, step) for other in cards):
             return 0
         is_despite_repair = step.kind == "watchdog_expired" and any(
             other.step.is_recovery and other.step.order < step.order for other in cards
@@ -272,11 +274,23 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
 
 
 def _collect_key_reasons(cards: list[StepCard]) -> set[IncidentStep]:
-    """Return the steps without which a fencing or a gap in a capture would be unexplained."""
+    """Return the steps without which a fencing, a predicted reset, or a gap in a capture would be unexplained."""
     fences = (card.step for card in cards if card.step.kind == "fenced")
     reasons = {step for fence in fences for step in trace_ancestors(fence) if step.kind in _REASONS_FOR_FENCING}
+    reasons.update(_list_losses_behind_forecast(cards)[-1:])
     gaps = ((card.step, later.step) for card, later in pairwise(cards) if later.step.kind == "capture_gap")
     return reasons | {step for step, gap in gaps if gap.time_ns - step.time_ns < SECOND}
+
+
+def _list_losses_behind_forecast(cards: list[StepCard]) -> list[IncidentStep]:
+    """Return the steps in which the nodes of a predicted reset lost quorum, unless they have regained their locks."""
+    threatened, losses = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ()), []
+    for step in (card.step for card in reversed(cards)):
+        if step.kind == "lock_regained":
+            threatened.difference_update(step.nodes)
+        elif step.kind == "quorum_lost" and threatened.intersection(step.nodes):
+            losses.append(step)
+    return losses[::-1]
 
 
 def _list_actions_behind_forecast(cards: list[StepCard], actions: list[StepCard]) -> list[StepCard]:
@@ -285,8 +299,7 @@ def _list_actions_behind_forecast(cards: list[StepCard], actions: list[StepCard]
     Without them, the reset would seem to follow from another fault.
     """
     threatened = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ())
-    losses = (card.step for card in cards if card.step.kind == "quorum_lost" and threatened & {*card.step.nodes})
-    origins = collect_origins(losses)
+    origins = collect_origins(_list_losses_behind_forecast(cards))
     relevant = (card for card in actions if card.step in origins or threatened.intersection(card.step.nodes))
     harmful = collect_origins(card.step for card in cards if card.step.is_problem)
     return sorted(relevant, key=lambda card: (card.step not in origins, card.step not in harmful))
@@ -395,7 +408,8 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
     if len(subject) == 1 and height > 1:
         subject = f"node {subject}"
     is_ahead = _is_after_cursor(surface, step)
-    verb += format_repeats(surface, step)
+    repeats = format_repeats(surface, step)
+    verb += repeats
     if step.kind == "no_timeout":
         time = "so far" if scene.can_grow else ""
     elif step.kind == "watchdog_due":  # The narration and the Cluster view show the same countdown.
@@ -411,11 +425,11 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
     elif step.kind == "note" and step.event_id < 0:
         time = "not recorded"
     else:
-        time = describe_time(surface, step, is_brief=True)
+        time = describe_time(surface, step, is_repeated=bool(repeats), is_brief=True)
     widths = {
         1: len(badge) + cell_len(subject) + cell_len(verb) + 3,
         2: max(len(badge) + cell_len(subject), cell_len(verb)) + 2,
-        3: max(cell_len(subject), cell_len(verb), len(badge) + len(time)) + 2,
+        3: max(cell_len(subject), cell_len(verb), len(badge) + len(time) - (surface.canvas.width < _ROOMY_WIDTH)) + 2,
     }
     selected = scene.selected_step
     is_selected = step is selected or (surface.is_gray and selected is not None and scene.matches.get(selected) is step)

@@ -113,7 +113,8 @@ def _draw_card(surface: RunCanvas, top: int, height: int, card: StepCard) -> Non
     else:
         canvas.put(x + 1, top, card.subject, color, bold=not card.is_ahead)
         canvas.put(x + 1, top + 1, card.verb, color, bold=not card.is_ahead)
-        canvas.put_right(x + card.width - 1, top + 2, card.time, tint(card.tone, 0.75 if card.is_ahead else 1))
+        time_x = max(text_x, region.right - len(card.time) - 1)
+        canvas.put(time_x, top + 2, card.time, tint(card.tone, 0.75 if card.is_ahead else 1))
     _put_badge(surface, x, top + 2 if height > 2 else top, card)
 
 

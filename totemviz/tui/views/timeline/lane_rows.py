@@ -304,7 +304,8 @@ class LaneRows:
         is_log = self._data.source is TimelineSource.LOG
         unlogged = [node for node in nodes if is_log and node not in self._data.logged_nodes]
         kinds = _LOGGED_FAULTS_WITHOUT_LANE if is_log else _FAULTS_WITHOUT_LANE
-        faults = (step for step in self._data.chain.steps if step.kind.startswith(kinds) or step.process in HA_DAEMONS)
+        steps = (step for step in self._data.chain.steps if not step.is_incidental)
+        faults = (step for step in steps if step.kind.startswith(kinds) or step.process in HA_DAEMONS)
         troubled = {node for step in faults for node in step.nodes}
         healthy = [node for node in nodes if node not in unlogged and node not in troubled]
         by_age = groupby(sorted(healthy), self._data.added_ns.get if self._data.is_simulation else bool)
@@ -324,7 +325,7 @@ class LaneRows:
         """Return the rows of nodes whose only problem has no lane. Each row shows the problem from its start."""
         rows, remaining = [], set(nodes)
         for step in self._data.chain.steps:
-            label = _LABELS_WITHOUT_LANE.get(step.kind)
+            label = None if step.is_incidental else _LABELS_WITHOUT_LANE.get(step.kind)
             if step.kind == "restart_service" and step.process in HA_DAEMONS:
                 label = f"a restart of {step.process} was requested"
             if label and step.time_ns < self._edges_ns[-1] and (affected := sorted(remaining & {*step.nodes})):
