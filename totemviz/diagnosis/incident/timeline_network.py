@@ -90,40 +90,36 @@ def add_unreachable_node(episodes: EpisodeBuilder, finding: Finding) -> None:
     elif splits <= {"halves"}:  # Each side of a partition is unreachable only for the other side.
         if _is_writer_at_fault(episodes, finding):
             shown = replace(finding, nodes=(finding.writer,))
-        episodes.add_card(finding, shown, _name_both_ends(episodes, shown) or _name_pair(episodes, finding))
+        episodes.add_card(finding, shown, _name_both_ends(episodes, shown))
+
+
+def _list_simultaneous(episodes: EpisodeBuilder, finding: Finding) -> list[Finding]:
+    """Return the findings of the same kind that are at most one membership change away from a finding."""
+    alike = (other for other in episodes.diagnosis.events if other.kind == finding.kind)
+    return [other for other in alike if abs(other.time_ns - finding.time_ns) < episodes.change_ns]
 
 
 def _is_writer_at_fault(episodes: EpisodeBuilder, finding: Finding) -> bool:
     """Return whether several nodes lost contact with the writer of a finding at that time, and with no other node."""
-    alike = (
-        other for other in episodes.diagnosis.events if other.kind == finding.kind and other.writer != finding.writer
-    )
-    nearby = [other for other in alike if abs(other.time_ns - finding.time_ns) < episodes.change_ns]
+    nearby = [other for other in _list_simultaneous(episodes, finding) if other.writer != finding.writer]
     return len(nearby) > 1 and all(episodes.history.resolve_names(other.nodes) == {finding.writer} for other in nearby)
 
 
 def _name_both_ends(episodes: EpisodeBuilder, finding: Finding) -> CardText | None:
     """Return the text of a card that says which node can't reach which, or None if the general text must be used.
 
-    Several findings can share a card, which then can't name one node as the observer.
+    Several findings can share a card, which then names two nodes only if they have lost contact with no others.
     """
     if finding.case or sum(other.kind == finding.kind for other in episodes.diagnosis.findings) > 1:
-        return None
+        nearby = _list_simultaneous(episodes, finding)
+        ends = {other.writer for other in nearby}
+        if len(ends) != 2 or episodes.history.resolve_names(node for each in nearby for node in each.nodes) != ends:
+            return None
+        subject = " and ".join(sorted(ends))
+        return replace(CARD_TEXTS[finding.kind], subject=subject, summary="lose contact", summaries={})
     observer, peers = (render_finding(name, finding, episodes.history) for name in ("{{ observer }}", "{{ others }}"))
     if (count := len(finding.evidence)) > 1:  # Each peer has one line.
         peers = f"{count} nodes"
     elif episodes.events.find_node_id(finding.writer) not in episodes.find_node_ids(finding):
         peers = "{node}"  # The card belongs to the peer, whose name the views might know.
     return replace(CARD_TEXTS[finding.kind], subject=observer, summary=f"can't reach {peers}")
-
-
-def _name_pair(episodes: EpisodeBuilder, finding: Finding) -> CardText | None:
-    """Return the text of a card for two nodes that have lost contact only with each other, or else None."""
-    alike = (other for other in episodes.diagnosis.events if other.kind == finding.kind)
-    nearby = [other for other in alike if abs(other.time_ns - finding.time_ns) < episodes.change_ns]
-    writers = {other.writer for other in nearby}
-    if len(writers) != 2 or episodes.history.resolve_names(node for each in nearby for node in each.nodes) != writers:
-        return None
-    return replace(
-        CARD_TEXTS[finding.kind], subject=" and ".join(sorted(writers)), summary="lose contact", summaries={}
-    )
