@@ -384,3 +384,28 @@ def test_a_hidden_message_follows_the_folded_laps_that_precede_it() -> None:
     )
     assert "more laps" in laps
     assert "hidden HA" in message
+
+
+def list_texts(session: Session) -> list[str]:
+    builder = RowBuilder(ClusterState())
+    builder.add_events(session.timeline)
+    return [row.text for row in builder.rows]
+
+
+def test_an_unrelated_change_does_not_announce_the_watched_value():
+    assert "has memory: 2048" not in list_texts(simulate(5, nodes=1, ha=True))
+
+
+def test_a_resync_announces_the_watched_value():
+    actions = do.CutPower(at=at(3), node=3), do.WriteFile(at=at(12), node=1), do.StartNode(at=at(13), node=3)
+    texts = list_texts(simulate(22, *actions))
+    assert "has memory: 2048" in texts[texts.index("▲ start C again") :]
+
+
+def test_a_refused_command_does_not_seem_to_work():
+    assert "✕ pvecm expected 1 fails" in list_texts(simulate(4, do.SetExpectedVotes(at=at(3), node=1, votes=1)))
+
+
+def test_a_hidden_packet_has_no_row_for_its_late_arrival():
+    texts = list_texts(simulate(6, do.SetLinkDelay(at=at(3), delay=at(0.4))))
+    assert "receives the token late" in texts and "receives a merge detect message late" not in texts

@@ -162,7 +162,6 @@ class RowBuilder:
         self._resent_token_seqs: dict[int, int] = {}
         self._nodes_with_lost_resend: set[int] = set()
         self._sent_tokens: dict[int, wire.Token] = {}
-        self._values = {nodeid: format_value(read_watched_value(state, nodeid)) for nodeid in state.nodes}
 
     @property
     def end(self) -> int:
@@ -172,14 +171,14 @@ class RowBuilder:
     def add_events(self, events: Iterable[Event], predicate: Callable[[Event], bool] | None = None) -> None:
         """Add the next events. Those for which `predicate` is false get no row."""
         for event in events:
-            self._state.apply(event)
             body: Any = event.body
+            is_change = type(body) in (pmxcfs.ChangeApplied, pmxcfs.ChangeCommitted)
+            old_value = format_value(read_watched_value(self._state, event.node)) if is_change else ""
+            self._state.apply(event)
             if type(body) in _OUTCOME_TYPES:
                 self._add_outcome(event, body)
-            elif type(body) in (pmxcfs.ChangeApplied, pmxcfs.ChangeCommitted) and (
-                predicate is None or predicate(event)
-            ):
-                self._add_value(event)
+            elif is_change and (predicate is None or predicate(event)):
+                self._add_value(event, old_value)
             elif type(body) is totem.TokenReceived:
                 self._visit_notes.pop(event.node, None)
                 self._note_discard(event.node)
@@ -229,12 +228,11 @@ class RowBuilder:
             row = self._add_row(RowKind.EVENT, event, label[1], (text, Emphasis.NONE))
         row.outcomes.setdefault(event.node, event)
 
-    def _add_value(self, event: Event) -> None:
+    def _add_value(self, event: Event, old_value: str) -> None:
         """Add a row if the watched line has a new value on the event's node."""
         text = format_value(read_watched_value(self._state, event.node))
-        if self._values.get(event.node) != text:
-            self._values[event.node] = text
-            self._add_event(event, (f"has {text}", Tone.DATA) if text else None)
+        if text and text != old_value:
+            self._add_event(event, (f"has {text}", Tone.DATA))
 
     # Packets
 
@@ -377,7 +375,7 @@ class RowBuilder:
     def _add_arrival(self, row: Row, event: Event, body: ev.DatagramReceived) -> None:
         is_repeated = event.node in row.readers
         row.readers.add(event.node)
-        is_late = event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS
+        is_late = row.kind is not RowKind.CONTROL and event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS
         self._latest_arrival = _Arrival(row, event.id, is_repeated)
         if is_late and not is_repeated:
             self._add_event(event, (f"receives {PACKET_LABELS[body.kind]} late", Tone.TEXT))
@@ -494,6 +492,7 @@ _STATEFUL_LABELS: dict[type, Callable[[ClusterState, Event], Span | None]] = {
 }
 _LABELS: dict[type, Callable[[Any], Span | None]] = {
     ev.Intervened: lambda body: None if body.action.startswith("write") else (f"▲ {body.text}", Tone.HEAD),
+    ev.ToolAnswered: lambda body: (f"✕ {body.command} fails", Tone.PROBLEM) if body.reason else None,
     ev.ProcessStarted: lambda body: (f"{body.process} starts", Tone.TEXT),
     ev.ProcessKilled: lambda body: (f"{body.process} stops abruptly", Tone.PROBLEM),
     ev.ProcessResumed: lambda body: (
