@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.replay.recordings import KNET
 from tests.tui.cluster.situations import at, simulate
 from tests.tui.mechanism_runs import lose_a_message
@@ -14,6 +16,7 @@ from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.details.events_page import EventsPage
 from totemviz.tui.views.details.files_page import FilesPage
 from totemviz.tui.views.details.log_page import LogPage
@@ -156,10 +159,36 @@ def test_a_difference_at_the_end_of_a_long_file_is_visible():
     page = FilesPage()
     page.selected_path = "long"
     lines = page._draw_content(session.cursor.state.files.get_tree(1), old, 10)
-    assert [line[-1][0] for line in lines[1:]] == ["⋮ 28 identical lines", "same", "same", "old", "new"]
+    assert [line[-1][0] for line in lines[1:]] == ["@@ -29,3 +29,3 @@", "same", "same", "old", "new"]
 
 
 def test_a_paused_pmxcfs_that_has_fallen_behind_is_not_called_synced():
     pause = do.PauseProcess(at=at(2), node=2, process="pmxcfs", duration=at(5))
     page = read_node_page(simulate(4, pause, do.WriteFile(at=at(3), node=1)), 2)
     assert "2 changes not applied" in page and "synced" not in page
+
+
+@pytest.mark.parametrize(
+    ("time_s", "actions", "expected"),
+    [
+        (6, [do.PauseProcess(at=at(5), node=1, process="pmxcfs", duration=at(9))], "pmxcfs blocked"),
+        (6.5, [do.CutPower(at=at(5), node=1), do.StartNode(at=at(6), node=1)], "corosync hasn't started yet"),
+        (6.5, [do.CutPower(at=at(5), node=1), do.StartNode(at=at(6), node=1)], "pmxcfs not in its CPG group"),
+        (9, [do.CutPower(at=at(5), node=2)], "counted in the previous membership"),
+        (6, [do.BreakWatchdog(at=at(5), node=1)], "watchdog broken"),
+    ],
+)
+def test_node_page_shows_no_outdated_status(time_s, actions, expected):
+    assert expected in " ".join(read_node_page(simulate(time_s, *actions, nodes=2, ha=True), 1).split())
+
+
+def test_node_page_shows_a_failed_renewal_while_the_lrm_is_still_active():
+    session = simulate(5, nodes=1, ha=True)
+    session.cursor.state.nodes[1].ha_lock = "lost"
+    assert "active, failed to renew its HA lock" in read_node_page(session, 1)
+
+
+def test_routine_timers_do_not_look_like_problems():
+    session = simulate(3, nodes=1)
+    context = RenderContext(session, session.cursor.state.nodes[1].hold_deadline_ns - 1)
+    assert all(tone is not Tone.PROBLEM for line in NodePage().list_lines(context, 80) for _, tone in line)

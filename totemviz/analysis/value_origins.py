@@ -12,6 +12,7 @@ from totemviz.narration.formatting import (
     format_errno,
     format_node,
     format_node_state,
+    format_pmxcfs_mode,
     format_seqs,
     format_votes,
 )
@@ -51,7 +52,7 @@ NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
     "token timer": _format_token_timer,
     "fsync": _format_fsync,
     "queue": lambda node: _format_number(node.queue),
-    "pmxcfs": lambda node: node.dcdb_mode.lower().replace("_", " ") if node.pmxcfs_alive else "down",
+    "pmxcfs": lambda node: format_pmxcfs_mode(node) if node.pmxcfs_alive else "down",
     "disk": lambda node: f"{node.disk} {node.disk_fault}".strip(),
     "quorum": lambda node: (
         "–" if node.quorate is None else f"{format_votes(node)} {'✓' if node.quorate else '✖'}".strip()

@@ -243,6 +243,14 @@ def format_count(count: int, noun: str) -> str:
     return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
+def format_pmxcfs_mode(node: NodeSnapshot) -> str:
+    """Return what pmxcfs is doing, such as `syncing`, or "" if that is unknown. A blocked pmxcfs has a stale mode."""
+    if "pmxcfs" in node.waits and node.dcdb_mode != "ERROR":
+        return "blocked"
+    names = {"START": "not in its CPG group", "LEAVE": "leaving its CPG group", "START_SYNC": "syncing"}
+    return names.get(node.dcdb_mode, node.dcdb_mode.lower().replace("_", " "))
+
+
 def format_node_state(node: NodeSnapshot) -> str:
     """Return a node's corosync state in lowercase, such as `operational` or `down`, or `?` if it is unknown."""
     return node.state.lower() if node.state else "?"

@@ -57,6 +57,11 @@ def shows_quorum(node: Actual, text: str) -> bool:
     return text == ("none without corosync" if node.ring is None else "unknown")
 
 
+def shows_pmxcfs(node: Actual, text: str) -> bool:
+    modes = {"not in its CPG group": "START", "leaving its CPG group": "LEAVE", "syncing": "START_SYNC", "down": ""}
+    return node.is_blocked("pmxcfs") or node.pmxcfs_mode == modes.get(text, text.upper().replace(" ", "_"))
+
+
 def shows_files(node: Actual, text: str) -> bool:
     versions = [int(number) for number in re.findall(r"\d+", text)]
     is_current = text.startswith("unavailable") if node.host.pmxcfs is None else node.has_version(versions[0])
@@ -67,7 +72,8 @@ def shows_lrm(node: Actual, text: str) -> bool:
     lrm = node.get_ha_daemon("pve-ha-lrm")
     is_state = text.startswith("stopped" if lrm is None else lrm.state.replace("_", " "))
     is_counting = bool(node.watchdog_states & {"counting", "expired"})
-    return is_state and ("counting" not in text or is_counting)
+    is_broken = "broken" in node.watchdog_states
+    return is_state and ("counting" not in text or is_counting) and ("broken" not in text or is_broken)
 
 
 def shows_groups(node: Actual, text: str) -> bool:
@@ -147,9 +153,7 @@ FIELDS: dict[str, Callable[[Actual, str], bool]] = {
     **COROSYNC_FIELDS,
     "host": lambda node, _: not node.is_powered,
     "blocked": lambda node, text: all(map(node.is_blocked, text.partition(" for ")[0].split(" and "))),
-    "pmxcfs": lambda node, text: (
-        node.is_blocked("pmxcfs") or text == (node.pmxcfs_mode.lower().replace("_", " ") or "down")
-    ),
+    "pmxcfs": shows_pmxcfs,
     "/etc/pve": shows_files,
     "LRM": shows_lrm,
     "wall clock": shows_clock,

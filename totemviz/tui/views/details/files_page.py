@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import difflib
-from itertools import groupby, zip_longest
+from itertools import zip_longest
 
 from textual import events
 
@@ -176,13 +176,9 @@ def _draw_diff(local: TreeEntry | None, remote: TreeEntry | None) -> list[Line]:
     lines: list[Line] = []
     if local is not None and remote is not None:
         lines.append([(f"version {local.version} on this node, {remote.version} on the other node", Tone.DIM)])
-    diff = (line for line in difflib.ndiff(_decode_lines(remote), _decode_lines(local)) if line[0] != "?")
-    for is_same, group in groupby(diff, lambda line: line[0] == " "):
-        run = list(group)
-        if is_same and len(run) > 2 * DIFF_CONTEXT_LINES:  # The content can't scroll to a later difference.
-            lines.append([(f"⋮ {len(run) - DIFF_CONTEXT_LINES} identical lines", Tone.FAINT)])
-            run = run[-DIFF_CONTEXT_LINES:]
-        for line in run:
-            sign = {"+": ONLY_LOCAL, "-": ONLY_ON_PEER}.get(line[0], " ")
-            lines.append([(f"{sign} ", MARK_TONES[sign]), (line[2:], Tone.TEXT if sign != " " else Tone.DIM)])
+    diff = difflib.unified_diff(_decode_lines(remote), _decode_lines(local), n=DIFF_CONTEXT_LINES, lineterm="")
+    for line in list(diff)[2:]:  # The first two lines are for file names.
+        sign = {"+": ONLY_LOCAL, "-": ONLY_ON_PEER}.get(line[0], SAME)
+        text = line if line[0] == "@" else line[1:]
+        lines.append([(f"{sign} ", MARK_TONES[sign]), (text, Tone.DIM if sign == SAME else Tone.TEXT)])
     return lines

@@ -15,17 +15,18 @@ from totemviz.narration.formatting import (
     format_duration,
     format_node,
     format_nodes,
+    format_pmxcfs_mode,
     format_seconds,
     format_time_ago,
     format_votes,
 )
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import CLEAN_EXIT_REASONS, read_power_off
-from totemviz.state.host_status import count_unapplied_changes
+from totemviz.state.host_status import count_unapplied_changes, is_lock_renewal_failing
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, list_possibly_gathering
 from totemviz.state.stall_detection import find_process_stall
-from totemviz.state.watchdog import read_watchdog
+from totemviz.state.watchdog import WatchdogState, read_watchdog
 from totemviz.totem.effects import TotemTimer
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
@@ -145,7 +146,7 @@ def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
         lines.append(
             [
                 *_draw_field(timer.name, ""),
-                ("█" * filled, Tone.PROBLEM if fraction < 0.25 else Tone.DIM),
+                ("█" * filled, Tone.PROBLEM if urgent else Tone.DIM),
                 ("░" * (TIMER_BAR_WIDTH - filled), Tone.FAINT),
                 (text, Tone.PROBLEM if urgent else Tone.TEXT),
             ]
@@ -177,7 +178,7 @@ def _draw_membership(node: NodeSnapshot, context: RenderContext) -> Line:
 
 def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     state, now_ns = context.state, context.now_ns
-    if state.is_simulated and not node.state:
+    if node.is_booting or (state.is_simulated and not node.state):
         return [_draw_field("state", "down: corosync hasn't started yet", Tone.DIM)]
     state_name, tone = node_glyphs.draw_state_name(node)
     text = "stopped" if node.state_text in CLEAN_EXIT_REASONS else node.state_text
@@ -211,7 +212,7 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
 
 
 def _describe_backlog(context: RenderContext, node: NodeSnapshot) -> str:
-    """Return how far a stalled pmxcfs has fallen behind, or "". Its mode is still "synced" in that case."""
+    """Return how far a stalled pmxcfs has fallen behind, or "" if it hasn't."""
     count = count_unapplied_changes(context.state, node) if find_process_stall(node, "pmxcfs", context.now_ns) else 0
     return f"{format_count(count, 'change')} not applied" if count else ""
 
@@ -231,11 +232,9 @@ def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[
         is_sum = len(parts) > 1 and sum(count for _, count in parts) == node.votes
         summed = f"{' + '.join(f'{name} {count}' for name, count in parts)} = " if is_sum else ""
         lines = [[*_draw_field("quorum", f"{summed}{format_votes(node)}"), status]]
-        if not context.is_recording and node.state == "OPERATIONAL" and node.quorum_ring_id != node.ring_id:
+        if not context.is_recording and (node.state == "GATHER" or node.quorum_ring_id != node.ring_id):
             lines.append(_draw_field("", "counted in the previous membership", Tone.DIM))
-    mode = node.dcdb_mode.lower().replace("_", " ") or (
-        "running" if node.pmxcfs_alive else "?" if context.is_recording else "down"
-    )
+    mode = format_pmxcfs_mode(node) or ("running" if node.pmxcfs_alive else "?" if context.is_recording else "down")
     is_down = not (node.dcdb_mode or node.pmxcfs_alive or context.is_recording)
     is_problem = is_down or node.dcdb_mode in ("ERROR", "LEAVE", "LEFT", "DISCONNECTED")
     mode = _describe_backlog(context, node) or mode
@@ -255,7 +254,11 @@ def _draw_ha_status(node: NodeSnapshot, now_ns: int) -> Line:
     text = node.lrm_state.replace("_", " ")
     if node.ha_lock == "held" and node.ha_lock_renewed_ns >= 0:
         text += f", renewed its HA lock {format_time_ago(now_ns - node.ha_lock_renewed_ns)}"
+    elif is_lock_renewal_failing(node):
+        text += ", failed to renew its HA lock"
     watchdog = read_watchdog(node, now_ns)
+    if watchdog.state is WatchdogState.BROKEN:
+        text += ", watchdog broken"
     if watchdog.is_counting_down:
         text += f", watchdog counting down ({format_seconds(watchdog.get_left_ns(now_ns))} until the reset)"
     return _draw_field("LRM", text, Tone.PROBLEM if watchdog.is_counting_down else Tone.TEXT)
