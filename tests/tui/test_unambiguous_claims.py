@@ -108,7 +108,7 @@ def test_a_stall_counts_from_the_last_hop_of_a_token_that_is_lost_twice() -> Non
 
 
 def test_an_empty_file_is_named_in_a_narrow_box() -> None:
-    session = play(make_random_run(31102), 93)
+    session = play(make_random_run(31102), 80)
     picture = get_text(draw_scene(build_scene(RenderContext(session, session.cursor_time_ns)), 120, 30))
     assert (picture.count("pmxcfs crm_…mands"), picture.count("no requests")) == (5, 5)
 

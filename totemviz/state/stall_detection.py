@@ -18,6 +18,12 @@ HOLD_TOLERANCE = 1.2
 """The token is overdue after this multiple of the time for which an idle ring holds it."""
 
 
+def is_vote_count_late(state: ClusterData, node: NodeSnapshot) -> bool:
+    """Return whether a simulated node has been in a new membership for a while, but still reports its old quorum."""
+    is_uncounted = state.is_simulated and node.quorate and node.quorum_ring_id != node.ring_id
+    return bool(is_uncounted) and state.time_ns - node.state_since_ns > STALL_NS
+
+
 def find_process_stall(node: NodeSnapshot, process: str, now_ns: int) -> ProcessWait | None:
     """Return the wait of a process that is stalled, or None if it isn't stalled.
 

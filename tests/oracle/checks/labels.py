@@ -607,6 +607,12 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "window": lambda shown: matches_token(shown, lambda token: min(token.fcc, shown.numbers[-1]) == shown.value),
     "packet": lambda shown: shown.sample.is_in_flight("mcast"),
     "votes": shows_votes,
+    "quorum_pending": lambda shown: any(
+        not node.is_operational
+        or node.host.daemon.votequorum._syncing
+        or node.host.daemon.votequorum.ring_id != node.ring.ring_id
+        for node in shown.running
+    ),
     # The network
     "link_cut": is_cut_off,
     "split": lambda shown: any(link.cut for link in shown.node.list_links(outgoing=True).values()),

@@ -8,12 +8,14 @@ from typing import Any
 
 import pytest
 
-from tests.tui.cluster.situations import at, simulate
+from tests.tui.cluster.situations import QDEVICE, at, seek, simulate, with_second_link
 from tests.tui.cluster.test_combined_states import cut_power, draw, get_scene
 from tests.tui.cluster.test_consistency import read_narration
 from totemviz import narration
 from totemviz.narration.statements.guests import GuestsDown, GuestsRecovered
+from totemviz.pmxcfs.effects import DfsmModeChanged
 from totemviz.sim import interventions as do
+from totemviz.sim.scenario import generate_proxmox_conf
 from totemviz.state.guarantees import Guarantee, Status
 from totemviz.state.write_checklist import Obstacle
 from totemviz.units import SECOND
@@ -104,3 +106,62 @@ def test_commit_token_is_hidden_once_its_members_have_formed_another_ring() -> N
     session = simulate(26, *actions, nodes=5)
     assert session.cursor.state.nodes[1].commit_token is not None
     assert "commit token" not in draw(session, height=50)
+
+
+def test_imported_file_has_no_writer() -> None:
+    conf = generate_proxmox_conf(3)
+    session = simulate(4.5, do.WriteFile(at=at(3), node=1, path="corosync.conf", content=conf), do.AddNode(at=at(4)))
+    added = get_scene(session).nodes[4]
+    assert added.value.kind == "value" and not added.writer
+
+
+def test_ring_does_not_show_the_vote_of_an_offline_node() -> None:
+    assert "3 of 3 votes" not in draw(simulate(4, *cut_power(2), **QDEVICE))
+
+
+def test_quorum_is_pending_while_a_new_membership_waits_for_the_qdevice() -> None:
+    assert draw(simulate(11, do.FailSwitch(at=at(3), duration=at(30)), **QDEVICE)).count("quorum pending") == 2
+
+
+def test_links_to_a_paused_corosync_do_not_look_like_a_network_fault() -> None:
+    pause = do.PauseProcess(at=at(3), node=2, process="corosync", duration=at(20))
+    assert "link 0: no reply from B" in draw(simulate(7, pause, conf=with_second_link(generate_proxmox_conf(3))))
+
+
+def test_resync_does_not_make_an_old_write_look_new() -> None:
+    actions = *cut_power(3), do.WriteFile(at=at(12), node=1), do.StartNode(at=at(70), node=3)
+    scene = get_scene(simulate(80, *actions))
+    assert not scene.write and not scene.nodes[1].client.state
+
+
+@pytest.mark.slow
+def test_narrow_rows_keep_the_network_fault() -> None:
+    picture = draw(simulate(20, do.FailSwitch(at=at(5), duration=at(30)), nodes=4, ha=True), 80, 19)
+    assert len(re.findall("read-only.*(isolated|✕ cut)", picture)) == 4
+
+
+def test_narrow_card_does_not_truncate_the_wait_for_the_lock() -> None:
+    feed = get_scene(simulate(20, do.CutPower(at=at(5), node=2), nodes=2, ha=True)).nodes[1].feed
+    assert feed.fit(15) == "▼ needs lock"
+
+
+def test_version_of_a_resync_is_in_the_past_after_a_later_change() -> None:
+    actions = do.CutLinks(at=at(3), nodes=(3,)), do.WriteFile(at=at(12), node=1), do.RestoreLinks(at=at(13))
+    session = seek(simulate(13, *actions), DfsmModeChanged, lambda body: body.mode == "UPDATE")
+    session.advance(at(0.1))
+    assert "version was" not in draw(session)
+    session.intervene(do.WriteFile(node=1))
+    session.advance(at(0.1))
+    assert "version was" in draw(session)
+
+
+def test_lost_messages_are_not_counted_in_place_of_a_sequence_number() -> None:
+    loss = do.SetPacketLoss(at=at(3), source=1, target=3, percent=100.0)
+    writes = (do.WriteFile(at=at(time_s), node=1) for time_s in (2, 3))
+    link = get_scene(simulate(3.0006, loss, *writes)).nodes[3].link
+    assert len(link.value) == 2 and "✕ 2 lost" not in link.wordings
+
+
+def test_node_that_hangs_during_a_membership_change_is_shown_as_removed() -> None:
+    session = simulate(20, *cut_power(3), do.InjectDiskFault(at=at(4), node=2, fault="stuck"))
+    assert get_scene(session).nodes[2].status.kind == "removed"

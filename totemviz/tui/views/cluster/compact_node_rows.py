@@ -82,10 +82,10 @@ def _label_network(scene: ClusterScene, node: NodeScene) -> Label:
     if len(partitions) < 2 or node.link.kind not in ("", "link_cut"):
         return node.link or (create_label("split", Tone.PROBLEM, "✕ cut") if scene.splits else NO_LABEL)
     if (node.nodeid,) in partitions:
-        return create_label("split", Tone.PROBLEM, "✕ isolated", "isolated")
+        return create_label("split", Tone.PROBLEM, "✕ isolated", "isolated", "✕ cut")
     groups = [partition for partition in partitions if partition[1:]]
     number = next(number for number, group in enumerate(groups, 1) if node.nodeid in group)
-    return create_label("split", Tone.PROBLEM, f"partition {number}") if groups[1:] else NO_LABEL
+    return create_label("split", Tone.PROBLEM, f"partition {number}", f"side {number}") if groups[1:] else NO_LABEL
 
 
 _NETWORK = Column("network", 12, 9, _label_network)
@@ -216,7 +216,7 @@ class _RowPainter:
         return f"{node.short_name} {node.host_name}" if has_letter and self._shows_host_names else node.short_name
 
     def _place_columns(self) -> Iterator[_PlacedColumn]:
-        """Yield the columns that fit. After the first one, the columns that show a problem get their space first."""
+        """Yield the columns that fit. After the first one, those that show a problem go first, and can shrink."""
         scene = self._scene
         own = [row.column for row in reversed(CARD_ROWS) if row.column and row.measure(scene, FULL_CARD_WIDTH)]
         labels = {
@@ -226,19 +226,20 @@ class _RowPainter:
         shown = [column for column in labels if not column.rank or any(labels[column].values())]
         calm = {column: all(label.tone is not Tone.PROBLEM for label in labels[column].values()) for column in shown}
         x = _NAME_X + self._name_width + 2
-        available, kept = self._right - x + 1, set()
+        available, kept = self._right - x + 1, dict[Column, int]()
         for column in sorted(shown, key=lambda column: (column.rank > 0, calm[column], column.rank)):
-            if column.width <= available:
-                kept.add(column)
-                available -= column.width
+            shortest = max(len(label.wordings[-1]) + label.solid for label in labels[column].values())
+            if column.width <= available or (not calm[column] and max(shortest, len(column.name)) < available):
+                kept[column] = min(column.width, available)
+                available -= kept[column]
         placed = [column for column in shown if column in kept]
         extra = min(4, available // max(1, len(kept)))
         # The remaining cells widen the gaps after the columns that the label of a problem fills.
-        filled = [column for column in placed[:-1] if _is_filled(column.width + extra - 1, labels[column].values())]
+        filled = [column for column in placed[:-1] if _is_filled(kept[column] + extra - 1, labels[column].values())]
         spaced = filled[: available - extra * len(kept)]
         for column in placed:
-            yield _PlacedColumn(column, x, column.width + extra - 1, labels[column])
-            x += column.width + extra + (column in spaced)
+            yield _PlacedColumn(column, x, kept[column] + extra - 1, labels[column])
+            x += kept[column] + extra + (column in spaced)
 
     def _fold(self, height: int, loops: list[bool]) -> list[list[list[int]]]:
         """Return the lines of each ring as lists of nodes. If the height requires it, uneventful nodes share a line."""

@@ -20,6 +20,7 @@ from totemviz.state.stall_detection import (
     STALL_NS,
     find_process_stall,
     is_token_link_down,
+    is_vote_count_late,
     measure_silence_ns,
     measure_token_wait_ns,
 )
@@ -330,11 +331,12 @@ def label_ring(
         witness = next((node for node in members if node.quorate is not None), witness)
     is_of_interest = is_split or state.qdevice is not None or not witness.quorate or Layer.TOKEN not in layers
     is_of_interest |= state.is_simulated and witness.votes < witness.expected_votes
+    running = tuple(nodeid for nodeid in ring.nodeids if state.nodes[nodeid].state != "DOWN")
     if (
         Layer.QUORUM in layers
         and witness.quorate is not None
         and (witness.quorum_ring_id == witness.ring_id or (is_split and not state.is_simulated))  # Recorded on change.
-        and (witness.members == ring.nodeids or not state.is_simulated)  # A member might have restarted unnoticed.
+        and (witness.members == running or not state.is_simulated)  # A member might have failed unnoticed.
         and is_of_interest
         # The QDevice's vote can reach the members of a ring seconds apart.
         and not any(state.nodes[nodeid].quorate is (not witness.quorate) for nodeid in ring.nodeids)
@@ -342,6 +344,8 @@ def label_ring(
         yield _label_votes(state, witness)
     elif Layer.QUORUM in layers and is_split and not state.is_simulated:  # Otherwise, it would look quorate.
         yield create_label("quorum_unknown", Tone.DIM, "quorum unknown", "quorum?")
+    elif Layer.QUORUM in layers and is_vote_count_late(state, witness):
+        yield create_label("quorum_pending", Tone.MEMBERSHIP, "quorum pending", "quorum?")
     if not (ring.stalled_ns or is_unlisted):
         yield from _label_rotation(state, ring, layers, is_lesson)
 

@@ -396,7 +396,9 @@ class HostLabels:
         if self._threat in _FEED_LABELS:
             return _FEED_LABELS[self._threat]
         if self._threat:
-            return create_label("feed_waits", Tone.PROBLEM, "▼ waits for a lock renewal", "▼ waits for lock")
+            return create_label(
+                "feed_waits", Tone.PROBLEM, "▼ waits for a lock renewal", "▼ waits for lock", "▼ needs lock"
+            )
         if self._watchdog.state is not WatchdogState.ARMED:
             return NO_LABEL
         return create_label("feed_idle", Tone.LINE, "│")

@@ -176,7 +176,7 @@ class NetworkLabels:
             if nodeid in message.lost and message.ring_id == node.ring_id and node.state == "OPERATIONAL"
         )
         if lost:
-            wordings = [f"✕ {format_seqs(lost)} lost", f"✕ {len(lost)} lost" if len(lost) > 1 else "✕ lost"]
+            wordings = [f"✕ {format_seqs(lost)} lost", "✕ lost"]  # A count would look like a sequence number.
             return create_label("packet_lost", Tone.PROBLEM, *wordings, value=lost), None
         for field, minimum, kind, noun in _IMPAIRMENTS:
             if links := self._find_impaired_links(nodeid, field, minimum):
@@ -306,11 +306,20 @@ class NetworkLabels:
         state, name, common = self._state, f"✕ link {link}", sorted(frozenset.intersection(*pairs))
         ends = "–".join(format_node(state, nodeid) for nodeid in common)
         paths = {frozenset((key, peer)) for key, node in state.nodes.items() for peer in node.members if peer != key}
-        if common[1:]:
+        nodes = (state.nodes[nodeid] for nodeid in common if state.is_simulated)
+        silent = [
+            node.info.nodeid
+            for node in nodes
+            if node.state == "DOWN" or find_process_stall(node, "corosync", self._now_ns)
+        ]
+        if state.is_simulated and any(path.issuperset(common) for path in paths - pairs):
+            wordings = [f"{name} is partly down", f"{name} partly down", f"✕ part of link {link}"]
+        elif silent:  # The network itself might work.
+            route = " to ".join(format_node(state, nodeid) for nodeid in dict.fromkeys([*silent, *common]))
+            wordings = [f"{name}: no reply from {route}", f"{name}: no reply"]
+        elif common[1:]:
             between = f"between {format_nodes(state, common)}"
             wordings = [f"{name} is down {between}", f"{name} {between}", f"{name} {ends} down"]
-        elif state.is_simulated and any(path.issuperset(common) for path in paths - pairs):
-            wordings = [f"{name} is partly down", f"{name} partly down", f"✕ part of link {link}"]
         elif common:
             wordings = [f"{name} is down at {ends}", f"{name} down at {ends}", f"{name} at {ends}"]
         else:

@@ -28,6 +28,7 @@ _TERMS = {
     "commit_token": "commit token",
     "votes": "quorum",
     "quorum_unknown": "quorum",
+    "quorum_pending": "quorum",
     "window": "window",
     "ring": "ring",
     "ring_forming": "membership",

@@ -13,7 +13,15 @@ from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import LEFT_CLEANLY, STOP_LOGGED, STOPPING, NodeSnapshot
 from totemviz.state.order_table import list_order_blocks
-from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated, is_removal_pending
+from totemviz.state.rings import (
+    FORMING_STATES,
+    RingGroup,
+    RingStatus,
+    find_removed_stalled_nodes,
+    group_rings,
+    is_isolated,
+    is_removal_pending,
+)
 from totemviz.state.stall_detection import STALL_NS, measure_silence_ns
 from totemviz.state.watched_line import WatchedLine, choose_lost_line, find_watched_line
 from totemviz.state.write_checklist import MAX_CHECKLIST_MESSAGES, WriteChecklist, create_checklist, is_safe_everywhere
@@ -57,6 +65,9 @@ DEFAULT_DISK = "nvme"
 
 SAFE_WRITE_VISIBLE_NS = 10 * SECOND
 """How long the picture follows a write after it has become durable on all nodes, or has failed."""
+
+OLD_WRITE_NS = 45 * SECOND
+"""The age from which only the first durable copy of a write counts, so that a late resync doesn't make it look new."""
 
 _FINDING_WORDINGS = {
     "stranger_refused": ("logged rejected packets", "rejected packets"),
@@ -106,6 +117,7 @@ class _SceneBuilder:
             layers -= {Layer.PMXCFS}
         self._layers = layers
         self._rings = group_rings(state, self._now_ns)
+        self._removed_nodeids = find_removed_stalled_nodes(state, self._now_ns) if state.is_simulated else set()
         node_order = [nodeid for ring in self._rings for nodeid in ring.nodeids]
         self._network = NetworkLabels(state, self._now_ns, node_order)
         self._write = _find_current_write(state, self._now_ns)
@@ -232,7 +244,7 @@ class _SceneBuilder:
             return create_label("vanished", Tone.PROBLEM, "last seen without quorum", "no longer seen", "unseen")
         if node.state_text == LEFT_CLEANLY:
             return create_label("left", Tone.TEXT, "left the membership", "left")
-        if (
+        if node.info.nodeid in self._removed_nodeids or (
             ring.status is RingStatus.NONE
             and node.state not in ("STARTING", "DOWN")
             and (node.members or node.state_text not in ("", STOP_LOGGED, STOPPING))
@@ -368,6 +380,8 @@ def _find_current_write(state: ClusterState, now_ns: int) -> WriteProgress | Non
     change = write.changes[-1] if write.changes else None
     if change is None or write.failed:
         ended_ns = write.finished_ns
+    elif change.durable and now_ns - write.finished_ns > OLD_WRITE_NS:
+        ended_ns = min(change.durable.values())
     elif any(state.nodes[nodeid].pmxcfs_alive for nodeid in change.applied.keys() - change.durable.keys()):
         return write
     else:

@@ -75,6 +75,7 @@ class ValueLabels:
             text_tone = Tone.PROBLEM if notice.kind == "value_differs" else Tone.DIM
             return NodeValue(create_label("no_value", text_tone, *wordings, value=value), NO_LABEL, notice)
         name, mark = format_node(self._state, writer), "" if self._state.is_simulated else "≈ "
+        signature = create_label("writer", tone, f"{mark}from {name}", f"{mark}by {name}", mark + name, value=writer)
         return NodeValue(
             create_label(
                 "value",
@@ -83,7 +84,7 @@ class ValueLabels:
                 solid=is_new and not notice,
                 value=value,
             ),
-            create_label("writer", tone, f"{mark}from {name}", f"{mark}by {name}", f"{mark}{name}", value=writer),
+            signature if writer else NO_LABEL,  # An imported file has no writer.
             notice,
         )
 

@@ -38,7 +38,10 @@ def _draw(card: Card) -> None:
     version, role, tone = _describe(card.scene, sync, nodeid)
     if len(version) + len(role) + 4 > card.width:
         role = ""
-    name = choose_label(("version ", "v" if version[0].isdigit() else ""), card.width - len(version) - len(role) - 4)
+    names = "version ", "v" if version[0].isdigit() else ""
+    if card.scene.state.is_simulated and card.scene.state.nodes[nodeid].version > max(sync.versions.values()).version:
+        names = "version was ", "was "  # The header already shows a later version.
+    name = choose_label(names, card.width - len(version) - len(role) - 4)
     canvas.put_line(card.x + 1, card.y, [(name, Tone.DIM), (version, Tone.HEAD)], card.right)
     if role == SyncRole.LEADER:
         canvas.put_chip(card.right - len(role) - 2, card.y, role, Tone.TEXT)
