@@ -138,7 +138,7 @@ def test_forecast_card_names_no_way_out_for_an_expired_watchdog() -> None:
 
 def test_nodes_that_are_fenced_at_different_times_get_no_common_time() -> None:
     text = read_timeline(simulate(95, "partition nodes=1,2 keep_qnetd=true", nodes=4, qdevice=True))
-    assert "C D fenced from +" in text
+    assert re.search(r"C D fenced from \d", text)
 
 
 def test_late_loss_of_quorum_gets_its_own_card() -> None:
@@ -228,12 +228,13 @@ def test_added_delay_has_one_name_in_all_views() -> None:
     assert "latency" not in read_timeline(session)
 
 
-async def test_arrow_and_card_round_a_long_time_alike() -> None:
+async def test_a_long_delay_on_an_arrow_matches_the_times_of_its_cards() -> None:
     async with drive(TotemvizApp(simulate(170, "power_loss node=4", nodes=5))) as user:
         await user.press("2", "y")
-        arrow = re.search(r"─ (1\d\d[.\d]* s) ─", user.text)
+        arrow = re.search(r"─ (1\d\d\.\d) s ─", user.text)
         assert arrow is not None
-        assert f"+{arrow[1]}" in user.text
+        first_s, second_s, *_ = map(float, re.findall(r"\d +at ([\d.]+) s", user.text))
+        assert float(arrow[1]) == pytest.approx(second_s - first_s, abs=0.11)
 
 
 def test_summary_has_the_downtime_rounded_down_like_the_screen() -> None:
