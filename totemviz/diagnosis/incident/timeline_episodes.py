@@ -365,14 +365,18 @@ class EpisodeBuilder:
         """Return whether an event is a stop, an exit, or a stall that came too late to cause a token timeout."""
         is_dated_exit = isinstance(draft.body, DaemonExited) and not draft.body.undated_ns
         if is_dated_exit or getattr(draft.body, "finding", "") == PLANNED_STOP_FINDING:
-            hold_ns = self._token_ns // 5  # An idle token rests for this long.
+            hold_ns = self._timeouts_ms["hold"] * MS  # An idle token rests for this long.
             return draft.time_ns > timeout.time_ns - self._token_ns + hold_ns + SECOND
         is_stall = isinstance(draft.body, ev.NodeSilent) and draft.body.silence_kind == ev.STALLED
         return is_stall and draft.time_ns > timeout.time_ns - self._token_ns // 2 + SECOND // 2
 
     @cached_property
+    def _timeouts_ms(self) -> dict[str, int]:
+        return infer_timeouts_ms(self.history, self.events.node_count)
+
+    @property
     def _token_ns(self) -> int:
-        return infer_timeouts_ms(self.history, self.events.node_count)["token"] * MS
+        return self._timeouts_ms["token"] * MS
 
     def add_silence(
         self, finding: Finding, nodes: tuple[int, ...], kind: ev.SilenceKind, sign: DraftEvent | None = None
