@@ -36,6 +36,7 @@ from totemviz.replay.logs.forum_post_splitter import split_mixed_text
 from totemviz.replay.logs.to_timeline import (
     add_findings_to_capture,
     build_log_timeline,
+    estimate_log_offset_ns,
     find_first_anomaly,
     merge_capture_with_logs,
 )
@@ -251,6 +252,14 @@ class Inputs(DiagnosisInputs):
         return merge(self.recording.timeline, self.recording.notable_events, derive_timeline_events(self.diagnosis))
 
     @property
+    def log_offset_ns(self) -> int:
+        """How far the clock of the logs, which the timeline uses, is ahead of the clock of any captures."""
+        if self.primary_type is not FileType.CAPTURE:
+            return 0
+        epoch_ns = self.recording.timeline[0].body.epoch_ns
+        return estimate_log_offset_ns(self.recording.notable_events, epoch_ns, self.diagnosis.history)
+
+    @property
     def _is_timeline_unmerged(self) -> bool:
         """Whether the timeline is that of the captures, with nothing added from logs or the diagnosis."""
         return self.primary_type is FileType.CAPTURE and self.timeline is self.recording.timeline
@@ -266,7 +275,7 @@ class Inputs(DiagnosisInputs):
             logs and captures, the fields of the diagnosis report are included too.
         """
         started = self.timeline[0].body if len(self.timeline) else None
-        began_ns = started.effective_epoch_ns if isinstance(started, RunStarted) else 0
+        began_ns = started.effective_epoch_ns - self.log_offset_ns if isinstance(started, RunStarted) else 0
         last_ns = self.timeline[-1].time_ns if len(self.timeline) else 0
         summary = (
             self.recording.summary if self.sources[FileType.CAPTURE] else summarize_run(self.timeline, last_ns, 0.0)
@@ -322,7 +331,7 @@ class Inputs(DiagnosisInputs):
             return self.recording.notable_events
         if self.primary_type is not FileType.CAPTURE:
             return self.timeline
-        lead_ns = self.recording.timeline[0].body.epoch_ns - self.timeline[0].body.epoch_ns
+        lead_ns = self.recording.timeline[0].body.epoch_ns + self.log_offset_ns - self.timeline[0].body.epoch_ns
         events = self.timeline.iter_range(0, len(self.timeline), routine=False)
         return (event for event in events if event.id == 0 or event.time_ns >= lead_ns)
 

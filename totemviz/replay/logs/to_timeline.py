@@ -190,7 +190,7 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
     """Return a timeline that covers both a capture and the logs, or `capture` itself if the logs add nothing.
 
     If both show an event, the timeline has the capture's version, which is usually more precise. The exceptions
-    are in `_is_log_more_precise`.
+    are in `_is_log_more_precise`. Like the report, the timeline uses the clock and the time zone of the logs.
 
     Args:
         capture: The timeline of the capture.
@@ -217,11 +217,11 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
     superseded_ids = refuted_ids | {twins.pop(draft).id for draft in logged}
     twins |= _match_isolations(credible, [draft for draft in events.drafts if draft not in twins], begin_ns)
     pending = _select_uncaptured_drafts(events.drafts, twins, begin_ns, end_ns)[::-1]
-    if not pending:
+    if not pending and begin_ns == started.epoch_ns:
         return capture
-    lead_ns = max(0, begin_ns - pending[-1].time_ns)
+    lead_ns = max(0, begin_ns - pending[-1].time_ns) if pending else 0
     merger = _CaptureMerger(begin_ns, lead_ns, twins, superseded_ids)
-    first = replace(started, nodes=_merge_nodes(started, events), epoch_ns=started.epoch_ns - lead_ns)
+    first = replace(started, nodes=_merge_nodes(started, events), epoch_ns=begin_ns - lead_ns)
     first = replace(first, has_pmxcfs=started.has_pmxcfs or events.history.is_from_proxmox)
     merged = merger.merged
     merged.append(0, ev.WORLD, ev.NO_CAUSE, first, are_timeouts_assumed)
@@ -281,7 +281,8 @@ def _is_log_more_precise(draft: DraftEvent, captured: ev.Event, begin_ns: int) -
     A capture only implies quorum and the timeouts. It shows the start of corosync, or a failed link, only when a
     later packet does.
     """
-    margin_ns = 0 if isinstance(draft.body, ev.ProcessStarted) else SECOND
+    precision_ns = SECOND // 4 if draft.time_ns % SECOND else SECOND  # Many logs have only whole seconds.
+    margin_ns = 0 if isinstance(draft.body, ev.ProcessStarted) else precision_ns
     is_late = begin_ns + captured.time_ns - draft.time_ns > margin_ns and not draft.inferred
     is_implied = isinstance(draft.body, QuorumChanged | ev.TimeoutsChanged)
     return not draft.is_captured and (
