@@ -177,7 +177,7 @@ def test_a_node_that_returns_in_time_has_not_dropped_out(tmp_path: Path) -> None
 
 def test_a_node_that_is_restarting_is_not_holding_the_token(tmp_path: Path) -> None:
     inputs = capture("quick restart", 1, tmp_path)
-    assert list_steps(inputs) == ["node_silent 2", "corosync_restarted 2"]
+    assert list_steps(inputs) == ["node_silent 2", "corosync_restarted 2", "rejoined 2"]
     assert "token_late" not in list_findings(inputs)
 
 

@@ -1,12 +1,16 @@
 """Tests that a capture's position in the network doesn't put the blame on the wrong node or component."""
 
 import re
+import shutil
 from itertools import groupby, takewhile
+from pathlib import Path
 
 import pytest
 
+from tests.commands import run_totemviz
 from tests.diagnosis.incident.test_timeline_events import ROOT, open_files
-from tests.replay.captured_runs import Viewpoint, capture_run
+from tests.replay.captured_runs import Viewpoint, capture_run, choose_captured_options
+from tests.replay.read_back_captures import find_false_claims
 from tests.replay.recordings import TRACES, needs_lab_recordings
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from tests.replay.test_unknown_to_captures import list_silences
@@ -14,6 +18,7 @@ from totemviz.analysis.history import History
 from totemviz.analysis.history.state_lanes import UNKNOWN_STATE
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.diagnosis.incident.summary import summarize_incident
+from totemviz.lessons.recordings import find_recording
 from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component, FactKey
@@ -205,3 +210,70 @@ def test_quorum_is_pending_while_a_captured_node_waits_for_the_qdevice() -> None
     inputs = run.open(Viewpoint((2,), 15, run.end_s, has_logs=True))
     assert inputs is not None
     assert list_statuses(inputs, 2, Component.QUORUM)[-2:] == ["quorum_pending", "no_quorum"]
+
+
+def open_without_logs(name: str) -> Inputs:
+    return open_files(*(Path(path) for path in find_recording(name).list_input_paths() if not path.endswith(".log")))
+
+
+def test_token_that_knet_discards_is_not_both_lost_and_held() -> None:
+    screen = draw_cluster(open_without_logs("packet-loss").timeline, 10.6)
+    assert "The token is lost" in screen
+    assert "has the token" not in screen
+
+
+def test_captured_hold_does_not_count_as_time_without_the_token() -> None:
+    screen = draw_cluster(open_without_logs("power-loss").timeline, 5.7)
+    assert "got the token 1.0 s ago" in screen
+    assert re.search(r"token stopped for 4\d\d ms", screen)
+
+
+def test_one_lost_pong_takes_a_link_down_if_tokens_are_lost_too() -> None:
+    """The log of pve3 confirms this outage."""
+    inputs = open_without_logs("packet-loss")
+    assert "At 18:54:43, all corosync links between pve1 and pve3 were down" in summarize_incident(inputs.diagnosis)
+    assert list_statuses(inputs, 3, Component.NETWORK)[-2:] == ["knet_link_down", "links_up"]
+
+
+def test_log_dates_a_restored_link_if_the_capture_shows_it_later() -> None:
+    assert "no link" not in draw_cluster(open_files(find_recording("packet-loss").directory).timeline, 10.9)
+
+
+@needs_lab_recordings
+def test_node_whose_join_messages_stop_is_not_shown_in_gather() -> None:
+    """Node 1 is in the commit state at the later time."""
+    files = (TRACES / "k-secauth" / name for name in ("pve3.pcap.gz", "authkey", "corosync.conf"))
+    timeline = open_files(*files).timeline
+    assert "pve1 waits for" not in draw_cluster(timeline, 26.3)
+    assert draw_cluster(timeline, 26.8).count("proc set") == 1
+
+
+def test_views_use_the_time_zone_of_the_logs_as_the_summary_does(tmp_path: Path) -> None:
+    original = find_recording("power-loss").directory
+    shifted = shutil.copytree(original, tmp_path / "recording")
+    for log in shifted.glob("*.log"):
+        log.write_text(log.read_text().replace("T18:", "T20:").replace("+00:00 ", "+02:00 "))
+    inputs = open_files(shifted)
+    assert "20:53:16" in summarize_incident(inputs.diagnosis)
+    assert "20:53:16" in draw_lanes(inputs.timeline)
+    assert inputs.build_json_summary(range(1))["began"].startswith("2026-12-25T18:53")
+    exports = tmp_path / "original.pcapng", tmp_path / "shifted.pcapng"
+    for directory, export in zip((original, shifted), exports, strict=True):
+        run_totemviz("replay", str(directory), "--pcap", str(export))
+    assert exports[0].read_bytes() == exports[1].read_bytes()
+
+
+def test_description_of_the_catch_up_counts_entries_as_the_cluster_view_does() -> None:
+    recording = find_recording("catch-up")
+    (count,) = re.findall(r"\d+ entries", recording.look_for)
+    assert f"sent {count}" in draw_cluster(open_files(recording.directory).timeline, 21.1)
+
+
+def test_heavy_loss_that_hides_a_ring_causes_no_false_claims() -> None:
+    run = capture_run(choose_captured_options(67500))
+    assert find_false_claims(run, Viewpoint((2,), 15, run.end_s)) == []
+
+
+def test_restart_of_one_of_two_nodes_is_not_a_split() -> None:
+    run = capture_run(choose_captured_options(91001))
+    assert find_false_claims(run, Viewpoint((), 0, run.end_s)) == []

@@ -13,7 +13,7 @@ from totemviz.state.link_impairments import measure_links
 from totemviz.state.node import REMOVED, NodeSnapshot
 from totemviz.state.outdated_facts import SAME_MOMENT_NS
 from totemviz.state.rings import FORMING_STATES, RING_STATES, RingGroup, find_linked_peers, find_rings
-from totemviz.state.stall_detection import find_process_stall
+from totemviz.state.stall_detection import are_all_links_down, find_process_stall
 from totemviz.state.votes import count_votes, is_cut_off, is_link_down_both_ways
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
@@ -457,8 +457,13 @@ class _Network:
             return ()
         if self._affects_all_peers(faults, nodeid):
             return tuple(sorted(peers))
+        state = self._state
         is_shared = (
-            peer in self._witnesses or self._state.is_simulated for peer in peers if not self._is_to_blame(faults, peer)
+            peer in self._witnesses
+            or state.is_simulated
+            or (not state.is_from_logs and are_all_links_down(state, nodeid, peer))
+            for peer in peers
+            if not self._is_to_blame(faults, peer)
         )
         return tuple(sorted(peers)) if any(is_shared) else ()
 

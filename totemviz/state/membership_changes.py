@@ -246,10 +246,10 @@ def _is_in_rival_membership(state: ClusterState, nodeid: int, members: set[int])
 def _has_other_side(state: ClusterState, event: ev.Event, body: MembershipInstalled, running: set[int]) -> bool:
     """Return whether a running node that is missing from a membership is known to have formed another one.
 
-    If a log shows that the node has just restarted, it is only waiting for its links.
+    If the node has just restarted, it is only waiting for its links.
     """
     nodes = (state.nodes[nodeid] for nodeid in running.intersection(body.unannounced))
-    memberships = (node.members for node in nodes if not (state.is_from_logs and node.is_starting(event.time_ns)))
+    memberships = (node.members for node in nodes if not node.is_starting(event.time_ns))
     return any(peers and set(peers).isdisjoint(body.members) for peers in memberships)
 
 

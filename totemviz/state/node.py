@@ -336,7 +336,7 @@ class NodeSnapshot(msgspec.Struct):
     """The token as this node last received or passed it in its current membership, at `last_token_ns`."""
     last_token_ns: int = -1
     hold_ended_ns: int = -1
-    """When the simulated node last sent on a token that it had been holding, or -1."""
+    """When the node last sent on a token that it had been holding, or -1."""
 
     @property
     def ring_members(self) -> tuple[int, ...]:
@@ -650,7 +650,7 @@ class NodeSnapshot(msgspec.Struct):
         if event.inferred and self.last_token is not None and body.token_seq < self.last_token.token_seq:
             self.token_deadline_ns = -1  # The newer token was captured, but knet must have discarded it.
         is_holding = self.hold_deadline_ns >= 0 and self.hold_ended_ns < self.last_token_ns
-        if is_holding and body.reason != totem.RETRANSMIT_TIMEOUT and not event.inferred:
+        if is_holding and body.reason != totem.RETRANSMIT_TIMEOUT:
             self.hold_ended_ns = event.time_ns
 
     def on_ha_lock_changed(self, event: ev.Event, body: ev.HaLockChanged) -> None:

@@ -9,7 +9,13 @@ from msgspec.structs import replace
 
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import LEFT_CLEANLY, REMOVED, NodeSnapshot
-from totemviz.state.stall_detection import STALL_NS, find_process_stall, is_token_on_slow_link, measure_token_wait_ns
+from totemviz.state.stall_detection import (
+    STALL_NS,
+    find_process_stall,
+    is_captured_token_lost,
+    is_token_on_slow_link,
+    measure_token_wait_ns,
+)
 from totemviz.state.token import TokenPosition
 from totemviz.state.votes import has_degraded_link, is_cut_off
 from totemviz.totem import effects as totem
@@ -196,6 +202,19 @@ def is_unheard_in_gather(state: ClusterState, node: NodeSnapshot, ring: RingGrou
     return any(peer.state == "GATHER" and peer.state_since_ns > node.state_since_ns for peer in peers)
 
 
+def find_unknown_answers(state: ClusterState, node: NodeSnapshot) -> set[int]:
+    """Return the peers whose join messages might have reached a gathering node, although no recording shows that.
+
+    These are the peers that are in gather too. A capture from another node rules out only the peers that are silent.
+    """
+    if state.is_simulated:
+        return set()
+    pending = (state.nodes.keys() & {*node.proc}).difference(node.failed, node.answered)
+    if state.is_from_logs or node.token_armed_ns >= 0:
+        return {peer for peer in pending if state.nodes[peer].state == "GATHER"}
+    return {peer for peer in pending if state.nodes[peer].state not in ("SILENT", "DOWN")}
+
+
 def has_removed(peer: NodeSnapshot, nodeid: int) -> bool:
     """Return whether `peer` is operational in a membership that lacks the node with the ID `nodeid`."""
     return peer.state == "OPERATIONAL" and nodeid not in peer.members
@@ -306,6 +325,8 @@ def _locate_token(state: ClusterState, group: RingGroup, now_ns: int) -> RingGro
         stalled_ns = min(stalled_ns, max(1, now_ns - seen_ns))
     elif position.status == "at" and holder.is_silent(now_ns) and holder.ring_id == witness.ring_id:
         stalled_ns = stalled_ns or now_ns - position.since_ns  # The capture might not show any node that waits.
+    elif position.status in ("at", "held") and is_captured_token_lost(state, now_ns):
+        stalled_ns = stalled_ns or now_ns - position.since_ns
     is_on_slow_link = is_token_on_slow_link(state, position, now_ns)
     is_partial = witness.state == "OPERATIONAL" and not witness.members
     return RingGroup(nodeids, status, group.witness, position, token, stalled_ns, is_on_slow_link, is_partial)

@@ -92,6 +92,12 @@ def _is_token_known_to_be_late(state: ClusterData, node: NodeSnapshot, now_ns: i
     return event.body.is_ongoing_at(now_ns) or node.token_armed_ns <= event.time_ns
 
 
+def is_captured_token_lost(state: ClusterData, now_ns: int) -> bool:
+    """Return whether a capture implies that the token is lost. knet can discard a token that was seen to arrive."""
+    body = state.silence_event.body if state.silence_event else None
+    return isinstance(body, NodeSilent) and body.silence_kind == "lost" and body.is_ongoing_at(now_ns)
+
+
 def is_token_on_slow_link(state: ClusterData, position: TokenPosition | None, now_ns: int) -> bool:
     """Return whether a simulated token has been in flight for longer than `STALL_NS`, so it is late but not stuck."""
     is_flying = state.is_simulated and position is not None and position.status == "flying"

@@ -180,6 +180,7 @@ def test_repeated_losses_in_a_capture_are_one_step() -> None:
         "packet_loss",
         "packet_loss > token_lost",
         "packet_loss > messages_resent",
+        "packet_loss > links_interrupted pve1 pve3",
     ]
 
 

@@ -150,7 +150,9 @@ class MembershipSteps:
         smaller, larger = sorted(({*body.joined}, {*body.members} - {*body.joined}), key=len)
         if len(smaller) == len(larger):
             smaller = {*(change.rejoined or body.members)} if was_interrupted else set()
-        return tuple(sorted(smaller & self._find_former_members(event, body) - {*body.left, *change.joined}))
+        # If a node returns before its removal, one step says that it left and rejoined, unless its silence has a step.
+        covered = (node for node in body.left if not self._chain.find_recent(["node_silent"], last_ns, [node]))
+        return tuple(sorted(smaller & self._find_former_members(event, body) - {*covered, *change.joined}))
 
     def _is_majority(self, body: totem.MembershipInstalled) -> bool:
         return 2 * len(body.members) > len(self._data.facts.state.nodes)

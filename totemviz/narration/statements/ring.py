@@ -13,7 +13,13 @@ from totemviz.state.cluster_facts import is_sync_stalled
 from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import group_rings, is_leave_pending, list_possibly_gathering, list_reforming_nodes
+from totemviz.state.rings import (
+    find_unknown_answers,
+    group_rings,
+    is_leave_pending,
+    list_possibly_gathering,
+    list_reforming_nodes,
+)
 from totemviz.state.stall_detection import (
     STALL_NS,
     find_process_stall,
@@ -174,8 +180,7 @@ def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> It
 
 def _find_unanswered(state: ClusterState, node: NodeSnapshot) -> set[int]:
     """Return the IDs of the nodes that a gathering node would exclude if its consensus timeout expired now."""
-    # A recording doesn't show all join messages, so any node that is also in gather counts as having answered.
-    assumed = (nodeid for nodeid, peer in state.nodes.items() if peer.state == "GATHER" and not state.is_simulated)
+    assumed = find_unknown_answers(state, node)
     return (set(node.proc) & state.nodes.keys()).difference(node.failed, node.answered, assumed)
 
 

@@ -73,6 +73,9 @@ DEFAULT_CONSENSUS_FACTOR = 1.2
 MAX_UNSEEN_NS = 3 * SECOND // 2
 """How long a node's state is still considered known after the captures stop showing the node."""
 
+MAX_JOIN_GAP_NS = 300 * MS
+"""How long a join message shows that its sender is in gather. By default, it is repeated every 50 ms in that state."""
+
 PMXCFS_BLOCK_REASON = "it sends no messages, although the node keeps passing the token"
 
 _RELOAD_PREFIX = PREFIX_SERVICES + ReloadConfig.message_id.to_bytes(4, "little")
@@ -176,7 +179,7 @@ class EventBuilder:
                     self._token_ms * MS,
                     self._quorum.handle_membership,
                 )
-                self._links[node] = LinkObserver(node, self.pending, self._token_ms)
+                self._links[node] = LinkObserver(node, self.pending, self._token_ms, self._delay_detector.is_lossy_at)
             if node not in self._announced_nodes:
                 self._announced_nodes.add(node)
                 self.pending.add(
@@ -203,7 +206,10 @@ class EventBuilder:
                     self.pending.add(max(until_ns, self._complete_until_ns), node, CaptureEnded(is_unheard=True))
                 elif node != self._capturing_node != UNKNOWN and self._observers[self._capturing_node].has_left:
                     self._end_capture(until_ns, node)
-        # A node keeps sending while it forms a membership. If it goes silent, it has failed or knet drops its messages.
+        self._expire_forming_states(now_ns)
+
+    def _expire_forming_states(self, now_ns: int) -> None:
+        """Make the state of each node unknown that has stopped sending while it was forming a membership."""
         while self._forming_deadlines and self._forming_deadlines[0][0] < now_ns:
             until_ns, node = self._forming_deadlines.popleft()
             observer = self._observers[node]
@@ -315,6 +321,7 @@ class EventBuilder:
             messages.discard_first(end)
             for observer in self._observers.values():
                 observer.abandon_visit(until_ns - MAX_VISIT_WAIT_NS - self._hold_ns)
+            self._expire_forming_states(until_ns)
             self._flush(until_ns)
         return self._complete_until_ns - self.pending.epoch_ns
 
@@ -614,8 +621,9 @@ class EventBuilder:
             for node in sorted(self._observers.keys() - {source}):  # No capture shows how the other nodes react.
                 self._end_capture(time_ns + 1, node)
         if self._observers[source].is_forming:
-            self._forming_until_ns[source] = time_ns + MAX_UNSEEN_NS
-            self._forming_deadlines.append((time_ns + MAX_UNSEEN_NS, source))
+            until_ns = time_ns + (MAX_JOIN_GAP_NS if isinstance(message, wire.Join) else MAX_UNSEEN_NS)
+            self._forming_until_ns[source] = until_ns
+            insort(self._forming_deadlines, (until_ns, source))
         if isinstance(message, wire.Join | wire.MergeDetect):
             for node, observer in self._observers.items():
                 if node != source:

@@ -5,13 +5,14 @@ arrives within the ping timeout, which is longer for a new link. A link failure 
 any link, so its event is a few tenths of a second late.
 
 One lost pong can take a link down, but tcpdump might also have dropped that one frame. A link is therefore reported as
-down only if the capture shows at least two consecutive pings without a pong.
+down only if the capture shows at least two consecutive pings without a pong, or if the token is being lost too.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from collections import defaultdict, deque
+from collections.abc import Callable
 
 import msgspec
 
@@ -74,10 +75,13 @@ class LinkObserver:
         node: The ID of the observed node.
         pending: The buffer that receives a `HostLinkChanged` event for each change.
         token_ms: The cluster's token timeout, from which the ping timeout is derived.
+        is_lossy_at: Returns whether the network is known to lose packets at a Unix time.
     """
 
-    def __init__(self, node: int, pending: PendingEventBuffer, token_ms: int) -> None:
-        self._node, self._pending = node, pending
+    def __init__(
+        self, node: int, pending: PendingEventBuffer, token_ms: int, is_lossy_at: Callable[[int], bool]
+    ) -> None:
+        self._node, self._pending, self._is_lossy_at = node, pending, is_lossy_at
         self._timeout_ns = token_ms * MS // 2
         self._links: dict[tuple[int, int], _HeartbeatState] = {}
         self._active_links: dict[int, int] = {}
@@ -177,7 +181,7 @@ class LinkObserver:
             if not (state.up or state.pongs) or state.pong_ns + self._timeout_ns >= now_ns:
                 continue
             down_ns = _compute_link_down_ns(state.pong_ns, state.backoff_start_ns, self._timeout_ns)
-            if down_ns < now_ns and self._are_two_pongs_missing(host, link):
+            if down_ns < now_ns and self._are_pongs_missing(host, link, 1 if self._is_lossy_at(now_ns) else 2):
                 state.pongs, state.backoff_start_ns, state.down_ns, state.latency_ns = 0, now_ns, now_ns, UNKNOWN
                 if self._active_links.get(host) == link:
                     del self._active_links[host]
@@ -186,8 +190,8 @@ class LinkObserver:
             elif state.pings and down_ns < now_ns and state.pings[-1][1] + self._timeout_ns < now_ns:
                 state.backoff_start_ns = now_ns  # The node was paused, and knet takes its links down when it resumes.
 
-    def _are_two_pongs_missing(self, host: int, link: int) -> bool:
-        """Return whether at least two pings went unanswered between the link's last pong and its next one.
+    def _are_pongs_missing(self, host: int, link: int, count: int) -> bool:
+        """Return whether at least `count` pings went unanswered between the link's last pong and its next one.
 
         The pings of a NIC that is down don't appear in a capture, but knet pings the host's other links just as often.
         """
@@ -195,7 +199,7 @@ class LinkObserver:
         del pongs_ns[: bisect_right(pongs_ns, last_ns)]
         next_ns = pongs_ns[0] if pongs_ns else self._previewed_until_ns
         return any(
-            bisect_right(pings_ns, next_ns - MAX_PONG_DELAY_NS) - bisect_right(pings_ns, last_ns) >= 2
+            bisect_right(pings_ns, next_ns - MAX_PONG_DELAY_NS) - bisect_right(pings_ns, last_ns) >= count
             for (peer, _), pings_ns in self._ping_times_ns.items()
             if peer == host
         )

@@ -133,7 +133,7 @@ class NodeObserver:
         self._last_join: tuple[int, tuple[int, ...], tuple[int, ...]] | None = None
         self._is_join_reported = False
         self._has_gap = False
-        """Whether the capture has had a gap since the node installed its membership."""
+        """Whether the capture has had a gap, or has missed a ring, since the node installed its membership."""
         self._token_received_ns = self._token_forwarded_ns = 0
         self._lagging_node = 0
         """The ID of the node that was missing messages according to the last token, or 0."""
@@ -526,6 +526,7 @@ class NodeObserver:
         ring = self._ring
         if ring is None or ring.seq != join.ring_seq:
             known_ring = self._facts.find_ring(self.nodeid, join.ring_seq)
+            self._has_gap |= self._has_missed_change()
             ring = known_ring or RingId(self.nodeid if alone else 0, join.ring_seq)
         number, text = (UNKNOWN, GATHER_REASON) if reason is None else (reason.value, reason.text)
         self._gathered = self._add_before(

@@ -244,6 +244,10 @@ class TokenDelayDetector:
         self._waits, self._collected_ns = [], self.silences.now_ns
         return sorted(found, key=lambda anomaly: anomaly.time_ns)
 
+    def is_lossy_at(self, time_ns: int) -> bool:
+        """Return whether `collect_anomalies` has found a lost token within one token timeout of a Unix time."""
+        return any(abs(time_ns - lost_ns) < self._token_ns for lost_ns in self._losses_ns)
+
     def _explain_waits(self, gaps: Sequence[tuple[int, int]], facts: RingFacts, epoch_ns: int) -> list[CaptureAnomaly]:
         """Return the anomalies for the waits that are neither normal holds nor the result of missing packets."""
         anomalies: dict[object, CaptureAnomaly] = {}

@@ -9,6 +9,7 @@ from collections.abc import Collection
 
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
+from totemviz.state.rings import find_unknown_answers
 from totemviz.tui.drawing.node_glyphs import format_node_set, get_short_label
 from totemviz.tui.drawing.palette import Blend, Tone
 from totemviz.tui.drawing.text import choose_label
@@ -60,7 +61,7 @@ def _draw(card: Card) -> None:
     if not has_columns:
         canvas.put_line(x, y, [(_count_agreed(state, node), Tone.TEXT)], card.right)
         return
-    if _list_unknown_answers(state, node):  # An empty column would look like a lack of agreement.
+    if find_unknown_answers(state, node):  # An empty column would look like a lack of agreement.
         canvas.put_line(x, y, [(choose_label(_describe_unknown_answers(state, node), card.right - x), Tone.DIM)])
         return
     for nodeid in columns.keys() & candidates:
@@ -97,12 +98,6 @@ def _list_candidates(node: NodeSnapshot) -> set[int]:
     return {*node.proc} - {*node.failed}
 
 
-def _list_unknown_answers(state: ClusterState, node: NodeSnapshot) -> set[int]:
-    """Return the nodes that send join messages, although a recording doesn't show that these reach `node`."""
-    gathering = {nodeid for nodeid, peer in state.nodes.items() if peer.state == "GATHER"}
-    return set() if state.is_simulated else (gathering & _list_candidates(node)) - node.answered
-
-
 def _describe_unknown_answers(state: ClusterState, node: NodeSnapshot) -> list[str]:
     """Return the wordings for an agreement that a recording shows only in part, from the longest to the shortest."""
     agreed = node.answered & _list_candidates(node)
@@ -112,7 +107,7 @@ def _describe_unknown_answers(state: ClusterState, node: NodeSnapshot) -> list[s
 
 
 def _count_agreed(state: ClusterState, node: NodeSnapshot) -> str:
-    count = "?" if _list_unknown_answers(state, node) else len(node.answered & _list_candidates(node))
+    count = "?" if find_unknown_answers(state, node) else len(node.answered & _list_candidates(node))
     return f"{count} of {len(_list_candidates(node))}"
 
 
