@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.oracle.runner import take_samples
+from tests.oracle.runs import make_run
 from tests.sim.runs import run_cluster, seconds
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.debugger.cursor import Cursor
@@ -108,7 +110,7 @@ def test_predicted_exclusions_come_true() -> None:
     [
         (30, (), "The watchdog on A is counting down, but the pause ends before the deadline."),
         (30, (do.CutLinks(at=seconds(6), nodes=(1,)),), "unless A reconnects in time."),
-        (54, (), "unless A recovers within 33 s. pmxcfs on A is paused for another 29 s, which might be too long."),
+        (54, (), "unless HA resumes within 33 s. pmxcfs on A is paused for another 29 s, which might be too long."),
         (70, (), "unless the pause ends and HA resumes within 33 s."),
     ],
 )
@@ -244,3 +246,51 @@ def test_advice_has_no_wait_if_the_qdevice_alone_restores_quorum() -> None:
     simulation = Simulation(*build_scenario(ClusterOptions(qdevice=True, seed=6864, fault=faults)))
     simulation.advance(161 * SECOND)
     assert "To restore quorum, start the QDevice." in read(Cursor(simulation.timeline), 160)
+
+
+def freeze(node: int, duration_s: int) -> do.Intervention:
+    return do.PauseProcess(at=seconds(6), node=node, duration=seconds(duration_s), process="host")
+
+
+_SWITCH = do.FailSwitch(at=seconds(6), duration=seconds(20))
+_CUT = do.CutLinks(at=seconds(7), nodes=(3,))
+_HANG = do.InjectDiskFault(at=seconds(6), node=3, fault="stuck")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("time_s", "faults", "expected"),
+    [
+        (36, [do.StallDisk(at=seconds(6), node=3, duration=seconds(30))], "but HA will probably resume in time."),
+        (26, [_CUT, do.RestoreLinks(at=seconds(25))], "but HA will probably resume in time."),
+        (22, [do.PauseProcess(at=seconds(6), node=node, duration=seconds(25)) for node in (2, 3)], "probably resume"),
+        (22, [_SWITCH, do.FlapLink(at=seconds(6), node=1, duration=seconds(12))], "The watchdog will fence"),
+        (22, [_SWITCH], "are counting down, but the network fault ends before the deadline."),
+        (22, [_SWITCH, _CUT], "The watchdog will fence A, B and C"),
+        (7, [freeze(1, 4), freeze(2, 4), freeze(3, 4)], "but the nodes will resume in time."),
+        (7, [freeze(2, 3), freeze(3, 30)], "The watchdog on B is counting down, but the pause ends"),
+        (
+            62,
+            [do.KillProcess(at=seconds(6), node=3)],
+            "unless its services start in time. It might already be too late.",
+        ),
+        (72, [_HANG], "Nothing can prevent the reset now. The disk on C hangs."),
+    ],
+)
+def test_warning_matches_the_chance_of_a_recovery(time_s: int, faults: list[do.Intervention], expected: str) -> None:
+    assert expected in read(simulate(time_s, *faults), time_s)
+
+
+def test_earlier_recovery_of_a_guest_does_not_hide_a_threat() -> None:
+    cursor = simulate(16, freeze(2, 2), do.StopClusterServices(at=seconds(15), node=2))
+    assert "of downtime" in read(cursor, 14)
+    assert "of downtime" not in read(cursor, 16)
+
+
+@pytest.mark.slow
+def test_routine_wait_for_the_disk_does_not_hide_a_guest_outage() -> None:
+    run = make_run(25, (6, "Cut the power to {node}", 3), host_model=HostModel.ARTICLE)
+    *_, sample = take_samples(run._replace(step_share=0))
+    block = [each for each in sample.list_events(ev.ProcessBlocked) if "corosync" in each.body.processes][-1]
+    sample.session.seek(block.id, block.time_ns)
+    assert "VM 130 has been down" in render_headline(sample.session.cursor.state, block.time_ns + 1)

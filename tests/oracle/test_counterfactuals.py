@@ -1,9 +1,12 @@
 """Tests the arrows and explanations by repeating a run without each of its actions.
 
 This works only for runs in which each problem has one sufficient set of causes, so it doesn't use the random runs.
+The deadline of a forecast is tested by repeating a run with a repair at the last moment.
 """
 
 from __future__ import annotations
+
+import re
 
 import pytest
 
@@ -13,6 +16,7 @@ from totemviz.analysis.causal_chain import build_causal_chain
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.analysis.history.step_graph import trace_ancestors
+from totemviz.narration.headline import render_headline
 from totemviz.units import SECOND
 
 RUNS = {
@@ -56,3 +60,24 @@ def test_a_problem_is_traced_only_to_actions_that_it_depends_on(run: Run) -> Non
         named = {cause.time_ns // SECOND for cause in trace_ancestors(step) if cause.type.role == "action"}
         explained = build_causal_chain(history.graph, step.event_id).first.time_ns // SECOND
         assert explained in named <= needed, history.describe(step)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "repair"),
+    [("Hang the disk", "Repair the disk"), ("Stop corosync", "Start {node}"), ("Isolate", "Repair all links")],
+)
+def test_a_repair_saves_a_node_as_long_as_the_headline_shows_time_to_act(fault: str, repair: str) -> None:
+    """With this seed, the HA master decides to fence the stopped node before its watchdog expires."""
+    run = make_run(82, (15, fault, 3), seed=82074)._replace(step_share=0)
+    *_, sample = take_samples(run)
+    assert sample.state.nodes[3].is_fenced
+
+    def shows_time_to_act(time_s: int) -> bool:
+        sample.session.cursor.seek_time(time_s * SECOND)
+        headline = render_headline(sample.session.cursor.state, time_s * SECOND)
+        return bool(re.search(r"will fence C [^.]* (within|immediately)", headline))
+
+    last_s = next(filter(shows_time_to_act, range(80, 40, -1)))
+    *_, sample = take_samples(run._replace(actions=run.actions + make_run(0, (last_s, repair, 3)).actions))
+    assert not sample.state.nodes[3].is_fenced

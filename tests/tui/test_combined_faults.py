@@ -215,7 +215,7 @@ def test_all_wordings_of_a_countdown_have_the_same_number() -> None:
 
 def test_headline_warns_that_quorum_can_return_too_late() -> None:
     session = simulate(59, "fail_switch duration=52s at=8s", nodes=5)
-    assert "unless they renew their HA locks within 5 to 7 s." in read_headline(session)
+    assert "unless they regain quorum in time. It might already be too late." in read_headline(session)
     session.advance(4 * SECOND)
     assert all(node.quorate for node in session.cursor.state.nodes.values())
     session.advance(15 * SECOND)
@@ -317,7 +317,9 @@ def test_the_last_second_before_an_expiry_leaves_no_time_to_act() -> None:
     session = simulate(60, "partition nodes=3 at=10s")
     (forecast,) = forecast_fencing(session.cursor.state, 60 * SECOND)
     session.advance(forecast.due_ns - 11_500 * MS - 60 * SECOND)
-    assert "will fence C in 11 s unless C renews its HA lock immediately." in read_headline(session)
+    assert "will fence C in 11 s unless C regains quorum in time. It might already be too late." in read_headline(
+        session
+    )
     session.advance(SECOND)
     assert [event.node for event, _ in find_events(session.world.timeline, ev.WatchdogExpired)] == [3]
 

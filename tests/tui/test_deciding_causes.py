@@ -466,7 +466,7 @@ def test_a_removed_node_is_not_said_to_have_quorum() -> None:
     options = ClusterOptions(nodes=5, seed=8555, host_model="article", disk=("4=sd-card",), fault=faults)
     session = Simulation(*build_scenario(options))
     session.advance(59 * SECOND)
-    assert "will fence D" in read_headline(session) and "D has quorum" not in read_headline(session)
+    assert "on D is counting down" in read_headline(session) and "D has quorum" not in read_headline(session)
 
 
 def test_a_lock_that_a_clock_jump_expires_is_not_said_to_have_expired_earlier() -> None:

@@ -66,9 +66,9 @@ def format_condition(state: ClusterState, condition: Condition, nodeids: Sequenc
     )
 
 
-def format_recovery(state: ClusterState, nodeids: Sequence[int], when: str = _IN_TIME) -> str:
+def format_recovery(state: ClusterState, nodeids: Sequence[int]) -> str:
     """Return the most general condition of a reset, such as `unless C recovers in time`."""
-    return f"unless {'they recover' if nodeids[1:] else format_nodes(state, nodeids) + ' recovers'} {when}"
+    return f"unless {'they recover' if nodeids[1:] else format_nodes(state, nodeids) + ' recovers'} {_IN_TIME}"
 
 
 def format_unless(
@@ -85,7 +85,8 @@ def format_unless(
     condition = conditions[0] if len(conditions) == 1 else _COMMON_CONDITIONS[forecasts[0].outcome]
     nodeids = [forecast.node for forecast in forecasts]
     when = _IN_TIME if now_ns is None else _format_time_to_act(forecasts, now_ns)
-    recovery = format_recovery(state, nodeids, when)
+    # The deadline is for HA, and "recovers" could be taken for the repair itself.
+    recovery = format_recovery(state, nodeids) if when == _IN_TIME else f"unless HA resumes {when}"
     # The end of the fault isn't in doubt if it is scheduled. What remains open is how long the recovery takes.
     is_scheduled = any(forecast.repair_ns >= 0 and not forecast.is_repair_late for forecast in forecasts)
     if len(forecasts) == 1 and forecasts[0].needs_network and not (is_brief or now_ns is None):
@@ -117,7 +118,7 @@ def _needs_rejoin(condition: Condition, forecasts: Sequence[Forecast]) -> bool:
 
 def _format_time_to_act(forecasts: Sequence[Forecast], now_ns: int) -> str:
     """Return a phrase such as `within 30 s` if the condition must occur before the deadline, or else `in time`."""
-    if not all(forecast.lead_ns for forecast in forecasts):
+    if not all(each.lead_ns for each in forecasts) or all(each.might_be_too_late for each in forecasts):
         return _IN_TIME
     if max(forecast.latest_ns - forecast.safe_lead_ns for forecast in forecasts) - now_ns < SECOND:
         return "immediately"

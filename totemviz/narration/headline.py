@@ -332,9 +332,10 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     if losses or repairs or split_causes:
         warnings = _shorten_forecasts(warnings, keep_local_causes=not losses)
     disarmed = [*watchdog.report_disarmed_ha(state, now_ns)]
-    if ring_problems:
+    down = [*guests.report_guests_down(state, now_ns)]
+    if ring_problems and not (down and nodes.is_routine_wait(state, ring_problems[0], now_ns)):
         return [*_order_ring_problems(state, now_ns, ring_problems, warnings, losses), *disarmed]
-    down, recovered = [*guests.report_guests_down(state, now_ns)], [*guests.report_recovered_guests(state, now_ns)]
+    recovered = [*guests.report_recovered_guests(state, now_ns)]
     is_fence_reported = any(isinstance(warning, watchdog.NodesFenced) for warning in warnings)
     inquorate = [*quorum.report_nodes_without_quorum(state, now_ns)] or [*quorum.report_half_of_nodes(state, now_ns)]
     # These statements already say which nodes have no quorum.

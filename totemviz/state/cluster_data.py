@@ -60,6 +60,7 @@ class ClusterData:
         files: The files on each node, and the user's writes that are stored or lost.
         guests: The HA-managed guests, by service ID, such as `vm:130`.
         gap_event: The latest `CaptureGap` event with a known length, or None.
+        has_manual_cut: Whether the user has cut links since the last repair. A temporary outage can hide that cut.
         has_stranded_write: Whether a recording has shown a write that didn't reach the other nodes.
         last_intervention: The latest `Intervened` event, or None if there was none.
     """
@@ -69,7 +70,7 @@ class ClusterData:
         self.event_id = -1
         self.run: ev.RunStarted | None = None
         self.is_simulated = self.is_from_logs = False
-        self.are_timeouts_assumed = False
+        self.are_timeouts_assumed = self.has_manual_cut = False
         self.missing_rules: tuple[str, ...] = ()
         self.nodes: dict[int, NodeSnapshot] = {}
         self.token = TokenPosition()

@@ -11,10 +11,11 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import NamedTuple
 
-from totemviz.ha.daemon_base import ROUND_S
+from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S
+from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.state.cluster import ClusterState
-from totemviz.state.guest_recovery import find_guest_wait
+from totemviz.state.guest_recovery import ROUND_NS, find_guest_wait, measure_fence_delay_ns
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
@@ -117,12 +118,13 @@ class Forecast(NamedTuple):
         is_inferred: Whether the deadline was calculated from a log message.
         repair_ns: The virtual time at which the condition is scheduled to occur, such as the end of a pause, or -1.
         is_repair_late: Whether that is too late to prevent the outcome.
-        is_repair_early: Whether that leaves HA enough time to prevent the outcome, and no other fault is in the way.
+        is_repair_early: Whether the fault ends or has ended in time for HA to resume, and no other fault is in the way.
         is_repair_close: Whether that is before the watchdog expires, but might not leave HA enough time to resume.
         slack_ns: How much later the reset comes if the CRM disarms its watchdog, so that the LRM's deadline applies.
         lead_ns: How long before the deadline the watchdog expires, after which the condition no longer helps, or 0.
         needs_network: Whether the condition is a repair on the node, but cut links also keep the node from quorum.
-        needs_rejoin: Whether corosync is stalled too, so the node must rejoin the membership after the repair.
+        needs_rejoin: Whether the node lacks quorum or its corosync is stalled, so the repair alone isn't enough.
+        might_be_too_late: Whether even an immediate repair might not leave HA enough time to resume.
         is_delayed_by_clock: Whether the reset comes later because the clock was set back since the last update.
     """
 
@@ -140,6 +142,7 @@ class Forecast(NamedTuple):
     lead_ns: int = 0
     needs_network: bool = False
     needs_rejoin: bool = False
+    might_be_too_late: bool = False
     is_delayed_by_clock: bool = False
 
     @property
@@ -232,9 +235,15 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
         if cause in causes or (dog.risk and (dog.is_late(now_ns) or dog.reset_ns < last_ns))
         if dog.is_counting_down or cause is not FenceCause.NO_MEMBERSHIP or not _is_in_sound_majority(state, nodeid)
     ]
-    candidates = [each for each in forecasts if state.nodes[each.node].is_frozen or each.unless is None] or forecasts
-    is_one_kind = len(candidates) == 1 or all(state.nodes[each.node].is_frozen for each in candidates)
-    early = candidates if is_one_kind and all(_is_repair_early(state, each, now_ns) for each in candidates) else []
+    frozen = [each for each in forecasts if state.nodes[each.node].is_frozen]
+    thawing = {
+        each.node for each in frozen if each.repair_ns >= 0 and not (each.is_repair_close or each.is_repair_late)
+    }
+    early = [
+        each for each in (frozen if forecasts[1:] else forecasts) if _is_repair_early(state, each, now_ns, thawing)
+    ]
+    if all(_is_recovery_expected(state, each, now_ns) for each in forecasts):
+        early = forecasts
     threats = sorted((each for each in forecasts if each not in early), key=lambda forecast: forecast.due_ns)
     return [*threats, *(each._replace(is_repair_early=True) for each in early)]
 
@@ -259,15 +268,9 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
     if cause not in _CAUSES_WITHOUT_DISARMING:
         reset = _allow_for_disarming(node, reset)
     if cause in _LOCAL_CAUSES and reset.unless is not Condition.CRM_UPDATES:
-        is_stalled = state.is_simulated and find_process_stall(node, "corosync", now_ns) is not None
-        reset = reset._replace(needs_network=_is_lrm_cut_off(state, node), needs_rejoin=is_stalled)
-    repairs_ns: dict[Condition | None, int] = {
-        Condition.PAUSE_ENDS: node.pause_end_ns,
-        Condition.DISK_RESPONDS: -1 if node.disk_fault == "stuck" else node.stalled_until_ns,
-        Condition.COROSYNC_STARTS: node.starts_ns.get("corosync", -1),
-        Condition.PMXCFS_RESTARTS: node.starts_ns.get("pmxcfs", -1),
-    }
-    repair_ns = repairs_ns.get(reset.unless, -1)
+        is_out = not node.quorate or find_process_stall(node, "corosync", now_ns) is not None
+        reset = reset._replace(needs_network=_is_lrm_cut_off(state, node), needs_rejoin=state.is_simulated and is_out)
+    repair_ns = _get_repair_ns(node, reset.unless)
     # A paused watchdog-mux can prevent the reset until the last moment. A running watchdog-mux gives up earlier.
     is_mux_paused = node.watchdog is not None and node.watchdog.state == "paused"
     can_expire = not is_mux_paused and cause not in _CAUSES_WITHOUT_COUNTDOWN
@@ -279,7 +282,30 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
         reset = reset._replace(is_delayed_by_clock=delay_ns > ROUND_S * SECOND)
     is_late = repair_ns >= max(0, reset.latest_ns - lead_ns)
     is_close = not is_late and repair_ns >= max(0, reset.due_ns - _get_repair_lead_ns(state, nodeid, repair_ns))
-    return reset._replace(repair_ns=repair_ns, is_repair_late=is_late, is_repair_close=is_close, lead_ns=lead_ns)
+    reset = reset._replace(repair_ns=repair_ns, is_repair_late=is_late, is_repair_close=is_close, lead_ns=lead_ns)
+    is_slow = reset.needs_rejoin or (state.is_simulated and cause in (FenceCause.NO_QUORUM, FenceCause.NO_PMXCFS))
+    return reset._replace(might_be_too_late=is_slow and can_expire and _is_time_short(state, reset, now_ns))
+
+
+def _get_repair_ns(node: NodeSnapshot, condition: Condition | None) -> int:
+    """Return the virtual time at which a condition is scheduled to occur on a node, or -1."""
+    repairs_ns: dict[Condition | None, int] = {
+        Condition.PAUSE_ENDS: node.pause_end_ns,
+        Condition.DISK_RESPONDS: -1 if node.disk_fault == "stuck" else node.stalled_until_ns,
+        Condition.COROSYNC_STARTS: node.starts_ns.get("corosync", -1),
+        Condition.PMXCFS_RESTARTS: node.starts_ns.get("pmxcfs", -1),
+    }
+    return repairs_ns.get(condition, -1)
+
+
+def _is_time_short(state: ClusterState, reset: Forecast, now_ns: int) -> bool:
+    """Return whether a node has less than a round of HA left, which is about as long as it needs to rejoin.
+
+    The HA master can decide to fence a missing node before its watchdog expires (`Manager.pm: next_state_started`).
+    """
+    is_decision_near = measure_fence_delay_ns(state, reset.node, now_ns) > (FENCE_DELAY_S - ROUND_S) * SECOND
+    is_decided = bool(state.nodes[reset.node].fence_requested_by)
+    return is_decision_near or is_decided or reset.get_time_to_update_ns(now_ns) < ROUND_NS
 
 
 def _get_frozen_lead_ns(node: NodeSnapshot, report: WatchdogChanged) -> int:
@@ -316,7 +342,7 @@ def _get_repair_lead_ns(state: ClusterState, nodeid: int, repair_ns: int) -> int
     node = state.nodes[nodeid]
     needed_ns = (RESET_AFTER_EXPIRY_S + ROUND_S) * SECOND
     if node.state != "OPERATIONAL" or "corosync" in node.waits:  # The node must rejoin the membership first.
-        needed_ns += sum(state.get_timeout_ms(nodeid, key) for key in ("token", "consensus")) * MS
+        needed_ns += _get_rejoin_ns(state, nodeid)
     if (
         node.watchdog is not None
         and node.watchdog.state == "paused"
@@ -329,17 +355,53 @@ def _get_repair_lead_ns(state: ClusterState, nodeid: int, repair_ns: int) -> int
     return needed_ns
 
 
-def _is_repair_early(state: ClusterState, forecast: Forecast, now_ns: int) -> bool:
+def _find_end_of_faults_ns(state: ClusterState, now_ns: int) -> int:
+    """Return when the last fault ends automatically, `now_ns` if there is none, or -1 if that can't be predicted."""
+    nodes = state.nodes.values()
+    stays_cut = any(link.cut and not state.cut_lengths_ns.get(pair) for pair, link in state.links.items())
+    # Repeated membership changes can leave pmxcfs disconnected after the NIC has stopped flapping.
+    has_flapped = any(end_ns > now_ns - FULL_COUNTDOWN_NS for end_ns in state.flapping_until_ns.values())
+    has_bad_link = stays_cut or has_flapped or state.has_manual_cut or has_degraded_link(state, {*state.nodes})
+    ends_ns = [_get_repair_ns(node, repair) for node in nodes for repair in _list_repairs(node, now_ns)]
+    if has_bad_link or -1 in ends_ns or any(node.is_frozen or "watchdog-mux" in node.waits for node in nodes):
+        return -1
+    return max([now_ns, *ends_ns, *state.switch_down_until_ns.values()])
+
+
+def _is_recovery_expected(state: ClusterState, forecast: Forecast, now_ns: int) -> bool:
+    """Return whether all faults of a simulated cluster end, or have ended, early enough for HA on a node to resume."""
+    node, ready_ns = state.nodes[forecast.node], _find_end_of_faults_ns(state, now_ns)
+    can_renew = forecast.unless and node.lrm_state in ("active", "lost_agent_lock") and not node.fence_requested_by
+    if not (state.is_simulated and can_renew) or state.missing_rules or forecast.might_be_too_late or ready_ns < 0:
+        return False
+    if ready_ns == now_ns and all(one.quorate and one.quorum_ring_id == node.ring_id for one in state.nodes.values()):
+        is_retrying = node.lrm_state == "lost_agent_lock" and node.dcdb_mode == "SYNCED"
+        return forecast.get_time_to_update_ns(now_ns) >= (IDLE_ROUND_S if is_retrying else ROUND_S) * SECOND
+    if any(write.path == "corosync.conf" for write in state.writes.values()):
+        return False  # If a node has missed that change, its corosync can exit when it rejoins.
+    return forecast.get_time_to_update_ns(ready_ns + _get_rejoin_ns(state, forecast.node)) >= ROUND_NS
+
+
+def _get_rejoin_ns(state: ClusterState, nodeid: int) -> int:
+    """Return the time that is allowed for a node to rejoin the membership."""
+    return sum(state.get_timeout_ms(nodeid, key) for key in ("token", "consensus")) * MS
+
+
+def _is_repair_early(state: ClusterState, forecast: Forecast, now_ns: int, thawing: set[int]) -> bool:
     """Return whether the cluster's only fault is scheduled to end early enough for the watchdog to get an update.
 
     A frozen node only has to resume to meet its deadline, so the faults of other nodes count only if they can cost it
-    its quorum or block its synchronization.
+    its quorum or block its synchronization. `thawing` has the IDs of the frozen nodes that resume in time.
     """
     node = state.nodes[forecast.node]
     if forecast.repair_ns < now_ns or forecast.is_repair_close or forecast.is_repair_late:
         return False
     has_bad_link = any(link.cut for link in state.links.values()) or has_degraded_link(state, {*state.nodes})
-    peers = {nodeid: each for nodeid, each in state.nodes.items() if each is not node and _list_repairs(each, now_ns)}
+    peers = {
+        nodeid: each
+        for nodeid, each in state.nodes.items()
+        if {*_list_repairs(each, now_ns)} - {Condition.PAUSE_ENDS if nodeid in thawing else Condition.DISK_CATCHES_UP}
+    }
     can_block_sync = any(each.corosync_alive and "corosync" not in each.waits for each in peers.values())
     is_independent = node.is_frozen and can_keep_quorum(state, forecast.node, peers) and not can_block_sync
     nodes = {forecast.node: node} if is_independent else state.nodes
@@ -429,7 +491,7 @@ def _is_outage_brief(state: ClusterState) -> bool:
 
 
 def forecast_fencing_after(state: ClusterState, quorum_loss: Forecast, now_ns: int) -> Forecast | None:
-    """Return the reset that follows a forecast loss of quorum, or None if the node's LRM has no armed watchdog.
+    """Return the reset that follows a forecast loss of quorum, or None if no reset is expected.
 
     The HA lock can't be renewed once a member has failed, so the deadline is already known. If only the QDevice has
     failed, the renewals continue until its vote expires, and the result is None.
@@ -447,7 +509,7 @@ def forecast_fencing_after(state: ClusterState, quorum_loss: Forecast, now_ns: i
     reset = Forecast(
         Outcome.FENCED, quorum_loss.node, reset_ns, Condition.LOCK_IS_RENEWED, lead_ns=RESET_AFTER_EXPIRY_S * SECOND
     )
-    return _allow_for_disarming(node, reset) if reset_ns >= 0 else None
+    return None if reset_ns < 0 or _is_recovery_expected(state, reset, now_ns) else _allow_for_disarming(node, reset)
 
 
 def _can_form_membership_in_time(state: ClusterState, nodes: list[NodeSnapshot], now_ns: int, due_ns: int) -> bool:

@@ -284,7 +284,9 @@ def _record_guest_creation(state: ClusterData, body: ev.Intervened) -> None:
 def _record_network_outage(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
     """Record until when a NIC flaps or a switch is down. A repair of the links doesn't stop the flapping."""
     if body.action == "heal":
-        state.switch_down_until_ns = {}
+        state.switch_down_until_ns, state.has_manual_cut = {}, False
+    elif body.action in ("partition", "partition_one_way"):
+        state.has_manual_cut = True
     elif body.action in ("flap_link", "fail_switch") and "duration" in body.arguments:
         ends_ns = state.flapping_until_ns if body.action == "flap_link" else state.switch_down_until_ns
         nodeid = body.arguments.get("node", 0)

@@ -282,6 +282,14 @@ def list_fatal_kills(node: NodeSnapshot) -> tuple[str, ...]:
     return node.killed_ha_daemons if has_expired and is_fatal else ()
 
 
+def find_fatal_fault(node: NodeSnapshot, now_ns: int) -> FenceCause | None:
+    """If a quorate node's simulated watchdog has timed out, return the fault that still blocks HA there, if any."""
+    if node.expiry_reason != "timeout" or node.is_watchdog_inferred or not node.quorate or "corosync" in node.waits:
+        return None
+    cause = _find_fence_cause(node, now_ns)
+    return cause if cause in (FenceCause.HUNG_DISK, FenceCause.NO_PMXCFS, FenceCause.PAUSED) else None
+
+
 def is_waiting_for_hung_disk(node: NodeSnapshot, now_ns: int) -> bool:
     """Return whether pmxcfs is blocked because the node's disk is unresponsive."""
     wait = node.waits.get("pmxcfs")

@@ -479,6 +479,14 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "The watchdogs on <nodes> are counting down, but the nodes will resume in time": ends_pause_before_expiry,
     "The watchdog on <nodes> is counting down, but the stall ends before the deadline": ends_stall_before_expiry,
     "The watchdog on <nodes> is counting down, but the restart ends before the deadline": ends_restart_before_expiry,
+    # `check_forecasts_come_true` checks that these nodes are spared.
+    "The watchdogs? on <nodes> <is> counting down, but HA will probably resume in time": is_update_late,
+    "The watchdogs? on <nodes> <is> counting down, but the network fault ends before the deadline": is_update_late,
+    "It might already be too late": lambda claim: (
+        not is_before_expiry(claim, claim.sample.now_ns + 11 * SECOND)
+        or claim.node.must_be_fenced
+        or not is_listed_as_online(claim)
+    ),
     "The watchdogs? on <nodes> <is> broken": lambda claim: "broken" in claim.node.watchdog_states,
     "The watchdog fenced <nodes> by resetting (?:it|them)": lambda claim: (
         claim.node.ring is None and any(e.node == claim.node.nodeid for e in claim.sample.list_events(ev.NodeFenced))

@@ -38,7 +38,7 @@ IO_ERRORS = do.InjectDiskFault(at=at(12), node=2, fault="io_error")
         (
             30.1,
             [do.FailSwitch(at=at(12), duration=at(18))],
-            "within 33 to 37 s. The network works again",
+            "resume in time. The network works again",
             "can't renew",
         ),
         (12.3, [RESTART], "corosync isn't running on A", "might be fenced"),

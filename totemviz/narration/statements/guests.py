@@ -24,6 +24,7 @@ from totemviz.state.guest_recovery import (
     was_master_reelected,
     will_wait_for_own_lock,
 )
+from totemviz.state.watchdog import read_watchdog
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -270,8 +271,12 @@ def report_recovered_guests(state: ClusterState, now_ns: int) -> Iterator[Statem
     """Yield one statement about the guests that recovered within `SHOW_RECOVERY_NS` before the virtual time `now_ns`.
 
     Only guests that were down for at least a second and now run on exactly one node count. If there are none, nothing
-    is yielded. Nothing is yielded for a recording either if a guest might still be down and no statement reports that.
+    is yielded. Nothing is yielded for a recording either if a guest might still be down and no statement reports that,
+    or for a simulation in which a watchdog gets no updates, because the good news would hide that threat.
     """
+    watchdogs = (read_watchdog(node, now_ns) for node in state.nodes.values())
+    if state.is_simulated and any(each.cause or each.risk for each in watchdogs):
+        return
     down = (guest for guest in state.guests.values() if classify_guest(guest) == "waits")
     if not state.is_simulated and any(find_guest_wait(state, guest, now_ns) is None for guest in down):
         return

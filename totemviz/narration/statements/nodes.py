@@ -12,7 +12,12 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import CLEAN_EXIT_REASONS
 from totemviz.state.node import LEFT_CLEANLY, REMOVED, NodeSnapshot
 from totemviz.state.rings import is_leave_pending, was_removed
-from totemviz.state.stall_detection import are_all_links_down, find_process_stall, is_token_lost_between_running_nodes
+from totemviz.state.stall_detection import (
+    are_all_links_down,
+    find_process_stall,
+    is_paused_or_stalled,
+    is_token_lost_between_running_nodes,
+)
 from totemviz.state.votes import (
     can_keep_quorum,
     find_lowered_expected_votes,
@@ -112,6 +117,11 @@ def is_blocked_outside_ring(state: ClusterState, nodeid: int, now_ns: int) -> bo
     if len(state.nodes) == 1 or not is_corosync_blocked(state.nodes[nodeid]):
         return False
     return was_removed(state, nodeid, now_ns) or not find_peers_with_node_as_member(state, nodeid)
+
+
+def is_routine_wait(state: ClusterState, problem: Statement, now_ns: int) -> bool:
+    """Return whether a statement is about a wait for the disk that is too brief to count as a stall."""
+    return isinstance(problem, NodeBlocked) and not is_paused_or_stalled(state.nodes[problem.node], now_ns)
 
 
 def _get_blocked_fields(state: ClusterState, nodeid: int, now_ns: int) -> tuple[int, tuple[str, ...], int, bool]:

@@ -20,6 +20,7 @@ from totemviz.state.watchdog import (
     FenceCause,
     WatchdogState,
     explain_late_update,
+    find_fatal_fault,
     list_fatal_kills,
     list_paused_ha_daemons,
     read_watchdog,
@@ -213,6 +214,8 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
             if cause is FenceCause.NEXT_ROUND and was_removed(state, forecast.node, now_ns):
                 cause = FenceCause.UNKNOWN  # The node only believes that it still has quorum.
             by_cause[cause] = tuple(sorted((*by_cause.get(cause, ()), forecast.node)))
+        if len(group) == 1 and (fault := find_fatal_fault(state.nodes[group[0].node], now_ns)):
+            by_cause[fault] = (group[0].node,)  # Otherwise, the next statement would seem to explain the reset.
         is_vague = {*by_cause} <= {FenceCause.UNKNOWN, FenceCause.CRM_LATE}
         is_unexplained = has_ring_problem and state.is_simulated and is_vague
         is_brief = is_crowded or is_unexplained or (group[0].unless in _FINAL_CONDITIONS and group != tuple(forecasts))
