@@ -83,6 +83,7 @@ def get_membership_change_s(history: LogHistory) -> float:
 
 
 WindowName: TypeAlias = Literal[
+    "instant",
     "same_moment",
     "reaction",
     "settling",
@@ -97,6 +98,7 @@ WindowName: TypeAlias = Literal[
 ]
 """The name by which `kinds/*.toml` refers to a window."""
 _FIXED_WINDOWS_S = {
+    "instant": 0,
     "same_moment": SAME_MOMENT_S,
     "reaction": REACTION_S,
     "settling": SETTLING_S,

@@ -70,6 +70,8 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
             onset = episodes.find_onset(node, outage.since_ns, outage.evidence[0].time_ns)
             onset = onset or _find_later_onset(episodes, outage, node)
         onset = _find_power_off_after_exit(episodes, outage, node) or onset
+        if onset is not None and isinstance(onset.body, DaemonExited) and onset.body.undated_ns:
+            onset = None  # It has the time of the restart, which can be long after the failure.
         if outage.cause is OutageCause.CRASHED:
             kills = select_draft_events_between(
                 episodes.by_kind["guest_killed"],
@@ -87,12 +89,20 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
             time_ns = outage.evidence[0].time_ns if is_late else time_ns
             events.add_at(time_ns, position + 0.1, node, ev.GuestStopped(outage.guest, reason, is_late)).cause = onset
         _link_recoveries(episodes, outage, recoveries, onset)
-        target = events.find_node_id(outage.node)
-        starts = events.find_stated(outage.evidence, ev.GuestStarted)
-        if outage.until_ns != NO_TIME and target != ev.UNKNOWN and not starts:
-            starts = [events.add_at(outage.until_ns, len(events.drafts), target, ev.GuestStarted(outage.guest))]
+        starts = events.find_stated(outage.evidence, ev.GuestStarted) or _add_assignment(events, outage)
         for start in starts if outage.cause is OutageCause.NODE else ():
             start.cause = _find_cause_of_restart(events, outage, start, boots)
+
+
+def _add_assignment(events: LogEvents, outage: GuestOutage) -> list[DraftEvent]:
+    """End an outage whose end only the HA master has logged. Return the inferred start, if its node is known."""
+    if outage.until_ns == NO_TIME:
+        return []
+    place = outage.until_ns, len(events.drafts)
+    if (target := events.find_node_id(outage.node)) != ev.UNKNOWN:
+        return [events.add_at(*place, target, ev.GuestStarted(outage.guest))]
+    events.add_at(*place, ev.WORLD, ev.GuestStopped(outage.guest, "recoverable"))
+    return []
 
 
 def _add_undated_recoveries(events: LogEvents) -> None:

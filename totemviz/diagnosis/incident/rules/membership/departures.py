@@ -25,10 +25,12 @@ from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
+from totemviz.totem.states import GatherReason
 from totemviz.trace.events import STALLED
 from totemviz.units import MS, SECOND
 
 _SILENCE_SIGNS = (*catalog.TOKEN_LATE, *TOKEN_LOSS_MESSAGES, *catalog.LINK_DOWN)
+_CONSENSUS_TIMEOUTS = (GatherReason.CONSENSUS_TIMEOUT.value, GatherReason.CONSENSUS_EXPIRED.value)
 
 
 def find_clean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> frozenset[str]:
@@ -47,11 +49,14 @@ def find_clean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> 
     # The log might end, or have been filtered, so that it lacks the line about missing leave messages.
     signs = host.select(*catalog.SHUT_DOWN_BY_ADMIN, *catalog.LINK_DOWN)  # Links fail after a clean departure.
     has_sign = signs.has_any_within(ring.time_ns, SAME_MOMENT_S / 2, REACTION_S)
+    # The next change, or this node's own stop, can interrupt the synchronization.
+    ends = host.select(*catalog.SYNC_COMPLETED, *catalog.EXITS_NORMALLY).find_within(ring.time_ns, 0, SAME_MOMENT_S / 2)
+    has_end = ring.completed or any(end.follows(ring.entries[-1]) for end in ends)
     were_stopped = all(was_stopped(history, node, ring) for node in ring.gone)
-    is_filtered = not (ring.completed or has_sign or were_stopped) and ring.quorate is None
+    is_filtered = not (has_end or has_sign or were_stopped) and ring.quorate is None
     ends_here = is_filtered or (ring.entries[-1].template in catalog.NEW_RING and host.entries[-1] is ring.entries[-1])
     late_s = 2 * get_failure_detection_s(history)
-    if ring.completed and (previous := host.rings.find_last_before(ring.time_ns - SECOND)) and previous.unannounced:
+    if has_end and (previous := host.rings.find_last_before(ring.time_ns - SECOND)) and previous.unannounced:
         late_s = min(late_s, (ring.time_ns - previous.time_ns) / SECOND)  # That failure explains the earlier warnings.
     late = host.select(*catalog.TOKEN_LATE, *TOKEN_LOSS_MESSAGES).has_any_within(ring.time_ns, late_s, 0)
     # Several nodes don't shut down at exactly the same moment.
@@ -144,8 +149,10 @@ def is_immediate(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
     if first is None or first.time_ns > ring.time_ns:  # A full log of corosync 3 would warn about a missing token.
         start = host.select(*catalog.COROSYNC_STARTS).find_last_before(ring.time_ns)
         is_full = start is not None and start.values and start.values[0].startswith("3.") and ring.completed
-        return bool(is_full) and not lines.has_any_within(ring.time_ns, 2 * get_failure_detection_s(history), 0)
+        would_warn = is_full and (history.conf is None or history.conf.totem.token_warning_percent > 0)
+        return bool(would_warn) and not lines.has_any_within(ring.time_ns, 2 * get_failure_detection_s(history), 0)
     is_prompt = first.template in catalog.GATHER and ring.time_ns - first.time_ns < SECOND
+    is_prompt = is_prompt and parse_number(first.values[0]) not in _CONSENSUS_TIMEOUTS
     return is_prompt and not _follows_token_loss(history, host, ring)
 
 
