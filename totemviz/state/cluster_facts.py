@@ -129,7 +129,7 @@ def _is_starting(state: ClusterState, rings: list[RingGroup], missing: tuple[int
     has_quorum = (state.is_simulated or state.is_from_logs) and any(state.nodes[ring.witness].quorate for ring in rings)
     if has_quorum and any(state.nodes[nodeid].state == ("DOWN" if state.is_simulated else "") for nodeid in missing):
         return False
-    return any(node.is_starting(now_ns) for node in state.nodes.values())
+    return any(node.is_starting(now_ns) for node in state.nodes.values() if node.state or not state.is_from_logs)
 
 
 def _describe_startup(state: ClusterState) -> Fact:

@@ -78,6 +78,7 @@ def _forget_absences(state: ClusterData, witness: NodeSnapshot, time_ns: int, se
         if peer.is_inferred and peer.state_text in (REMOVED, LEFT_CLEANLY, "gone"):
             peer.unseen_absence = "" if peer.state else peer.state_text, peer.state_since_ns, peer.silence
             end_silence(state, peer, time_ns)
+            forget_corosync(state, peer)
             forget_membership(state, peer, time_ns)
 
 
@@ -127,7 +128,9 @@ def forget_host(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
 
 
 def apply_logged_silence(state: ClusterData, node: NodeSnapshot, time_ns: int, kind: ev.SilenceKind) -> None:
-    """Forget that a silent node runs pmxcfs, and what its log has implied, because the host might have failed."""
+    """Forget what runs on a silent node, and what its log has implied, because the host might have failed."""
+    if kind in ("gone", "missed"):
+        forget_guests(state, node.info.nodeid)
     if kind != "cut off":
         node.pmxcfs_alive = node.has_pmxcfs_traffic = False
         forget_witnessed(state, node, time_ns)
@@ -383,6 +386,8 @@ def _infer_member(state: ClusterData, event: ev.Event, body: MembershipInstalled
         return
     if peer.is_powered_off:
         forget_host(state, peer, event.time_ns)
+    if body.joined or body.left:
+        peer.repeat_interval_ns = 0
     if peer.info.nodeid in body.joined:
         peer.dcdb_mode = peer.pmxcfs_exit = ""
     peer.is_inferred = peer.corosync_alive = True

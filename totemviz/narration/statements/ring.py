@@ -394,10 +394,12 @@ class MembershipLogged(RoutineActivityStatement, frozen=True):
     Attributes:
         members: The IDs of its nodes.
         others: The IDs of the nodes that are in other memberships.
+        is_implied: Whether only a later change shows this membership.
     """
 
     members: tuple[int, ...]
     others: tuple[int, ...] = ()
+    is_implied: bool = False
 
 
 def report_logged_membership(state: ClusterState, *, is_brief: bool = False) -> Iterator[Statement]:
@@ -411,7 +413,7 @@ def report_logged_membership(state: ClusterState, *, is_brief: bool = False) -> 
         members = max(nodes, key=lambda node: node.state_since_ns).members
         others = tuple(node.info.nodeid for node in nodes if node.info.nodeid not in members)
         if not (others and is_brief):
-            yield MembershipLogged(members, others)
+            yield MembershipLogged(members, others, all(node.ring_id is None for node in nodes))
 
 
 class TokenCirculating(RoutineActivityStatement, frozen=True):

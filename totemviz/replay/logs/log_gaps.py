@@ -1,7 +1,7 @@
 """Detection of the places where lines must be missing from a log.
 
 A healthy node logs nothing for days, so a pause alone proves nothing. Lines are missing if a state outlasts its
-deadline, if a membership change doesn't start from the previous membership, or if corosync starts twice in a row.
+deadline, if a membership change doesn't start from the previous membership, or if a daemon starts twice in a row.
 They are also missing if pmxcfs on another node stops listing a node, and no log shows what happened to that node,
 or if pmxcfs lists a node again although that node's own log ends while it is in another partition.
 Finally, they are missing if a log ends while corosync stops, or before a link comes up at its other end.
@@ -16,7 +16,8 @@ from itertools import pairwise
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, RESET_AFTER_EXPIRY_S
-from totemviz.logcatalog.matcher import COROSYNC
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS
+from totemviz.pmxcfs.effects import PmxcfsExited
 from totemviz.replay.logs.events_from_lines import UNLOGGED_RING, DraftEvent, LogEvents
 from totemviz.replay.logs.group_departures import (
     GroupDeparture,
@@ -54,6 +55,7 @@ def find_log_gaps(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iter
         deadlines_ns = (*_iter_missed_deadlines(own, drafts[-1], max_forming_ns), *_iter_missed_boots(own, drafts[-1]))
         deadlines_ns += (*_iter_unwitnessed_hangs(own, is_only_log=witnesses == {node}),)
         deadlines_ns += (*_iter_unwitnessed_exits(own if witnesses == {node} else []),)
+        deadlines_ns += (*_iter_unlogged_pmxcfs_exits([] if node in witnesses else own),)
         # If the logs have memberships, those outdate the reports about links.
         deadlines_ns += (*(_iter_unfinished_stop(own) if witnesses else _iter_missed_links(own, by_node)),)
         for time_ns in {*deadlines_ns, *_iter_missed_changes(own), *_iter_missed_lock_loss(own, drafts[-1])}:
@@ -208,6 +210,17 @@ def _iter_unwitnessed_exits(own: list[DraftEvent]) -> Iterator[int]:
     for change, following in pairwise(changes):
         if isinstance(change.body, ev.ProblemReported) and isinstance(following.body, _RESTARTS):
             yield change.time_ns - 1
+
+
+def _iter_unlogged_pmxcfs_exits(own: list[DraftEvent]) -> Iterator[int]:
+    """Yield the start of each pause that ends with an unexplained start of pmxcfs. The node might have been down."""
+    is_reporting = False
+    for draft, following in pairwise(own):
+        if isinstance(draft.body, (QuorumChanged, PmxcfsExited, ev.ProblemReported, *_RESTARTS)):
+            is_reporting = isinstance(draft.body, QuorumChanged)
+        is_start = isinstance(following.body, ev.ProcessStarted) and following.body.process == PMXCFS
+        if is_reporting and is_start and following.time_ns > draft.time_ns + SECOND:
+            yield draft.time_ns + SECOND
 
 
 def _is_temporary(body: ev.Body) -> bool:
