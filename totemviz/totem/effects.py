@@ -173,6 +173,7 @@ class Log(Observation, frozen=True, gc=False, tag="log", omit_defaults=True):
     `token_wait_ns` is the wait that a token warning in a recorded log states, or None for any other message.
     `does_wait_continue` is true if later lines show that the wait lasted beyond this line.
     `has_whole_seconds` is true if the timestamp in a recorded log has no fraction of a second.
+    If the message stands for a series of retransmit lists, `later_requests` more requests follow within `series_ns`.
     """
 
     level: LogLevel
@@ -181,6 +182,8 @@ class Log(Observation, frozen=True, gc=False, tag="log", omit_defaults=True):
     token_wait_ns: int | None = None
     does_wait_continue: bool = False
     has_whole_seconds: bool = False
+    later_requests: int = 0
+    series_ns: int = 0
 
 
 # Observations: the four stages of a token visit in order, followed by membership and message events

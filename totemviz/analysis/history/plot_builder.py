@@ -166,10 +166,12 @@ class PlotBuilder:
             waits.restart(node, sent_ns)
 
     def _on_line_logged(self, event: ev.Event, body: totem.Log) -> None:
-        """Record the wait that a token warning states.
+        """Record the wait that a token warning states, or the requests in a series of retransmit lists.
 
         A warning after the timeout can be due to a pause instead, unless the node has warned about that wait before.
         """
+        if body.later_requests:
+            self._data.messages_resent.spread(event.time_ns, body.series_ns, body.later_requests)
         if event.inferred or not (waited_ns := body.token_wait_ns):
             return
         is_repeated = self._warned_ns.get(event.node, -1) > event.time_ns - waited_ns
@@ -245,7 +247,7 @@ class PlotBuilder:
         if not (count := self._count_recorded_retransmits(event, body)):
             return  # This is almost every token visit.
         chain, is_logged = self._data.chain, not event.inferred
-        self._data.messages_resent.add(event.time_ns, count)
+        self._data.messages_resent.spread(event.time_ns, 0, count)  # Another node's series can extend past this time.
         causes = [cause for cause in chain.find_causes(event, max_steps=1) if cause.kind.startswith("finding:")]
         if causes or event.time_ns >= self._settled_ns:
             step = chain.add("messages_resent", event, causes=causes)

@@ -365,12 +365,14 @@ class StepBuilder:
     # Hosts and processes
 
     def _on_problem_reported(self, event: ev.Event, body: ev.ProblemReported) -> None:
-        step = self._chain.add_on_node(f"finding:{body.finding}", event)
+        kind, subject, verb = f"finding:{body.finding}", _to_template(body.subject), _to_template(body.summary)
+        if (latest := self._chain.get_latest(kind)) is not None and latest.type.verb != verb:
+            self._chain.close(kind)  # The words of a shared card must be true for all of its nodes.
+        step = self._chain.add_on_node(kind, event)
         if body.guest:
             step.add_guest(event, body.guest)
         role, weight = (StepRole.WARNING, 4) if body.is_harmless else (StepRole.PROBLEM, 7)
         role = _FINDING_ROLES.get(body.finding, role)
-        subject, verb = _to_template(body.subject), _to_template(body.summary)
         step.custom_type = StepType(subject, verb, role, weight, body.lane, also_about=body.also_about)
         if body.finding == MIGHT_RUN_TWICE_FINDING:
             step.custom_type = msgspec.structs.replace(STEP_TYPES["guest_duplicated"], verb=verb)

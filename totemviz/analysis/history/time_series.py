@@ -13,6 +13,7 @@ RESOLUTION_NS = 10 * MS
 """Samples that are closer together than this are merged, which limits the memory for a busy ring."""
 
 _BLOCK_BITS, _LEVEL_COUNT = 6, 3
+_SPREAD_STEP_NS = 100 * MS
 
 
 class PeakSeries:
@@ -169,6 +170,17 @@ class CountSeries:
         else:
             self._times_ns.append(time_ns)
             self._totals.append(self._totals[-1] + count)
+
+    def spread(self, start_ns: int, duration_ns: int, count: int) -> None:
+        """Add `count` occurrences evenly over a period. Unlike with `add`, the series can have later samples."""
+        parts = max(1, min(count, duration_ns // _SPREAD_STEP_NS))
+        samples = [(start_ns + duration_ns * (part + 1) // parts, (count + part) // parts) for part in range(parts)]
+        while self._times_ns and self._times_ns[-1] > start_ns:
+            samples.append((self._times_ns.pop(), self._totals.pop() - self._totals[-1]))
+        if self._rate_count > len(self._times_ns):
+            self._rates, self._rate_count = PeakSeries(), 0
+        for sample in sorted(samples):
+            self.add(*sample)
 
     def get_count(self, start_ns: int, end_ns: int) -> int:
         """Return the number of occurrences from the virtual time `start_ns` up to but excluding `end_ns`.

@@ -11,6 +11,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from msgspec.structs import replace
+
 from totemviz.corosync.effects import ConfigReloaded, DaemonExited, QuorumChanged, SyncCompleted
 from totemviz.ha.daemon_base import LOCK_RETRY_TIMEOUT_S
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S
@@ -240,7 +242,9 @@ def _to_log_event(entry: LogEntry) -> Log:
     wait_ns = round(parse_number(entry.values[0]) * MS) if entry.template in catalog.TOKEN_LATE else None
     level, is_whole = _LEVELS.get(entry.level, LogLevel.NOTICE), bool(_WHOLE_SECONDS.search(entry.stamp))
     text = f"{entry.text} (and {format_count(entry.count - 1, 'similar line')})" if entry.count > 1 else entry.text
-    return Log(level, _name_writer(entry), text, wait_ns, has_whole_seconds=is_whole)
+    requests, series_ns = entry.later_requests, entry.until_ns - entry.time_ns + (SECOND if is_whole else 0)
+    line = Log(level, _name_writer(entry), text, wait_ns, has_whole_seconds=is_whole)
+    return replace(line, later_requests=requests, series_ns=series_ns) if requests else line
 
 
 def _name_writer(entry: LogEntry) -> str:

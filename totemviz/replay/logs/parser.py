@@ -97,6 +97,7 @@ class LogEntry(msgspec.Struct, gc=False):
         stamp: The timestamp as it was written.
         channel: How the line reached the log, such as `syslog`, `file`, or `stderr`.
         count: The number of lines in the series.
+        later_requests: For a series of retransmit lists, the number of requests in the lines after the first one.
         is_truncated: Whether the end of the line is missing.
     """
 
@@ -115,6 +116,7 @@ class LogEntry(msgspec.Struct, gc=False):
     stamp: str
     channel: str
     count: int = 1
+    later_requests: int = 0
     is_truncated: bool = False
     is_node_assumed: bool = False
     """Whether the line has no timestamp, and gets its node only from the other lines or the name of its file."""
@@ -549,6 +551,7 @@ class LogFileParser:
             and not self._starts_retransmit_series(entry, latest)
         ):
             latest.count += entry.count
+            latest.later_requests += len(entry.values[0].split()) if entry.template in catalog.RETRANSMIT else 0
             latest.until_ns = max(latest.until_ns, entry.time_ns)
             return True
         self._latest[key] = entry
