@@ -1,14 +1,21 @@
 """Tests that a subset of a recording's logs leads to no statement that the whole recording contradicts."""
 
+import re
+from pathlib import Path
+
 import pytest
 
 from tests.diagnosis.incident.test_claims import render
 from tests.diagnosis.incident.test_timeline_events import open_files
-from tests.replay.recordings import TRACES, needs_lab_recordings
+from tests.interop.qdevice_recorder import build_conf
+from tests.replay.read_back_subsets import Replay, check_recording, find_contradictions, read_lines
+from tests.replay.recordings import SHIPPED, TRACES, list_logged_recordings, needs_lab_recordings
 from tests.replay.test_boxes_and_lanes import show_boxes
 from tests.replay.test_log_claims import ERROR_CLEARED, EXPIRY, diagnose, list_statuses, read_history, replay
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
+from totemviz.corosync.conf import parse
+from totemviz.diagnosis.incident.rules.membership.departures import is_immediate
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.report import render_text
 from totemviz.replay.logs.to_timeline import find_first_anomaly
@@ -17,6 +24,7 @@ from totemviz.state.cluster_facts import MEMBERSHIP_KEY
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.totem.effects import Log
 from totemviz.trace.events import NodePoweredOff
+from totemviz.units import SECOND
 
 START = "pve3 corosync[{}]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up"
 JOIN = "pve3 corosync[{}]: [TOTEM ] A new membership (1.{}) was formed. Members joined: 1 2"
@@ -474,3 +482,159 @@ def test_stopped_node_is_not_listed_again_under_its_id() -> None:
     synced = "00:20 pve3 corosync[5]: [MAIN  ] Completed service synchronization, ready to provide service."
     diagnosis = diagnose(*SIGNALED[:3], *peer, synced, SIGNALED[2].replace("00:20 pve1", "00:21 pve3"))
     assert "corosync on pve1 and pve3 was stopped cleanly" in summarize_incident(diagnosis)
+
+
+SYNCED = "pve1 corosync[5]: [MAIN  ] Completed service synchronization, ready to provide service."
+
+
+def list_cards(*lines: str) -> list[str]:
+    history = read_history(*lines)
+    return [" ".join(history.describe(step)) for step in history.steps]
+
+
+@pytest.mark.parametrize("rest", [[EXIT], [f"00:50 pve1 {RING.format('1.11', 'left: 2')}", f"00:50 {SYNCED}"]])
+def test_departure_is_clean_although_its_synchronization_is_interrupted(rest: list[str]) -> None:
+    cards = list_cards(*FORMED, f"00:50 pve1 {RING.format('1.d', 'left: 3')}", *rest)
+    assert "3 left (probably cleanly)" in " ".join(cards)
+
+
+def test_later_stuck_list_does_not_explain_a_failure_to_receive() -> None:
+    lists = (f"00:{11 + number // 5} pve1 corosync[5]: [TOTEM ] Retransmit List: c" for number in range(40))
+    first, *later = read_history("00:10 pve1 corosync[5]: [TOTEM ] FAILED TO RECEIVE", *lists).steps
+    assert first.kind == "finding:failed_to_receive"
+    assert "finding:message_never_arrived" in [step.kind for step in later]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_fractions", [False, True])
+def test_long_storm_of_retransmits_keeps_its_rate(has_fractions: bool) -> None:
+    times = (f"00:{number // 100:02}" + f".{number % 100:02}" * has_fractions for number in range(5000))
+    lines = (
+        f"{time} pve{node} corosync[5]: [TOTEM ] Retransmit List: a {number:x}"
+        for number, time in enumerate(times)
+        for node in ((1,) if number % 10 else (1, 2))
+    )
+    series = read_history(*lines).data.messages_resent
+    rates = [series.get_peak(time_s * SECOND, (time_s + 2) * SECOND) for time_s in range(2, 48)]
+    assert rates == pytest.approx([220] * len(rates), rel=0.15)
+
+
+@pytest.mark.parametrize("percent", [0, 75])
+def test_lack_of_token_warnings_counts_only_if_they_are_enabled(percent: int) -> None:
+    history = diagnose(f"00:00 {START.format(5).replace('pve3', 'pve1')}", *WITHOUT_3, f"00:30 {SYNCED}").history
+    history.conf = parse(build_conf(2, "ffsplit").replace("totem {", f"totem {{\ntoken_warning: {percent}"), "")
+    assert is_immediate(history, history.hosts[0], history.hosts[0].rings[-1]) == bool(percent)
+
+
+def test_removal_after_a_consensus_timeout_is_unexpected() -> None:
+    gather = "00:30 pve1 corosync[5]: [TOTEM ] entering GATHER state from 0(consensus timeout)."
+    assert "unexpectedly" in summarize_incident(diagnose(gather, *form("00:30", "1 2", "left: 3")))
+
+
+def test_findings_with_different_words_do_not_share_a_card() -> None:
+    line = "00:{0} pve{1} pmxcfs[{1}]: [dcdb] notice: members: {2}".format
+    full = (line("00", node, "1/1, 2/2, 3/3") for node in (2, 3))
+    cards = list_cards(*full, line(20, 2, "2/2, 3/3"), line(20, 3, "2/2, 3/3"), line(21, 3, "3/3"))
+    assert cards == ["pve2 pmxcfs loses node 1", "pve3 pmxcfs loses pve2"]
+
+
+def test_guest_of_a_silent_node_is_not_shown_as_running() -> None:
+    timeline = replay(*FORMED, *form("00:01", "1 2 3", node=3), GUEST_STARTED.replace("pve1", "pve3"), *WITHOUT_3[4:])
+    assert not fold(timeline).guests["vm:100"].runs_on
+
+
+@needs_lab_recordings
+def test_guest_does_not_run_until_the_restart_that_reveals_a_power_loss() -> None:
+    assert not fold(open_subset("b-power-cut-reboot", "pve3*.log").timeline, 50 * SECOND).guests["vm:102"].runs_on
+
+
+def test_guest_does_not_stay_down_after_a_move_to_a_node_without_a_log() -> None:
+    lines = (
+        f"00:00 {CRM} starting service ct:103 on node 'pve3' failed, relocating service.",
+        f"00:00 {CRM} relocate service 'ct:103' to node 'pve2'",
+        f"00:20 {CRM} service 'ct:103': state changed from 'relocate' to 'started'  (node = pve2)",
+    )
+    assert list_statuses(FactKey("ct:103", Component.GUEST), *lines)[-1] == (20, Status.MAYBE_DOWN)
+
+
+def test_implied_membership_is_not_said_to_be_logged() -> None:
+    timeline = open_files(*sorted((SHIPPED / "hung-disk").glob("*.log"))).timeline
+    assert "The inferred membership has 3 nodes" in draw_cluster(timeline, 45)
+    assert "The last membership logged so far has 2 nodes" in draw_cluster(timeline, 80)
+
+
+def test_cluster_does_not_start_again_at_a_gap_in_the_log() -> None:
+    start = START.replace("pve3", "pve1")
+    statuses = list_statuses(MEMBERSHIP_KEY, f"00:00 {start.format(5)}", *FORMED, f"00:50 {start.format(5)}")
+    assert (2, Status.UNKNOWN) in statuses
+
+
+def test_old_link_report_does_not_revive_a_node_that_left() -> None:
+    own = *form("00:01", "1 2 3", node=3), "00:02 pve3 corosync[5]: [KNET  ] rx: host: 2 link: 0 is up"
+    departure = f"00:30 pve1 {RING.format('1.10030', 'left: 3')}", f"00:30 {SYNCED}"
+    lines = *FORMED, *own, *form("00:10", "1 2 3"), *departure, EXIT
+    assert list_statuses(FactKey(3, Component.COROSYNC), *lines)[-1] == (50, Status.UNKNOWN)
+
+
+def test_change_in_another_log_ends_the_repeats_of_a_membership() -> None:
+    repeats = (line for second in (10, 12, 14) for line in form(f"00:{second}", "1 2 3", node=2))
+    assert not fold(replay(*FORMED, *repeats, *form("00:30", "1 2", "left: 3"))).nodes[2].repeat_interval_ns
+
+
+def test_successful_request_for_the_quorum_status_is_no_error() -> None:
+    assert not diagnose(*WITHOUT_3, "00:30 pve1 corosync[5]: [VOTEQ ] getinfo response error: 1").unexplained_lines
+
+
+def test_new_pmxcfs_process_outdates_the_reports_of_the_old_one() -> None:
+    line = "pve1 pmxcfs[{}]: [status] notice: node {} quorum"
+    lines = f"00:00 {line.format(6, 'lost')}", f"02:00 {line.format(7, 'has')}"
+    assert (1, Status.UNKNOWN) in list_statuses(FactKey(1, Component.COROSYNC), *lines)
+
+
+# The automatic comparison of subsets with whole recordings
+
+QUICK_RECORDINGS = ("catch-up", "corosync-paused", "hung-disk", "partition", "power-loss")
+KNOWN_CONTRADICTIONS = {
+    # The lab logs no migration tasks, so only the log of the master, pve1, shows that a guest leaves a node.
+    "i-commands": r"pve[23].*: fact runs on of (vm:102.* at 01:14:03|ct:103.* at 01:15:43)",
+    # Nothing dates the power loss in pve3's own log, and the HA master notices it only after 17 s.
+    "b-power-cut-reboot": r"(pve3 until .*|.* ha): fact runs on .* at 01:06:16",
+    # pve3 logs that it missed the leave message of pve1, which only pve2 received.
+    "e-partition": r".*pve3.*: card removed of 1 at 21:56:01",
+    # The clock of pve5 is slow, and only the lines of corosync allow a correction.
+    "l-late-nodes-slow-clock": r".* pve5 pmxcfs: ",
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("recording", list_logged_recordings(), ids=lambda path: path.name)
+def test_whole_recording_does_not_contradict_its_subsets(recording: Path, exhaustive: bool) -> None:
+    if not (exhaustive or recording.name in QUICK_RECORDINGS):
+        pytest.skip("set TOTEMVIZ_SEARCH=deep to check all recordings")
+    known = KNOWN_CONTRADICTIONS.get(recording.name)
+    assert [text for text in check_recording(recording) if not (known and re.match(known, text))] == []
+
+
+@pytest.mark.parametrize(
+    ("recording", "old", "new", "expected"),
+    [
+        ("hung-disk", "embers[2]: 1 2", "embers[2]: 1 3", "fact members of 1"),
+        (
+            "catch-up",
+            "[QUORUM] Members[2]: 1 2",
+            "[TOTEM ] Failed to receive the leave message. failed: 3",
+            "card removed",
+        ),
+    ],
+)
+def test_comparison_notices_a_falsified_log(recording: str, old: str, new: str, expected: str) -> None:
+    lines = read_lines(SHIPPED / recording)
+    falsified = [line._replace(text=line.text.replace(old, new)) for line in lines if line.node == "pve1"]
+    assert expected in " ".join(find_contradictions(Replay(falsified), Replay(lines)))
+
+
+def test_comparison_notices_a_false_arrow() -> None:
+    part, whole = (Replay(read_lines(SHIPPED / "power-loss")) for _ in range(2))
+    steps = {step.kind: step for step in part.history.steps}
+    steps["removed"].causes = [steps["corosync_restarted"]]
+    assert find_contradictions(part, whole) == ["arrow from corosync_restarted to removed at 18:53:22"]
