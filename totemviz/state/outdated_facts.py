@@ -265,9 +265,7 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
         node.quorate = None  # corosync reports a loss of quorum only at the end of the synchronization.
     node.are_members_assumed = state.is_from_logs and event.inferred
     is_logged = state.is_from_logs and not event.inferred
-    is_repeated = is_logged and node.state == "OPERATIONAL" and node.logged_ring_id and not (body.joined or body.left)
-    is_explained = any(peer.state == "GATHER" for nodeid, peer in state.nodes.items() if nodeid in body.members)
-    node.repeat_interval_ns = event.time_ns - node.state_since_ns if is_repeated and not is_explained else 0
+    node.repeat_interval_ns = _measure_repeat_interval_ns(state, event, body) if is_logged else 0
     _note_interrupted_sync(node, body, is_logged=is_logged)
     if is_logged:
         _update_absences(state, event, body)
@@ -300,6 +298,18 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
         is_outdated = link is not None and link.cut and (is_new_pair or {source, target} in proven)
         if is_outdated or (source in body.joined) != (target in body.joined):
             _forget_failed_links(state, source, target)
+
+
+def _measure_repeat_interval_ns(state: ClusterData, event: ev.Event, body: MembershipInstalled) -> int:
+    """Return the time since a node's previous membership if a logged one repeats it without a visible reason, or 0."""
+    node = state.nodes[event.node]
+    if node.state != "OPERATIONAL" or not node.logged_ring_id or body.joined or body.left:
+        return 0
+    if node.ring_id == body.ring_id:  # A peer has logged this membership first.
+        reporters = (peer for peer in state.nodes.values() if peer.logged_ring_id == body.ring_id)
+        return next((peer.repeat_interval_ns for peer in reporters), 0)
+    is_explained = any(peer.state == "GATHER" for nodeid, peer in state.nodes.items() if nodeid in body.members)
+    return 0 if is_explained else event.time_ns - node.state_since_ns
 
 
 def _note_interrupted_sync(node: NodeSnapshot, body: MembershipInstalled, *, is_logged: bool) -> None:

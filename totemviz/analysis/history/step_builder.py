@@ -449,7 +449,8 @@ class StepBuilder:
         self._memberships.forget_process(event.node)
         if body.reason not in CLEAN_EXIT_REASONS:
             step = self._chain.add_on_node("corosync_restarted" if body.undated_ns else "corosync_exited", event)
-            if body.undated_ns and step.event_id == event.id and event.inferred:  # A log can omit the boot too.
+            boots = self._chain.find_recent(["booted"], event.time_ns - body.undated_ns, [event.node])
+            if body.undated_ns and step.event_id == event.id and event.inferred and not boots:  # A log can omit a boot.
                 step.custom_type = _REBOOT_OR_RESTART
 
     def _on_config_reloaded(self, event: ev.Event, body: ConfigReloaded) -> None:

@@ -269,7 +269,7 @@ class _GuestOutageTracker:
         return self._last_running_ns if has_new_master else start.time_ns - LRM_INTERVAL_NS
 
     def _is_first_round(self, start: LogEntry) -> bool:
-        """Return whether the LRM might just have become active. A later start can be that of another node's guest."""
+        """Return whether a start is probably one of the node's own guests, which its LRM starts in its first round."""
         host = self._history.find_host(start.node)
         locks = host.select(*catalog.HA_LOCK_TAKEN) if host is not None else ()
         times_ns = [lock.time_ns for lock in locks if lock.process == start.process and lock.time_ns <= start.time_ns]
@@ -280,6 +280,10 @@ class _GuestOutageTracker:
             and max(times_ns, default=0) - ring.time_ns > LOCK_LIFETIME_S * SECOND + LRM_INTERVAL_NS
         ):
             return False  # Its old lock had already expired, so the LRM had been idle because it had no guests.
+        if host and ring and ring.size:
+            has_peer_returned = 0 < 2 * len(ring.joined) < ring.size and not host.is_starting(ring.time_ns)
+            if has_peer_returned or ring.size < len(self._history.ids):
+                return False  # HA might have recovered the guest from that absent node.
         return not times_ns or start.time_ns - max(times_ns) < LRM_INTERVAL_NS
 
     def _would_show_move(self, node: str) -> bool:
@@ -500,7 +504,9 @@ def _iter_contact_losses(history: LogHistory, name: str, after_ns: int, before_n
             if change.values[0] == name and change.values[1:] == ("online", "unknown"):
                 rings = host.rings.find_within(change.time_ns, _MAX_MEMBERSHIP_DELAY_S, 0)
                 contact_ns = _estimate_contact_from_ha_ns(history, host, ids, change.time_ns)
-                if contact_ns != NO_TIME and not any(ids & ring.gone for ring in rings):
+                joins_ns = [ring.time_ns for ring in rings if ids & ring.joined and ring.time_ns < contact_ns]
+                recent = (ring for ring in rings if ring.time_ns > max(joins_ns, default=NO_TIME))
+                if contact_ns != NO_TIME and not any(ids & ring.gone for ring in recent):
                     yield change.time_ns, contact_ns
                 break
         else:

@@ -234,18 +234,21 @@ def _is_temporary(body: ev.Body) -> bool:
 def _iter_missed_changes(own: list[DraftEvent]) -> Iterator[int]:
     """Yield the start of each gap that an unexpected membership or corosync start reveals.
 
-    The gap is assumed to be the longest pause in the log since the previous membership.
+    The gap is assumed to be the longest pause in the log since the previous membership. If the other nodes show when
+    the node failed during that pause, the gap begins only then.
     """
     members: set[int] = set()
     absent: set[int] = set()
     times_ns: list[int] = []
+    silences = [each for each in own if isinstance(each.body, ev.NodeSilent) and each.body.silence_kind == "gone"]
     for draft in own:
         body = draft.body
         has_left_twice = isinstance(body, MembershipInstalled) and absent & {*body.left} - {*body.joined}
         if has_left_twice or (members and _is_unexpected(draft, members)):
             start_ns, end_ns = max(pairwise([*times_ns, draft.time_ns]), key=lambda pair: pair[1] - pair[0])
             if end_ns - start_ns > SECOND:
-                yield start_ns + SECOND
+                failures_ns = (each.time_ns - 1 for each in silences if start_ns + SECOND < each.time_ns < end_ns)
+                yield next(failures_ns, start_ns + SECOND)
             members = set()
         if isinstance(body, Log):
             times_ns.append(draft.time_ns)
