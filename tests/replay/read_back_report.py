@@ -96,6 +96,7 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
 before and after the stated time."""
 CLUSTER_CLAIMS: dict[str, tuple[str, float, float]] = {
     "the (cluster split into partitions|two halves of the cluster lost contact with each other)": (CUT, DETECTION_S, 0),
+    "the remaining nodes split into two groups": (CUT, DETECTION_S, 0),
     "some corosync links were failing, and the membership then split": (f"{CUT}, {SILENT}", DETECTION_S, 0),
     "a link or a node failed, and the membership then split": (f"{CUT}, {SILENT}", DETECTION_S, 0),
     "half of the members dropped out of the cluster": ("is removed", 0, DETECTION_S),
@@ -109,7 +110,7 @@ CLUSTER_CLAIMS: dict[str, tuple[str, float, float]] = {
     "`/etc/pve` wasn't writable on N": (_DISTURBED, 2 * DETECTION_S, 0),
     "N timed out while waiting for a lock in `/etc/pve`": (_DISTURBED, DETECTION_S, 0),
     "pmxcfs on N was waiting for the other nodes.*": (_DISTURBED, DETECTION_S, DETECTION_S),
-    ".*(with the QDevice|reach the QNetd host|QDevice's vote( had been missing .*)?)": (
+    ".*(with the QDevice|(reach|reply from) the QNetd host|QDevice's vote( had been missing .*)?)": (
         "",
         0,
         0,
@@ -301,7 +302,7 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
         (time_s,) = _parse_times_s(run, clause)
         starts_s = (start_s for node in run.nodes for start_s, _ in run.periods.get((node, "pmxcfs running"), ()))
         return any(abs(start_s - time_s) <= DETECTION_S for start_s in starts_s)
-    for check in (_is_true_of_sync, _is_true_of_outage, _is_true_of_group, _is_true_of_last_membership):
+    for check in (_is_true_of_sync, _is_true_of_outage, _is_true_of_group, _is_true_of_membership):
         if (is_true := check(run, clause, since_s - TOLERANCE_S, until_s + TOLERANCE_S)) is not None:
             return is_true
     if regained := re.fullmatch(rf"({_NODE_LIST}) (rejoined and )?regained quorum", clause):
@@ -359,8 +360,11 @@ def _is_true_of_group(run: ExportedRun, clause: str, since_s: float, until_s: fl
     return None
 
 
-def _is_true_of_last_membership(run: ExportedRun, clause: str, since_s: float, until_s: float) -> bool | None:
-    """Return whether the last membership lacked the named nodes, or None if the clause is about something else."""
+def _is_true_of_membership(run: ExportedRun, clause: str, since_s: float, until_s: float) -> bool | None:
+    """Return whether a membership had or lacked the stated nodes, or None if the clause is about something else."""
+    if formed := re.fullmatch(r"(?:Both|Both known|All (\d+) known) nodes formed a new membership at .*", clause):
+        (time_s,) = _parse_times_s(run, clause)
+        return sum(run.holds(node, "installs", time_s - 1, time_s + 2) for node in run.nodes) >= int(formed[1] or 2)
     absent = re.fullmatch(rf"The last membership in these logs doesn't include ({_NODE_LIST})", clause)
     if absent is None:
         return None

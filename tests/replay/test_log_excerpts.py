@@ -269,7 +269,7 @@ def test_qnetd_host_is_not_a_node(tmp_path: Path) -> None:
     lost = f"00 arbiter corosync-qnetd[7]: {client}"
     timeline = open_lines(tmp_path, lost)
     assert not timeline[0].body.nodes
-    assert "QDevice lost" in draw_lanes(timeline)
+    assert "node loses QDevice" in draw_lanes(timeline)
     assert describe_event(timeline[-1], ClusterState()).startswith("the QNetd host logs")
     assert "corosync" not in draw_cluster(timeline, 0)
     (tmp_path / "both").mkdir()

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 
 import pytest
 
-from tests.diagnosis.incident.test_claims import NO_QUORUM, QUORATE, diagnose_lines, lose, render
+from tests.diagnosis.incident.test_claims import NO_QUORUM, QUORATE, TIMEOUT, diagnose_lines, lose, render
 from tests.diagnosis.incident.test_evidence import diagnose_text
+from tests.diagnosis.incident.test_timeline_events import open_log
 from tests.replay.exported_runs import ExportedRun, export_run
 from tests.replay.read_back_causes import find_false_claims
 from tests.replay.test_exported_wording import simulate
@@ -16,13 +18,16 @@ from tests.replay.test_shown_causes import list_cards
 from tests.replay.test_shown_facts import draw_lanes
 from totemviz.analysis.history import History
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.diagnosis.incident import Diagnosis
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.diagnosis.report import render_text
 from totemviz.narration.headline import render_headline
+from totemviz.replay.logs.guest_outages import find_guest_outages
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.session.simulation import Simulation
 from totemviz.state.facts import Component, FactKey
+from totemviz.state.rings import list_reforming_nodes
 from totemviz.trace.events import LogInterrupted
 from totemviz.units import SECOND
 
@@ -236,3 +241,174 @@ def test_downtime_is_not_normal_if_the_loss_of_the_master_prolonged_it(
     report = " ".join(" ".join(render_text(run.open_logs(run.nodes).build_report())).split())
     downtime = next(item for item in report.split(" - ") if item.startswith("vm:130 was down"))
     assert ("is normal" in downtime.partition(" Evidence ")[0]) == is_normal
+
+
+def form(time: str, members: str, change: str = "", host: str = "pve1") -> list[str]:
+    """Return the lines of a membership that finishes synchronizing."""
+    return [
+        f"{time} {host} [TOTEM ] A new membership (1.{time.replace(':', '')}) was formed. Members {change}".strip(),
+        f"{time} {host} [QUORUM] Members[{len(members.split())}]: {members}",
+        f"{time} {host} [MAIN  ] Completed service synchronization, ready to provide service.",
+    ]
+
+
+def diagnose_journal(*lines: str) -> Diagnosis:
+    """Like `diagnose_lines`, but a message can also begin with the name of another program."""
+    return diagnose_text(
+        "".join(f"Jan 05 10:{re.sub(r'(?<=pve.) (?=.[A-Z])', ' corosync[7]: ', each)}\n" for each in lines)
+    )
+
+
+PAUSE = (
+    "[MAIN  ] Corosync main process was not scheduled for {}000.0000 ms (threshold is 2400.0000 ms). "
+    "Consider token timeout increase."
+)
+START, STOP = "[MAIN  ] Corosync Cluster Engine 3.1.9 starting up", "[MAIN  ] Corosync Cluster Engine exiting normally"
+WARNING = "watchdog-mux[3]: client (PID 9) watchdog is about to expire"
+RESET = "kernel: softdog: Initiating system reboot"
+STATUS, GROUP, CRM = "pmxcfs[5]: [status] notice:", "pmxcfs[5]: [dcdb] notice: members:", "pve-ha-crm[6]:"
+ISOLATION = [*lose("00:07", "pve1", "1", "2 3"), f"00:07 pve1 {NO_QUORUM}"]
+SUMMARIES = {
+    "All 3 known nodes formed a new membership at 10:00:05": [f"00:03 pve1 {TIMEOUT}", *form("00:05", "1 2 3")],
+    "stable membership.* were in the membership again at 10:00:40": [
+        *(line for second in range(10, 40, 5) for line in form(f"00:{second}", "1 2")),
+        *form("00:40", "1 2 3", "joined: 3"),
+    ],
+    "treated pve3 as failed.* were in the membership again at 10:02:00": [
+        f"01:00 pve1 {CRM} node 'pve3': state changed from 'unknown' => 'fence'",
+        *form("02:00", "1 2 3", "joined: 3"),
+    ],
+    "node 3 dropped out of the cluster and later rejoined.* node 3 dropped out": [
+        f"00:00 pve1 {GROUP} 1/5, 2/5, 3/5",
+        *lose("00:07", "pve1", "1 2", "3"),
+        *form("00:20", "1 2 3", "joined: 3"),
+        f"00:20 pve1 {GROUP} 1/5, 2/5, 3/5",
+        *lose("01:07", "pve1", "1 2", "3"),
+    ],
+    "At 10:00:30, node 2 rejoined": [
+        f"00:00 pve1 {START}",
+        *lose("00:20", "pve1", "1", "2"),
+        *form("00:30", "1 2", "joined: 2"),
+    ],
+    "Separately, by 10:30:07, node 3 dropped out": [
+        *ISOLATION,
+        *form("00:20", "1 2 3", "joined: 2 3"),
+        f"00:20 pve1 {QUORATE}",
+        *lose("30:07", "pve1", "1 2", "3"),
+    ],
+    "At 10:40:00, corosync on pve1 was stopped": [*ISOLATION, f"40:00 pve1 {STOP}"],
+    "At 10:01:00, pve1 lost quorum": [
+        f"{time} pve1 {STATUS} node {verb} quorum"
+        for time, verb in (("00:00", "lost"), ("00:20", "has"), ("01:00", "lost"), ("01:20", "has"))
+    ],
+    "By 10:00:30, pve1 regained quorum": [
+        f"00:00 pve1 {CRM} status change slave => wait_for_quorum",
+        f"00:30 pve1 {CRM} status change wait_for_quorum => slave",
+    ],
+    "wasn't writable.* At 10:00:30, pve1 regained quorum": [
+        "00:00 pve1 pmxcfs[5]: [dcdb] crit: received write while not quorate - trigger resync",
+        f"00:30 pve1 {STATUS} node has quorum",
+    ],
+    "pve1 was stopped cleanly and started again": [f"00:00 pve1 {STOP}", f"00:20 pve1 {START}", f"00:30 pve2 {STOP}"],
+    "started on pve1. At 10:05:00, corosync on pve1 was stopped": [
+        f"00:00 pve1 {STOP}",
+        f"02:00 pve1 {START}",
+        f"05:00 pve1 {STOP}",
+    ],
+    "^At 10:02:00, node 3 joined": [f"00:00 pve1 {START}", *form("02:00", "1 2 3", "joined: 3"), f"05:00 pve1 {STOP}"],
+    "don't show why node 3 left": [*form("00:07", "1 2", "left: 3")[:2], f"05:00 pve1 {GROUP} 1/5, 2/5"],
+    "^At 10:00:00, corosync on pve1 was stopped.* watchdog": [f"00:00 pve1 {STOP}", f"00:45 pve1 {WARNING}"],
+    "^At about 10:00:47, corosync on pve1 was paused for 13 s": [
+        f"00:15 pve1 {PAUSE.format(12)}",
+        *form("00:17", "1 2"),
+        f"01:00 pve1 {PAUSE.format(13)}",
+        f"01:00 pve1 {RESET}",
+    ],
+    "missed a reply from the QNetd host.* Earlier, .* was paused": [
+        f"00:15 pve1 {PAUSE.format(12)}",
+        *form("00:17", "1 2 3"),
+        "00:24 pve1 corosync-qdevice[8]: Server didn't send echo reply message on time",
+        *lose("01:07", "pve1", "1 2", "3"),
+    ],
+    "paused for 5.0 s, so pve1 temporarily dropped out": [
+        f"00:15 pve1 {PAUSE.format(5)}",
+        "00:17 pve1 [TOTEM ] A new membership (1.8) was formed. Members joined: 2 3 left: 2 3",
+        "00:17 pve1 [TOTEM ] Failed to receive the leave message. failed: 2 3",
+        "00:17 pve1 [QUORUM] Members[3]: 1 2 3",
+    ],
+    "pve3 dropped out": [
+        *form("00:00", "3", host="pve3"),
+        *lose("01:07", "pve1", "1 2", "3"),
+        f"01:45 pve3 {WARNING}",
+        f"02:00 pve2 {RESET}",
+    ],
+}
+
+
+@pytest.mark.parametrize("pattern", SUMMARIES)
+def test_summary_includes_each_failure_and_its_end(pattern: str) -> None:
+    summary = build_incident_report(diagnose_journal(*SUMMARIES[pattern])).headline
+    assert re.search(pattern, summary), summary
+
+
+def test_guest_of_an_absent_peer_is_not_counted_as_down_with_the_fenced_node() -> None:
+    start = (
+        "03:00 pve1 pve-ha-lrm[9]: starting service vm:130",
+        "03:02 pve1 pve-ha-lrm[9]: service status vm:130 started",
+    )
+    for members, count in (("1 2 3", 1), ("1 2", 0)):
+        lines = *ISOLATION, f"01:10 pve1 {RESET}", *form("02:10", members, f"joined: {members[2:]}"), *start
+        assert len(find_guest_outages(diagnose_journal(*lines).history)) == count
+
+
+@pytest.mark.slow
+def test_quiet_node_is_a_member_until_it_loses_power() -> None:
+    run = simulate(3, 6, "power_loss node=3 at=20s", "restart node=3 at=30s", ha=True)
+    assert fold(run.open_logs(run.nodes).timeline, 18 * SECOND).nodes[3].members == (1, 2, 3)
+    cards = str(list_cards(run.open_logs([3])))
+    assert "pve3 booted" in cards and "rebooted or" not in cards
+
+
+def test_membership_in_two_logs_has_not_formed_repeatedly(tmp_path: Path) -> None:
+    lines = [*form("00:00", "1 2"), *form("00:00", "1 2", host="pve2"), f"05:00 pve1 {TIMEOUT}"]
+    lines += [*form("05:02", "1 2"), *form("05:02", "1 2", host="pve2")]
+    parts = enumerate(line.split(" ", 2) for line in lines)
+    dated = (f"10:{time}.{index:03}+00:00 {host} corosync[7]: {text}" for index, (time, host, text) in parts)
+    assert not list_reforming_nodes(fold(open_log(tmp_path, *dated).timeline), 303 * SECOND)
+
+
+def test_hung_nic_is_named_in_the_format_of_newer_kernels(tmp_path: Path) -> None:
+    line = (
+        "10:00:00+00:00 pve1 kernel: igc 0000:01:00.0 eno2: NETDEV WATCHDOG: CPU: 1: transmit queue 0 timed out 5000 ms"
+    )
+    assert "eno2" in render_headline(fold(open_log(tmp_path, line).timeline))
+
+
+def test_requested_stop_is_clean_even_if_the_log_ends_with_the_membership(tmp_path: Path) -> None:
+    lines = "[CFG   ] Node 3 was shut down by sysadmin", "[TOTEM ] A new membership (1.8) was formed. Members left: 3"
+    inputs = open_log(tmp_path, *(f"10:00:00+00:00 pve1 corosync[7]: {line}" for line in lines))
+    assert "node 3 left cleanly" in list_cards(inputs)
+
+
+def test_failed_write_is_not_blamed_on_a_later_exit_on_another_node() -> None:
+    exited = "systemd[1]: corosync.service: Main process exited, code={}"
+    diagnosis = diagnose_journal(
+        "00:00 pve2 pmxcfs[5]: [database] crit: commit transaction failed: disk I/O error",
+        f"00:40 pve1 {exited.format('killed, status=11/SEGV')}",
+        "00:44 pve1 pmxcfs[5]: [dcdb] crit: received write while not quorate - trigger resync",
+        f"00:47 pve2 {exited.format('exited, status=21/n/a')}",
+    )
+    (blocked,) = (each for each in diagnosis.events if each.kind == "pmxcfs_blocked")
+    assert {each.writer for each in diagnosis.graph.trace_causes(blocked)} == {"pve1"}
+
+
+def test_guest_outage_does_not_begin_with_a_removal_that_was_over() -> None:
+    diagnosis = diagnose_journal(
+        *form("00:00", "3", host="pve3"),
+        *lose("01:07", "pve1", "1 2", "3"),
+        *form("01:10", "1 2 3", "joined: 3"),
+        f"02:30 pve1 {CRM} node 'pve3': state changed from 'online' => 'unknown'",
+        f"04:30 pve1 {CRM} recover service 'vm:130' from fenced node 'pve3' to node 'pve2'",
+    )
+    (outage,) = find_guest_outages(diagnosis.history)
+    assert outage.recovered_ns - outage.since_ns < 140 * SECOND

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding
 from totemviz.diagnosis.incident.rules.ha import was_shutdown_planned
+from totemviz.diagnosis.incident.rules.membership.departures import find_clean_leavers, was_stopped
 from totemviz.diagnosis.incident.rules.pmxcfs import find_unfinished_sync
 from totemviz.diagnosis.incident.time_windows import BOOT_S, HEARTBEAT_S, INCIDENT_S, RESTART_S, SERIES_S
 from totemviz.diagnosis.incident.unexplained_lines import CLUSTER_DAEMONS, MAX_EXCERPT_LINES, is_full_journal
@@ -113,6 +114,10 @@ def _find_host_gaps(history: LogHistory, host: HostLog) -> Iterator[Finding]:
         later = (ring for other in history.hosts for ring in other.rings.iter_since(host.starts[-1].time_ns))
         if not any(host.name in history.resolve_names(ring.members or ring.joined) for ring in later):
             yield _make_gap("no_membership", host.name)
+    for ring in (ring for ring in host.rings if ring.gone and not host.is_stopping(ring.time_ns)):
+        doubtful = sorted(ring.gone - find_clean_leavers(history, host, ring))
+        if gone := [node for node in doubtful if not was_stopped(history, node, ring)]:
+            yield _make_gap("unexplained_departure", others=gone)
     if host.entries[-1].template in (*catalog.TOKEN_LATE, *catalog.LINK_DOWN) and history.is_outcome_unknown(
         host, host.entries[-1]
     ):

@@ -13,16 +13,17 @@ from totemviz.diagnosis.incident.diagnosis import Diagnosis, is_same_incident
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 from totemviz.diagnosis.incident.rules.qdevice import has_qdevice
 from totemviz.diagnosis.incident.rules.quorum import QUORUM_GAINED_MESSAGES
-from totemviz.diagnosis.incident.time_windows import REACTION_S, SAME_MOMENT_S, get_membership_change_s
+from totemviz.diagnosis.incident.time_windows import INCIDENT_S, REACTION_S, SAME_MOMENT_S, get_membership_change_s
+from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import TimeRelativeToEntry
-from totemviz.replay.logs.time_index import split_at_gaps
+from totemviz.replay.logs.time_index import TimeIndexedList, split_at_gaps
 from totemviz.units import SECOND
 
-_NODE_LOSSES = ("node_vanished", "corosync_gave_up")
-_DEPARTURES = (*_NODE_LOSSES, "split", "node_left_in_order", "fenced_by_watchdog", "node_crashed")
+_NODE_LOSSES = ("node_vanished", "corosync_gave_up", "node_crashed")
+_DEPARTURES = (*_NODE_LOSSES, "split", "node_left_in_order", "fenced_by_watchdog")
 _ABSENCES = (*_DEPARTURES, "process_not_scheduled")
 _CERTAIN_PARTITIONS = ("smaller", "majority_continued", "halves_running", "all_isolated")
 _CASES_WITH_REJOIN = ("kept_running", "rejoined_immediately", "corosync_restart")
@@ -110,8 +111,9 @@ def _select_effects(diagnosis: Diagnosis, cause: list[Finding], failures: list[F
     """Return the two most severe kinds of failure, any loss of quorum or of another node, and a separate split."""
     groups = sorted(_group_by_kind(failures), key=lambda group: group[0].type.rank)
     resolve = diagnosis.history.resolve_names
-    named = resolve(node for finding in chain(cause, *groups[:2]) for node in finding.nodes)
-    lost = (each for each in chain(*groups[2:]) if each.kind in _NODE_LOSSES)
+    shown = (each for each in chain(cause, *groups[:2]) if each.kind != "watchdog_warning")  # This implies no absence.
+    named = resolve(node for finding in shown for node in finding.nodes)
+    lost = (each for each in chain(*groups[2:]) if each.kind in _NODE_LOSSES or each.case == "removed")  # A long pause.
     decisive = {diagnosis.graph.find_direct_cause(each) for each in failures if each.kind == "quorum_lost"}
     lost = (
         each for each in lost if each.kind == "corosync_gave_up" or each in decisive or not named & resolve(each.nodes)
@@ -119,6 +121,32 @@ def _select_effects(diagnosis: Diagnosis, cause: list[Finding], failures: list[F
     splits = (each for each in chain(*groups[2:]) if each.kind == "split" and each.case in _CERTAIN_PARTITIONS)
     separate = _group_by_kind([*lost, *(each for each in splits if not diagnosis.graph.find_causes(each))])
     return [*groups[:2], *separate, *(group for group in groups[2:] if group[0].kind == "quorum_lost")]
+
+
+def find_separate_failure(diagnosis: Diagnosis, incident: IncidentChain, reported: Sequence[Finding]) -> Finding | None:
+    """Return the worst fencing or loss of a node in another incident, or else an unrelated fault, or None.
+
+    For another stack, any failure counts, because the rest of such a report has only log lines.
+    """
+    graph, worst = diagnosis.graph, incident.worst
+    failures = [each for each in diagnosis.filter_by_category(FindingCategory.FAILURE) if not each.is_current]
+    covered = TimeIndexedList([*reported, *(each for each in failures if each.kind == worst.kind)])
+
+    def is_serious(finding: Finding) -> bool:
+        if diagnosis.is_other_stack or finding.kind in ("fenced_by_watchdog", "self_fenced", "node_fenced"):
+            return True
+        is_covered = covered.has_any_within(finding.time_ns, INCIDENT_S, INCIDENT_S)
+        return finding.kind in (*_ABSENCES, "quorum_lost") and not (is_covered or graph.find_superseding(finding))
+
+    separate = (each for each in failures if each.kind != worst.kind and not is_same_incident(each, worst))
+    described = {finding.kind for group in incident.groups for finding in group}
+    others = [*filter(is_serious, separate)] or [
+        finding
+        for finding in diagnosis.filter_by_category(FindingCategory.CAUSE)
+        if finding.type.is_fault and not (finding.type.is_harmless_alone or finding.is_current)
+        if finding.kind not in described and not graph.find_causes(finding)
+    ]
+    return min(others, key=lambda finding: (finding.type.rank, finding.time_ns), default=None)
 
 
 def find_recoveries(
@@ -220,13 +248,14 @@ def _is_over(diagnosis: Diagnosis, loss: Finding, node: str) -> bool:
 
 
 def _includes_recovery(loss: Finding) -> bool:
-    return loss.case in _CASES_WITH_REJOIN or "is_brief" in loss.values
+    return loss.case in _CASES_WITH_REJOIN or "is_brief" in loss.values or "has_dropped_out" in loss.values
 
 
 def _find_recovery(diagnosis: Diagnosis, loss: Finding, node: str) -> Finding | None:
     """Return a finding for a node's recovery from another finding, or None if there is none to report."""
     if line := _find_end(diagnosis, loss, node):
-        return Finding((node,), [line], "quorate" if loss.kind == "quorum_lost" else "rejoined", kind="node_joined")
+        values = {"might_be_earlier": True} if line.template in catalog.HA_STATUS else {}  # The CRM polls for quorum.
+        return Finding((node,), [line], "rejoined" if loss.kind in _ABSENCES else "quorate", values, kind="node_joined")
     history, host = diagnosis.history, diagnosis.history.find_host(node)
     if loss.kind != "quorum_lost" or loss.time_ns == NO_TIME or "until" in loss.values or host is None:
         return None
@@ -251,6 +280,8 @@ def _find_end(diagnosis: Diagnosis, loss: Finding, node: str) -> LogEntry | None
     """Return the line in which a node recovered from a finding, or None if there is none or the finding covers it."""
     if loss.time_ns == NO_TIME or _includes_recovery(loss):
         return None
+    if loss.kind == "pmxcfs_blocked" and (host := diagnosis.history.find_host(node)) and loss.case == "no_quorum":
+        return host.select(*QUORUM_GAINED_MESSAGES).find_first_since(max(line.time_ns for line in loss.evidence) + 1)
     if loss.kind not in _ABSENCES:
         return until if loss.kind == "quorum_lost" and isinstance(until := loss.values.get("until"), LogEntry) else None
     last = max(loss.evidence, key=lambda line: (line.time_ns, line.line))
@@ -259,8 +290,15 @@ def _find_end(diagnosis: Diagnosis, loss: Finding, node: str) -> LogEntry | None
     joins = (
         each for each in joins if not isinstance(size := each.values.get("size"), int) or 2 * size > len(history.ids)
     )
-    joins = (each for each in joins if node in history.resolve_names(each.nodes))
+    joins = (each for each in joins if node in _list_reunited(diagnosis, each))
     return next((each.first_entry for each in joins if not _has_failed_to_synchronize(diagnosis, each)), None)
+
+
+def _list_reunited(diagnosis: Diagnosis, join: Finding) -> frozenset[str]:
+    """Return the nodes that a finding names, and the peers that they found if they logged the join themselves."""
+    host = diagnosis.history.find_host(join.writer)
+    ring = host.get_ring_change(join.evidence[0]) if host is not None else None
+    return diagnosis.history.resolve_names((*join.nodes, *(ring.joined if ring is not None else ())))
 
 
 def _has_failed_to_synchronize(diagnosis: Diagnosis, join: Finding) -> bool:

@@ -19,6 +19,7 @@ from totemviz.diagnosis.incident.time_windows import (
     HA_OVERDUE_S,
     HA_ROUND_S,
     REACTION_S,
+    SAME_MOMENT_S,
     WATCHDOG_S,
     get_failure_detection_s,
     get_membership_change_s,
@@ -32,7 +33,8 @@ from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
 from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.units import SECOND
 
-_MEMBERSHIP_EFFECTS = ("token_lost", "node_vanished", "quorum_lost", "fenced_by_watchdog", "qdevice_unreachable")
+_WATCHDOG_KINDS = ("fenced_by_watchdog", "watchdog_warning")
+_MEMBERSHIP_EFFECTS = ("token_lost", "node_vanished", "quorum_lost", "qdevice_unreachable", *_WATCHDOG_KINDS)
 _ABSENCES = (
     *("split", "node_vanished", "node_unreachable", "fenced_by_watchdog", "node_left_in_order"),
     *("corosync_gave_up", "process_not_scheduled"),
@@ -119,7 +121,7 @@ class FindingGraph:
     def _has_outlasted_split(self, effect: Finding, split: Finding) -> bool:
         """Return whether a finding is about the watchdog of a node that might have kept quorum in a split."""
         host = self._history.find_host(effect.writer)
-        if split.kind != "split" or effect.kind not in ("fenced_by_watchdog", "watchdog_warning") or host is None:
+        if split.kind != "split" or effect.kind not in _WATCHDOG_KINDS or host is None:
             return False
         if split.case == "other_links":  # This names no partition, so only a logged loss of quorum counts.
             return True
@@ -304,6 +306,8 @@ class FindingGraph:
         names = (cause.type.get_duration(), effect.type.follows_within)
         reach_s = max(get_window_s(name, self._history) for name in names if name is not None)
         if isinstance(update := effect.values.get("last_update"), TimeRelativeToEntry):
+            simultaneous = signs.find_within(effect.time_ns, SAME_MOMENT_S, SAME_MOMENT_S)
+            yield from (sign for sign in simultaneous if _is_reset_by_pause(effect, sign.finding))
             # If there were several outages, the first one stopped the updates of the watchdog.
             period_s = min(update.ms / 1000, HA_ROUND_S + get_membership_change_s(self._history))
             yield from signs.find_within(update.time_ns, 0, period_s)[:1]
@@ -319,6 +323,7 @@ class FindingGraph:
         is_same_node = not self._resolve((*cause.nodes, cause.writer)).isdisjoint(self._resolve(effect.nodes))
         is_from_fault = any(step.type.is_fault and not step.is_current for step in chain)
         is_earlier = cause.began_ns <= effect.time_ns
+        is_from_fault &= is_earlier or is_same_node or cause.kind != "corosync_gave_up"  # An exit is logged promptly.
         return not cause.is_current, is_from_fault, is_earlier, is_same_node, len(chain), sign.time_ns
 
     def _resolve(self, nodes: Iterable[str]) -> frozenset[str]:
@@ -343,7 +348,8 @@ def _is_dated(finding: Finding) -> bool:
 def _is_reset_by_pause(reset: Finding, pause: Finding) -> bool:
     """Return whether the watchdog device fired, without an expiry in watchdog-mux, as a long enough pause ended."""
     is_long = pause.kind == "process_not_scheduled" and pause.earlier_ms >= 1000 * DEVICE_TIMEOUT_S
-    return is_long and not reset.values.get("has_expired") and abs(reset.time_ns - pause.time_ns) <= SECOND
+    has_fired = reset.kind == "fenced_by_watchdog" and not reset.values.get("has_expired")
+    return is_long and has_fired and abs(reset.time_ns - pause.time_ns) <= SECOND
 
 
 def _is_in_effect(cause: Finding, effect: Finding) -> bool:

@@ -21,6 +21,7 @@ from totemviz.diagnosis.incident.failure_chain import (
     find_captured_restarts,
     find_omitted_losses,
     find_recoveries,
+    find_separate_failure,
     find_unreported_missing_nodes,
     is_restart_of_member,
 )
@@ -29,6 +30,7 @@ from totemviz.diagnosis.incident.rules.membership.clean_shutdowns import HOST_SH
 from totemviz.diagnosis.incident.summary_times import format_bare_time, format_finding_period, format_finding_time
 from totemviz.diagnosis.incident.templates import (
     DAY_NS,
+    format_date,
     format_duration_ms,
     format_nodes,
     format_occurrence_count,
@@ -55,6 +57,7 @@ from totemviz.replay.logs.group_departures import find_common_group, find_group_
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
+from totemviz.replay.logs.time_index import split_at_gaps
 from totemviz.units import MS, SECOND
 
 _MAX_GROUP_DEPARTURES = 3
@@ -75,12 +78,12 @@ def summarize_incident(diagnosis: Diagnosis) -> str:
     chain, happened, others = build_incident_chain(diagnosis), "", list[str]()
     reported: _Reported = []
     stops = [] if chain is None else _find_later_stops(diagnosis, chain)
-    ring = _find_final_recovery(diagnosis, stops)
+    ring = _find_final_recovery(diagnosis, chain, stops)
     if chain is not None:
         happened = _describe_incident(diagnosis, chain, stops, ring, reported)
         others = [
             _describe_earlier_failure(diagnosis, chain, ring, reported),
-            _describe_separate_failure(diagnosis, chain, reported),
+            _describe_separate_failure(diagnosis, chain, ring, reported),
         ]
     elif diagnosis.history.logs.file_stats or any(not finding.is_current for finding in diagnosis.events):
         happened = _describe_minor_events(diagnosis)
@@ -88,7 +91,7 @@ def summarize_incident(diagnosis: Diagnosis) -> str:
         happened,
         _describe_guest_downtime(diagnosis, chain),
         *others,
-        _describe_lasting_losses(diagnosis, reported) if ring is None else _describe_full_ring(diagnosis.history, ring),
+        _describe_lasting_losses(diagnosis, reported) if ring is None else _describe_full_ring(diagnosis, ring),
         "" if chain is None else _describe_final_absence(diagnosis, chain),
         _describe_current_state(diagnosis, happened),
         OTHER_STACK_NOTICE if diagnosis.is_other_stack else "",
@@ -249,7 +252,8 @@ def _describe_incident(
     onsets = [onset for step in steps for onset in _find_onsets(history, step)]
     omitted = [group for group in recurrences if not any(finding in onsets for finding in group)]
     is_series = len(omitted) >= _MAX_CLAUSES
-    steps += [] if is_series else omitted
+    repeats = {finding for group in omitted for finding in group}  # They would erase the details of the first failure.
+    steps = [*([each for each in step if each not in repeats] for step in steps), *([] if is_series else omitted)]
     last_ns = max(onset.began_ns for step in steps for onset in _find_onsets(history, step))
     for _, group in groupby(stops, lambda stop: stop.began_ns > last_ns):
         steps += _split_by_onset(history, [*group])
@@ -275,35 +279,16 @@ def _describe_incident(
     return " ".join(filter(None, [*sentences, _describe_in_sequence(diagnosis, later)]))
 
 
-def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain, reported: _Reported) -> str:
-    """Return a sentence about a fencing of another kind, or else a fault, that isn't part of the incident, or "".
-
-    For another stack, any failure counts, because the rest of such a report has only log lines.
-    """
-    others = [
-        finding
-        for finding in diagnosis.filter_by_category(FindingCategory.FAILURE)
-        if finding.kind != chain.worst.kind and not (finding.is_current or is_same_incident(finding, chain.worst))
-        if diagnosis.is_other_stack or finding.kind in ("fenced_by_watchdog", "self_fenced", "node_fenced")
-    ]
-    described = {finding.kind for group in chain.groups for finding in group}
-    others = others or [
-        finding
-        for finding in diagnosis.filter_by_category(FindingCategory.CAUSE)
-        if finding.type.is_fault and not (finding.type.is_harmless_alone or finding.is_current)
-        if finding.kind not in described and not diagnosis.graph.find_causes(finding)
-    ]
-    if not others:
+def _describe_separate_failure(
+    diagnosis: Diagnosis, chain: IncidentChain, final: RingChange | None, reported: _Reported
+) -> str:
+    """Describe the worst failure or fault that isn't part of the incident, and the recovery from it, or return ""."""
+    described = [finding for step in reported for finding in step]
+    if (worst := find_separate_failure(diagnosis, chain, described)) is None:
         return ""
-    worst = min(others, key=lambda finding: (finding.type.rank, finding.time_ns))
-    dates = spans_multiple_days(diagnosis.events)
-    when = format_finding_time(worst, dates)
-    last = _find_last_onset(diagnosis.history, [worst])
-    if worst.time_ns != NO_TIME and not can_share_time(worst, last):
-        when = f"at different times {format_finding_period(worst, last, dates)}"
-    reported.append([worst])
-    opening = "In addition" if worst.type.is_fault else "Separately"
-    return finish_sentence(diagnosis.history, f"{opening}, {when}{describe_briefly(diagnosis, [worst])}")
+    steps = [[worst], *find_recoveries(diagnosis, [[worst]], final, described)]
+    reported += steps
+    return _describe_in_sequence(diagnosis, steps, "In addition, " if worst.type.is_fault else "Separately, ")
 
 
 def _describe_earlier_failure(
@@ -318,13 +303,14 @@ def _describe_earlier_failure(
         finding
         for finding in diagnosis.events
         if (is_stop := finding.kind == "node_left_in_order") or finding.type.category is FindingCategory.FAILURE
-        if NO_TIME < finding.time_ns < first.began_ns - (SAME_MOMENT_S if is_stop else SETTLING_S) * SECOND
+        if NO_TIME < finding.time_ns < first.began_ns - SAME_MOMENT_S * SECOND
         and not (is_stop and finding.began_ns + SAME_MOMENT_S * SECOND >= first.began_ns)
         and is_same_incident(finding, first)
         and diagnosis.graph.find_superseding(finding) is None
         if finding.nodes and finding not in described
         if not (finding.type.is_symptom and diagnosis.graph.find_causes(finding))
         if not ((is_over := history.find_full_ring(finding.time_ns, first.began_ns)) and is_stop)
+        if is_over or is_stop or finding.time_ns < first.began_ns - SETTLING_S * SECOND
         if is_over or not (named_first if is_stop else named) & history.resolve_names(finding.nodes)
     ]
     # If a long pause didn't break the ring, a capture shows it only as a late token.
@@ -351,15 +337,19 @@ def _describe_earlier_failure(
 
 
 def _find_later_stops(diagnosis: Diagnosis, chain: IncidentChain) -> list[Finding]:
-    """Return the clean stops during or soon after the incident that aren't part of its chain."""
+    """Return the clean stops outside the chain that soon follow the incident, or precede the failed node's return."""
+    history, first, worst = diagnosis.history, chain.first, chain.worst
+    failed = history.resolve_names(worst.nodes if worst.type.ends_on_rejoin else ())
+    until_ns = until.time_ns if isinstance(until := worst.values.get("until"), LogEntry) else float("inf")
     # Each peer has its own finding about a stop.
     described = {(each.kind, each.nodes, each.began_ns) for group in chain.groups for each in group}
     return [
         finding
         for finding in diagnosis.events
         if finding.kind == "node_left_in_order" and (finding.kind, finding.nodes, finding.began_ns) not in described
-        if finding.began_ns + SAME_MOMENT_S * SECOND >= chain.first.began_ns > NO_TIME
-        and is_same_incident(finding, chain.first)
+        if finding.began_ns + SAME_MOMENT_S * SECOND >= first.began_ns > NO_TIME
+        if (is_soon := is_same_incident(finding, first)) or (finding.writer in failed and finding.time_ns < until_ns)
+        if is_soon or not history.find_full_ring(worst.time_ns, finding.time_ns)
     ]
 
 
@@ -376,13 +366,17 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
         if not finding.is_current and diagnosis.graph.find_superseding(finding) is None
     ]
     # A log usually begins with the start of the cluster, which isn't what the user asks about.
-    startup = ("node_restarted", "node_joined")
-    later = [*dropwhile(lambda each: each.kind in startup and not is_restart_of_member(diagnosis, each), minor)]
+    starts = [each for each in diagnosis.events if each.kind in ("node_restarted", "node_joined")]
+    startup = next(iter(split_at_gaps(starts, SETTLING_S * SECOND)), ())
+    later = [*dropwhile(lambda each: each in startup and not is_restart_of_member(diagnosis, each), minor)]
     minor = later if any(not finding.type.is_symptom for finding in later) else minor
-    groups: dict[tuple[str, bool], list[Finding]] = {}
+    groups: dict[tuple[object, ...], list[Finding]] = {}
     notable = [each for each in minor if not each.type.is_symptom or each.kind in ("link_down", "link_flapping")]
     for finding in minor if all(each.type.is_symptom for each in minor) else notable:
-        groups.setdefault((finding.kind, finding.case in HOST_SHUTDOWN_CASES), []).append(finding)
+        # Stops share a sentence only if they end in the same way.
+        is_final = finding.kind == "node_left_in_order" and all(each.time_ns < finding.time_ns for each in starts[-1:])
+        outcome = finding.case if finding.case == "corosync_restart" else is_final
+        groups.setdefault((finding.kind, finding.case in HOST_SHUTDOWN_CASES, outcome), []).append(finding)
     shown = sorted([*groups.values()][:_MAX_MINOR_EVENTS], key=lambda group: group[0].began_ns)
     text = _describe_in_sequence(diagnosis, shown)
     gaps = diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)
@@ -400,7 +394,7 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
     return text
 
 
-def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Finding]]) -> str:
+def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Finding]], opening: str = "") -> str:
     """Return a sentence for each group of findings. It has a time unless the previous one had about the same."""
     dates, sentences, stated = spans_multiple_days(diagnosis.events), list[str](), None
     for group in groups:
@@ -418,7 +412,8 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
                 when = f"by {format_bare_time(first, dates)}, "
         if merged.kind == "link_down" and "until" in merged.values:  # Its summary ends with a later time.
             stated = None
-        sentences.append(finish_sentence(diagnosis.history, f"{when}{describe_briefly(diagnosis, group)}"))
+        sentences.append(finish_sentence(diagnosis.history, f"{opening}{when}{describe_briefly(diagnosis, group)}"))
+        opening = ""
     return " ".join(sentences)
 
 
@@ -545,7 +540,9 @@ def _find_recurrences(diagnosis: Diagnosis, chain: IncidentChain) -> list[list[F
         if finding.kind != last.kind or finding.is_current or finding.time_ns < last.time_ns:
             continue
         is_much_later = finding.time_ns - last.time_ns > INCIDENT_S // 2 * SECOND
-        if is_much_later or diagnosis.history.find_full_ring(last.time_ns - 1, finding.time_ns):
+        until = last.values.get("until") if last.kind == "quorum_lost" and not diagnosis.history.latest_ring else None
+        was_over = isinstance(until, LogEntry) and until.time_ns < finding.time_ns - SAME_MOMENT_S * SECOND
+        if is_much_later or was_over or diagnosis.history.find_full_ring(last.time_ns - 1, finding.time_ns):
             groups.append([finding])
         elif finding.time_ns - last.time_ns <= REACTION_S * SECOND:
             groups[-1].append(finding)
@@ -590,11 +587,18 @@ def _merge_outages(diagnosis: Diagnosis, outages: Sequence[Finding]) -> Finding:
     return replace(merged, case="", values={**merged.values, **values, **shortest, "longest": lengths[-1]})
 
 
-def _find_final_recovery(diagnosis: Diagnosis, stops: Sequence[Finding]) -> RingChange | None:
-    """Return the membership in which all nodes had rejoined after the failures and `stops`, or None if unknown."""
+def _find_final_recovery(
+    diagnosis: Diagnosis, chain: IncidentChain | None, stops: Sequence[Finding]
+) -> RingChange | None:
+    """Return the membership that had all nodes again after the failures and `stops`, or None if unknown."""
     history, failures = diagnosis.history, diagnosis.filter_by_category(FindingCategory.FAILURE)
+    worst_kind = chain.worst.kind if chain is not None else ""
     times_ns = [each.time_ns for each in failures if each.type.ends_on_rejoin]
     times_ns += [max(each.time_ns, each.began_ns) for each in failures if each.kind == "fenced_by_watchdog"]
+    times_ns += [each.began_ns for each in failures if each.kind == "node_fenced" == worst_kind]
+    times_ns += [each.evidence[-1].time_ns - 1 for each in failures if each.kind == "no_stable_ring"]
+    is_interruption = worst_kind in ("token_lost", "node_unreachable")  # No node was removed.
+    times_ns += [each.time_ns for each in failures if is_interruption and each.kind == "token_lost"]
     if not times_ns or history.latest_ring is None or any(finding.is_current for finding in diagnosis.findings):
         return None
     # Such an exit follows a rejoin.
@@ -608,14 +612,17 @@ def _find_final_recovery(diagnosis: Diagnosis, stops: Sequence[Finding]) -> Ring
     # A list of members alone can also follow a removal, unless an earlier membership lacked one of these nodes.
     earlier = (each for host in history.hosts for each in host.rings if each.time_ns < ring.time_ns)
     has_grown = not ring.ring_id and any(each.gone or each.size not in (None, ring.size) for each in earlier)
-    return ring if ring.joined or has_grown else None
+    return ring if ring.joined or has_grown or (is_interruption and ring.ring_id and ring.completed) else None
 
 
-def _describe_full_ring(history: LogHistory, ring: RingChange) -> str:
-    """Say when the nodes had rejoined. Without corosync.conf, the cluster can have nodes that no line mentions."""
-    pair = "Both nodes" if history.conf is not None and len(history.conf.nodes) == 2 else "Both known nodes"
+def _describe_full_ring(diagnosis: Diagnosis, ring: RingChange) -> str:
+    """Say when all nodes were together. Without corosync.conf, the cluster can have nodes that no line mentions."""
+    conf, line = diagnosis.history.conf, ring.entries[0]
+    pair = "Both nodes" if conf is not None and len(conf.nodes) == 2 else "Both known nodes"
     nodes = pair if ring.size == 2 else f"All {ring.size} known nodes"
-    return f"{nodes} were in the membership again at {format_time(ring.entries[0])}."
+    verb = "formed a new membership" if ring.ring_id and not ring.joined else "were in the membership again"
+    date = f"on {format_date(line)} " if spans_multiple_days(diagnosis.events) and format_date(line) else ""
+    return f"{nodes} {verb} {date}at {format_time(line)}."
 
 
 def _describe_lasting_losses(diagnosis: Diagnosis, reported: _Reported) -> str:

@@ -25,7 +25,6 @@ from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
     HA_LOCK_S,
     INCIDENT_S,
-    QDEVICE_VOTE_S,
     REACTION_S,
     SAME_MOMENT_S,
     get_failure_detection_s,
@@ -577,13 +576,8 @@ def _add_qdevice_outage(episodes: EpisodeBuilder, finding: Finding) -> None:
     episodes.add_card(finding)
     for card in episodes.by_finding[finding][:1]:
         first = finding.first_entry
-        if first and is_failure_to_connect(first):
+        if finding.might_be_earlier or (first and is_failure_to_connect(first)):
             card.body = replace(card.body, might_be_older=True)
-        elif first and first.template in catalog.NO_QNETD and not finding.evidence[1:]:
-            # A missed reply is logged so late that the outage can be over. No failed attempt to reconnect follows.
-            period_ns = first.time_ns - QDEVICE_VOTE_S * SECOND, first.time_ns + SAME_MOMENT_S * SECOND
-            if episodes.history.find_full_ring(*period_ns):
-                card.body = replace(card.body, summary="missed a QDevice reply", might_be_older=True)
         for line in (line for line in finding.evidence if line.template in catalog.NO_QNETD):
             time_ns, position = episodes.events.locate(line)
             if time_ns > card.time_ns:

@@ -27,7 +27,7 @@ def detect_unreachable_qdevice(history: LogHistory) -> Iterator[Finding]:
     for host in history.hosts:
         lost = (entry for entry in host.iter_entries(*QDEVICE_LOST_MESSAGES) if not _is_due_to_stop(host, entry))
         if lines := sorted(lost, key=lambda entry: entry.time_ns):
-            yield _make_qdevice_lost_finding(host, lines)
+            yield _make_qdevice_lost_finding(history, host, lines)
         else:
             yield from (make_finding([host.name], [entry], "vote_stopped") for entry in _iter_stopped_votes(host))
         if lines := list(host.iter_entries(*catalog.QNETD_LOST_CLIENT)):
@@ -91,7 +91,7 @@ def is_qdevice_connected(history: LogHistory) -> bool:
     return any(device.state == "Connected" for device in history.get_outputs(QdeviceToolStatus))
 
 
-def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
+def _make_qdevice_lost_finding(history: LogHistory, host: HostLog, lines: list[LogEntry]) -> Finding:
     """Create the finding for a node whose log shows that it lost the QDevice."""
     asked = host.select(*catalog.WAITING_FOR_QDEVICE).find_within(lines[0].time_ns, SERIES_S, 0)
     waited_ms = (lines[0].time_ns - asked[-1].time_ns) / 1e6 if asked else 0.0
@@ -102,6 +102,11 @@ def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
         return make_finding([host.name], lines, "certificate", is_explained=True)
     if waited_ms > 1000 * (QDEVICE_VOTE_S - SETTLING_S):
         return make_finding([host.name], [*asked[-1:], *lines], "vote_timeout", is_explained=True, waited=waited_ms)
+    # A missed reply is logged so late that the outage can be over. No failed attempt to reconnect follows.
+    is_single = len(lines) == 1 and lines[0].template in catalog.NO_QNETD and not is_failure_to_connect(lines[0])
+    period_ns = lines[0].time_ns - QDEVICE_VOTE_S * SECOND, lines[0].time_ns + SAME_MOMENT_S * SECOND
+    if is_single and history.find_full_ring(*period_ns):
+        return make_finding([host.name], lines, "missed_reply", might_be_earlier=True)
     case = "timeout" if phrases.CONNECT_TIMEOUT.search(lines[0].text) else ""
     return make_finding(
         [host.name], lines, case, might_be_earlier=(not case and is_failure_to_connect(lines[0])) or None

@@ -70,6 +70,9 @@ def detect_quorum_loss(history: LogHistory, host: HostLog) -> Iterator[Finding]:
     for entry in lost:
         gains = host.select(*QUORUM_GAINED_MESSAGES).iter_since(entry.time_ns)  # Many logs have only whole seconds.
         regained = next((gain for gain in gains if gain.follows(entry)), None)
+        if regained is None and entry.template in catalog.HA_STATUS:  # Only quorum ends the wait (CRM.pm: work).
+            later = host.select(*catalog.HA_STATUS).iter_since(entry.time_ns + 1)
+            regained = next((line for line in later if line.values[0] == "wait_for_quorum"), None)
         soon = regained is not None and regained.time_ns <= entry.time_ns + RESTART_S * SECOND
         restarted = soon and host.select(*catalog.COROSYNC_GONE).has_any_within(
             entry.time_ns, REACTION_S, SAME_MOMENT_S

@@ -60,7 +60,7 @@ def find_clean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> 
         late_s = min(late_s, (ring.time_ns - previous.time_ns) / SECOND)  # That failure explains the earlier warnings.
     late = host.select(*catalog.TOKEN_LATE, *TOKEN_LOSS_MESSAGES).has_any_within(ring.time_ns, late_s, 0)
     # Several nodes don't shut down at exactly the same moment.
-    if ends_here or late or len(ring.gone) > 1 or _follows_token_loss(history, host, ring):
+    if (ends_here and not were_stopped) or late or len(ring.gone) > 1 or _follows_token_loss(history, host, ring):
         return frozenset()
     silent: set[str] = set()  # A node that shuts down cleanly leaves the membership before its links go down.
     for entry in host.select(*catalog.LINK_DOWN, *catalog.NO_ACTIVE_LINKS, *catalog.LINK_UP).find_within(
