@@ -18,6 +18,8 @@ from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands.table import START_MENU
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.tui.views.names import Page
+from totemviz.tui.views.timeline.scene import TimedTextLine
+from totemviz.tui.views.timeline.scene_renderer import _select_text_lines
 from totemviz.tui.views.timeline.time_axis import TimeAxis
 from totemviz.units import SECOND
 
@@ -221,3 +223,11 @@ def test_logs_with_several_incidents_open_at_the_one_that_the_report_is_about():
         session = opener.open_inputs(paths).open_session()
     incident = session.history.find_incident(session.cursor_time_ns)
     assert len({node for step in incident if step.kind == "powered_off" for node in step.nodes}) == 7
+
+
+@pytest.mark.parametrize("pins_actions", [False, True])
+def test_the_line_for_hidden_steps_has_the_time_that_the_next_delay_refers_to(pins_actions: bool) -> None:
+    lines = [TimedTextLine("→ 1 s later", index, index * SECOND) for index in range(20)]
+    _, marker, following, *_ = _select_text_lines(lines, 12, 8, pins_actions=pins_actions)
+    assert marker.text.startswith("⋮")
+    assert following.time_ns - marker.time_ns == SECOND

@@ -168,22 +168,24 @@ def _select_text_lines(
     If there is room, the root cause stays on top. With `pins_actions`, so do the actions that the outcome depends on.
     """
     root = [lines[0], *takewhile(attrgetter("is_continuation"), lines[1:])]
-    pinned = (
-        [*root, TimedTextLine("⋮ scroll up for the steps in between")]
-        if first and count >= MIN_ROWS_TO_PIN_ROOT
-        else []
-    )
+    pinned = len(root) + 1 if first and count >= MIN_ROWS_TO_PIN_ROOT else 0
     if pinned:  # Don't hide steps while there are empty rows.
         first = min(first, max(0, len(lines) - count))
     end = first + count
     while first + 1 < end < len(lines) and lines[end].is_continuation and lines[end].event_id < 0:
         end -= 1  # Don't end in the middle of a note.
     window = lines[first:end]
-    for cut in range(first + len(pinned), first + len(window)) if pinned and pins_actions else ():
-        heading = [*root, *(line for line in lines[len(root) : cut] if line.is_needed), pinned[-1]]
+    for cut in range(first + pinned, first + len(window)) if pinned and pins_actions else ():
+        heading = [*root, *(line for line in lines[len(root) : cut] if line.is_needed), _summarize_hidden(lines[:cut])]
         if len(heading) <= cut - first and not lines[cut].is_continuation:
             return heading + window[cut - first :]
-    for heading in (pinned, []):
-        if rest := [*dropwhile(attrgetter("is_continuation"), window[len(heading) :])]:
-            return heading + rest
+    for covered in (pinned, 0):
+        if rest := [*dropwhile(attrgetter("is_continuation"), window[covered:])]:
+            return [*root, _summarize_hidden(lines[: first + covered]), *rest] if covered else rest
     return window
+
+
+def _summarize_hidden(lines: list[TimedTextLine]) -> TimedTextLine:
+    """Return a line that replaces hidden steps. It has the last one's time, from which the next delay is counted."""
+    last = next((line for line in reversed(lines) if line.event_id >= 0), lines[0])
+    return last._replace(text="⋮ scroll up for the steps up to this time", is_continuation=False)
