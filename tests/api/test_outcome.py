@@ -14,9 +14,11 @@ import pytest
 
 import totemviz
 from tests.commands import run_totemviz
+from totemviz.analysis.counterfactuals import MissingQuorum
 from totemviz.api import repeated_runs
 from totemviz.session.serialize import load_scenario_from_share_string, restore_session
-from totemviz.state.facts import Status
+from totemviz.state.fact_log import FactChange
+from totemviz.state.facts import Component, Fact, FactKey, Status
 from totemviz.units import SECOND
 
 CASES = Path(__file__).with_name("cases")
@@ -300,3 +302,15 @@ def test_median_of_two_writes_lies_between_them() -> None:
     outcome = totemviz.simulate(faults=["pause node=1 process=pmxcfs duration=10s at=10s", *writes]).finish()
     assert outcome.writes is not None
     assert outcome.writes.median_s == pytest.approx(7, abs=0.1)
+
+
+def test_a_node_whose_quorum_was_only_pending_has_kept_it() -> None:
+    run = totemviz.simulate().advance("5s")
+    history, key = run._session.history, FactKey(1, Component.QUORUM)
+    kept, quorate, pending = run.outcome().kept_quorum, Fact(Status.QUORATE), Fact(Status.QUORUM_PENDING)
+    history.data.facts.changes += (
+        FactChange(key, pending, 5 * SECOND - 2, old_fact=quorate),
+        FactChange(key, quorate, 5 * SECOND - 1, old_fact=pending),
+    )
+    assert run.outcome().kept_quorum == kept == ("pve1", "pve2", "pve3")
+    assert MissingQuorum((1,), 5 * SECOND - 3).compare(history, history.timeline[0]) is not None

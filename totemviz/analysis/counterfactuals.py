@@ -16,7 +16,7 @@ from totemviz.analysis.history.write_steps import SLOW_WRITE_NS
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.narration.formatting import format_duration, format_guest, format_seconds, join_with_and
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import OFFLINE_STATUSES, Component, FactKey, Status
+from totemviz.state.facts import OFFLINE_STATUSES, QUORATE_STATUSES, Component, FactKey, Status
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
@@ -199,7 +199,8 @@ def _list_quorum_changes(history: History, nodeids: Iterable[int], after_ns: int
     """Return the settled quorum statuses that some nodes have entered between two virtual times."""
     keys = {FactKey(nodeid, Component.QUORUM) for nodeid in nodeids}
     changes = (each for each in history.data.facts.changes if after_ns < each.time_ns <= until_ns)
-    return {each.fact.status for each in changes if each.key in keys} - {Status.QUORUM_PENDING}
+    pairs = ((each.old_fact.status, each.fact.status) for each in changes if each.key in keys)
+    return {new for old, new in pairs if not {old, new} <= QUORATE_STATUSES} - {Status.QUORUM_PENDING}
 
 
 @dataclass(frozen=True)

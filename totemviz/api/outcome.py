@@ -16,7 +16,7 @@ from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.state.cluster_facts import RECONNECT_NS
 from totemviz.state.fact_log import NEVER_NS, FactChange
-from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, Component, Status
+from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, QUORATE_STATUSES, Component, Status
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import check_guarantees
 from totemviz.state.guest import STOPPED_STATES
@@ -340,8 +340,9 @@ def _list_restarted(quorum_changes: list[FactChange], session: Simulation) -> tu
 
 def _list_kept_quorum(quorum_changes: list[FactChange], session: Simulation) -> tuple[str, ...]:
     """Return the nodes that have quorum and, according to their lanes, never lost it. Omit nodes added late."""
-    interrupted = {change.key.owner for change in quorum_changes if change.old_fact.status is Status.QUORATE}
-    before = takewhile(lambda change: change.old_fact.status is not Status.QUORATE, quorum_changes)
+    changes = [each for each in quorum_changes if not {each.old_fact.status, each.fact.status} <= QUORATE_STATUSES]
+    interrupted = {change.key.owner for change in changes if change.old_fact.status in QUORATE_STATUSES}
+    before = takewhile(lambda change: change.old_fact.status not in QUORATE_STATUSES, changes)
     early = {change.key.owner for change in before if change.fact.status is Status.QUORATE}
     kept = {*early, *(node.nodeid for node in session.history.data.start.nodes)} - interrupted
     nodes = sorted(session.cursor.state.nodes.items())

@@ -157,6 +157,9 @@ class Status(StrEnum):
 
 
 OFFLINE_STATUSES = frozenset({Status.OFFLINE, Status.POWERED_OFF, Status.REBOOTING, Status.FENCED, Status.BOOT_STALLED})
+QUORATE_STATUSES = frozenset({Status.QUORATE, Status.QUORUM_PENDING})
+"""The statuses of a node that reports quorum. A change from one to the other is neither a loss nor a recovery."""
+
 GUEST_OUTAGES = frozenset(
     {Status.DOWN, Status.MAYBE_DOWN, Status.DOWN_WITH_ERROR, Status.AWAITING_FENCING, Status.RECOVERING}
 )
