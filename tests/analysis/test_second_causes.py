@@ -7,6 +7,7 @@ import pytest
 from tests.analysis.histories import list_arrows, simulate
 from tests.analysis.test_event_to_explain import HA, START, list_lines
 from tests.sim.runs import seconds
+from totemviz.analysis.causal_chain import explain_event
 from totemviz.sim import interventions as do
 
 pytestmark = pytest.mark.slow
@@ -15,10 +16,11 @@ ISOLATION = do.CutLinks(at=START, nodes=(3,))
 RECOVERY = "the HA master on A looks for a node on which to start VM 130"
 
 
-@pytest.mark.parametrize(("at_s", "card"), [(12, "C quorate"), (30, "C HA lock regained")])
-def test_a_forced_quorum_is_a_cause_of_a_second_instance(at_s, card):
+@pytest.mark.parametrize("at_s", [12, 30])
+def test_a_forced_quorum_is_a_cause_of_a_second_instance(at_s):
     history = simulate(175, ISOLATION, do.SetExpectedVotes(at=seconds(at_s), node=3, votes=1), ha=HA)
-    assert {f"{cause} > VM 130 started twice" for cause in (card, "VM 130 in recovery")} <= {*list_arrows(history)}
+    arrows = {f"{cause} > VM 130 started twice" for cause in ("C HA lock regained", "VM 130 in recovery")}
+    assert {*arrows, "C quorate > C HA lock regained"} <= {*list_arrows(history)}
     lines = list_lines(history, 175)
     assert "you: run pvecm expected 1 on C (another cause)" in lines
     assert lines[-2] == "(C wasn't fenced and still runs the guest, because it had quorum in its own partition)"
@@ -61,3 +63,28 @@ def test_a_card_shows_that_a_full_disk_stops_pmxcfs_again_after_the_reboot():
     history = simulate(175, do.InjectDiskFault(at=seconds(11), node=3, fault="full"), ha=HA)
     assert list_arrows(history).count("C disk is full > C pmxcfs fails to sync") == 1
     assert "a write to config.db has failed, so pmxcfs on C" in list_lines(history, 175)[-1]
+
+
+def test_a_failure_after_a_reboot_mentions_the_reset():
+    history = simulate(145, do.InjectDiskFault(at=START, node=1, fault="io_error"), ha=HA)
+    assert "(a failed pmxcfs needs a restart)" in list_lines(history, 60)[-1]
+    election = next(step for step in history.steps if step.kind == "master_changed")
+    assert "the HA master's lock has expired" in explain_event(history.timeline, election.event_id)[-2]
+    *_, reset, failure = list_lines(history, 145)
+    assert reset.startswith("the watchdog resets A")
+    assert "after the reboot, corosync on A exits" in failure
+
+
+def test_the_reset_of_a_frozen_node_follows_from_its_expiry():
+    freeze = do.PauseProcess(at=START, node=3, process="host", duration=seconds(15))
+    history = simulate(21, freeze, do.DropToken(at=seconds(17)), ha=HA)
+    reset = next(step for step in history.steps if step.kind == "fenced")
+    *_, expiry, aside, last = explain_event(history.timeline, reset.event_id)
+    assert expiry.endswith("no longer accepts updates")
+    assert aside.endswith("(meanwhile, you: drop the next token)")
+    assert last.endswith("the pause ends, and the watchdog resets C")
+
+
+def test_a_stalled_synchronization_names_the_fault_that_it_waits_for():
+    pause = do.PauseProcess(at=seconds(4), node=1, process="pmxcfs", duration=seconds(60))
+    assert list_lines(simulate(14, pause, do.CutPower(at=START, node=3)), 14)[0].startswith("you: pause pmxcfs on A")

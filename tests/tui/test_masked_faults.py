@@ -508,3 +508,68 @@ def test_the_repair_of_a_slow_disk_is_no_cause_of_a_rejoin() -> None:
     actions = (6, "Slow down", 3), (9, "Cut the power", 3), (18, "Repair the disk", 3), (20, "Start", 3)
     session = play(make_run(28, *actions, host_model=HostModel.ARTICLE), 28)
     assert "C disk repaired" not in list_known_causes(session, "rejoined")
+
+
+def test_one_lost_token_is_not_blamed_for_a_timeout_during_a_pause() -> None:
+    assert list_known_causes(play(make_varied_run(87041), 23), "token_timeout")[0] == "B corosync paused"
+
+
+def test_a_new_node_is_no_cause_of_the_rejoin_of_other_nodes() -> None:
+    assert "new node added" not in list_known_causes(play(make_random_run(84132), 47), "rejoined")
+
+
+def test_the_return_of_quorum_explains_a_regained_lock_but_not_its_next_loss() -> None:
+    session = play(make_random_run(87106), 61)
+    assert "cut links restored" in list_known_causes(session, "lock_regained")
+    loss = [step for step in index_world(session.world).steps if step.kind == "lock_lost"][-1]
+    assert [cause.kind for cause in loss.causes] == ["kill"]
+
+
+@pytest.mark.parametrize("fault", ["io_error", "full"])
+def test_a_rejoin_needs_a_disk_repair_only_if_the_ring_id_could_not_be_stored(fault: str) -> None:
+    faults = f"disk_fault node=3 fault={fault} at=4s", "power_loss node=3 at=16s"
+    session = simulate(32, *faults, "repair_disk node=3 at=24s", "restart node=3 at=25s")
+    assert ("C disk repaired" in list_known_causes(session, "rejoined")) == (fault == "io_error")
+
+
+def explain_present(session: Simulation) -> str:
+    event_id = find_event_to_explain(index_world(session.world), session.cursor.state)
+    return "\n".join(explain_event(session.timeline, event_id))
+
+
+def test_the_repair_of_the_qdevice_leads_to_its_vote() -> None:
+    faults = "qdevice_power power=off at=5s", "qdevice_power power=on at=25s"
+    assert "the QDevice votes for" in explain_present(simulate(40, *faults, nodes=2, qdevice=True, ha=False))
+
+
+def test_a_guest_that_is_still_down_outranks_the_return_of_its_node() -> None:
+    assert explain_present(play(make_random_run(87122), 105)).endswith("VM 110 on A is stopped")
+
+
+@pytest.mark.parametrize(("policy", "reason"), [("freeze", "HA is active on"), ("failover", "after A has booted")])
+def test_the_wait_of_a_guest_for_a_reboot_is_explained(policy: str, reason: str) -> None:
+    session = simulate(110, f"shutdown node=1 reboot=true policy={policy} at=5s", nodes=1)
+    assert reason in explain_last(session, "guest_started")
+
+
+def test_a_split_is_not_blamed_on_an_exit_that_is_over() -> None:
+    faults = "kill node=2 at=5s", "partition nodes=1 at=14s", "restart node=2 at=15s"
+    assert "kill" not in explain_present(simulate(50, *faults, nodes=2, ha=False))
+
+
+def test_a_pending_reset_outranks_a_random_packet_loss() -> None:
+    session = simulate(50, "kill node=3 at=5s", "loss percent=5 at=14s")
+    history = index_world(session.world)
+    drop = max(event_id for event_id, step in history.data.chain.by_event.items() if step.kind == "packets_lost")
+    assert history.steps[0].event_id in history.find_unrelated_actions(drop)
+    session.cursor.move_to(drop)
+    assert find_event_to_explain(history, session.cursor.state) != drop
+
+
+def test_a_node_that_starts_without_quorum_names_the_missing_nodes() -> None:
+    faults = "power_loss node=1 at=5s", "power_loss node=2 at=6s", "restart node=2 at=7s"
+    assert "with A missing" in explain_last(simulate(10, *faults, nodes=2, ha=False), "quorum_changed")
+
+
+def test_an_expiry_names_the_reset_of_the_peer_that_the_node_needed_for_quorum() -> None:
+    assert "the watchdog resets A" in explain_last(play(make_varied_run(87155), 122), "watchdog_expired")

@@ -421,8 +421,8 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
         is_cut_off = not is_own_silence or getattr(before.body, "silence_kind", "") == "cut off"
         reason = " without the missing nodes" if is_cut_off else ""
         return f"{format_node(state, event.node)} couldn't renew its HA lock{reason}, so "
-    if isinstance(before.body, ev.DiskFaulted) and getattr(event.body, "mode", "") == "LEAVE":
-        return "a write to config.db has failed, so "
+    if isinstance(before.body, ev.DiskFaulted):
+        return _describe_effect_of_disk_fault(before, event, state)
     if getattr(event.body, "new", "") == "lost_agent_lock" and state.is_simulated:
         # The card shows the time of the first failed renewal, so the text explains the gap.
         failed_ns = state.nodes[event.node].ha_lock_lost_ns
@@ -438,19 +438,32 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
     return _describe_implicit_wait(before, event, state)
 
 
+def _describe_effect_of_disk_fault(fault: ev.Event, event: ev.Event, state: ClusterState) -> str:
+    """Describe when and how a disk fault has led to the next step, or return an empty string."""
+    has_rebooted = state.is_simulated and fault.time_ns < state.nodes[fault.node].booted_ns
+    when = "after the reboot, " if has_rebooted else ""
+    return f"{when}a write to config.db has failed, so " if getattr(event.body, "mode", "") == "LEAVE" else when
+
+
 def _describe_implicit_wait(before: ev.Event, event: ev.Event, state: ClusterState) -> str:
-    """Describe what a write, knet, or an HA daemon has waited for between two steps, or return an empty string."""
+    """Describe what a write, a reset, knet, or HA has waited for between two steps, or return an empty string."""
     is_ha_step = isinstance(event.body, ev.HaStateChanged | ev.GuestStarted | LockExpired)
     if is_ha_step and before.time_ns + HA_DELAY_NS < min(event.time_ns, state.nodes[event.node].clock_catches_up_ns):
         return f"after the clock on {format_node(state, event.node)} was set back, "
     is_late = state.is_simulated and before.time_ns + HA_DELAY_NS < event.time_ns
     match before.body, event.body:
+        case ev.WatchdogChanged(), ev.NodeFenced():
+            return "the pause ends, and "
         case _, ev.HaStateChanged(new="master") if is_late:
             return "the master's lock is available, so "
         case _, ev.HaStateChanged(subject="node", old="fence") if is_late:
             return "after waiting for the node to return, "
         case ev.GuestStopped(reason="crashed"), ev.GuestStarted() if state.is_simulated:
             return "HA has noticed the crash, so "
+        case ev.GuestStopped(), ev.GuestStarted() if is_late and before.time_ns < state.nodes[event.node].booted_ns:
+            return f"after {format_node(state, event.node)} has booted, "
+        case ev.HaStateChanged(new="freeze"), ev.HaStateChanged(old="freeze") if is_late:
+            return "HA is active on the guest's node again, so "
         case _, ev.HostLinkChanged(change="up") if (
             state.is_simulated and event.time_ns - before.time_ns > SLOW_LINK_UP_NS
         ):
@@ -474,6 +487,8 @@ def _describe_obstacle(before: ev.Event, nodeid: int, state: ClusterState) -> st
         if processes in (("pve-ha-crm",), ("pve-ha-lrm",), ("watchdog-mux",)):
             return f"{processes[0]} is still paused, so "
         return f"HA on {name} waits for {processes[-1]}{where} and can't renew its lock, so "
+    if state.is_simulated and before.node == nodeid and getattr(before.body, "mode", "") == "ERROR":
+        return f"HA on {name} couldn't renew its lock (a failed pmxcfs needs a restart), so "
     if state.is_simulated and isinstance(before.body, totem.StateEntered):
         return f"HA on {name} had to wait for a stable membership, so "
     node = state.nodes[nodeid] if state.is_simulated and isinstance(before.body, ev.LrmStateChanged) else None
@@ -490,7 +505,7 @@ def _describe_missing_votes(before: ev.Body, nodeid: int, verdict: QuorumChanged
         return f"corosync has started on {format_node(state, nodeid)} while the link is still down, and "
     qdevice = "while the QNetd host is off, " if state.qdevice is not None and not state.qdevice.powered else ""
     missing = state.nodes.keys() - verdict.members
-    already_missing = isinstance(before, totem.MembershipInstalled) and before.left and missing.difference(before.left)
+    already_missing = isinstance(before, totem.MembershipInstalled) and missing.difference(before.left)
     if already_missing and state.qdevice is None:  # With a QDevice, the step itself lists the missing votes.
         return f"with {format_nodes(state, sorted(missing))} missing, "
     return qdevice

@@ -14,10 +14,10 @@ from typing import Any
 
 from totemviz.analysis.causal_rules.cause import BECAUSE, Cause
 from totemviz.analysis.causal_rules.ha import HaRules
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.narration.event_text import is_milestone
-from totemviz.pmxcfs.effects import LockExpired
+from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import Body, Event
@@ -123,14 +123,11 @@ class CausalGraph(HaRules):
         self._catch_up()
         expiry = self._find_previous(ev.WatchdogExpired, reset.node, reset)
         booted = self._find_previous(ev.NodeBooted, reset.node, reset)
+        if expiry <= booted and isinstance(reset.body, ev.NodeFenced):
+            expiry = timeout.event_id if (timeout := self._why_node_fenced(reset, reset.body)) else -1
         killed = self._find_previous(ev.ProcessKilled, ("watchdog-mux", reset.node), reset)
         is_killed = killed > max(booted, self._find_previous(ev.ProcessStarted, ("watchdog-mux", reset.node), reset))
         return expiry if expiry > booted else killed if is_killed else -1
-
-    def is_due_to_pause(self, event: Event) -> bool:
-        """Return whether an event is the timeout of a watchdog that a paused watchdog-mux couldn't update."""
-        is_timeout = isinstance(event.body, ev.WatchdogChanged) and event.body.state == "expired"
-        return is_timeout and event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ProcessBlocked)
 
     def list_interventions(self, after: Event, before: Event) -> list[Event]:
         """Return the interventions between two events, in time order."""
@@ -139,10 +136,10 @@ class CausalGraph(HaRules):
         return [self.timeline[event_id] for event_id in event_ids if after.id < event_id < before.id]
 
     def list_resets(self, chain: list[Event]) -> list[Event]:
-        """Return the resets of the nodes that are removed, start without quorum, or lose their HA locks in a chain."""
+        """Return the resets of the nodes that are removed, fail after a reboot, or lose their HA locks in a chain."""
         self._catch_up()
-        verdicts = (one for one in chain if isinstance(one.body, QuorumChanged) and not one.body.quorate)
-        restarts = (self._find_previous(ev.NodeFenced, one.node, one) for one in verdicts if self._is_simulated)
+        failures = (one for one in chain if self._is_simulated and _can_recur_after_reboot(one.body))
+        restarts = (self._find_previous(ev.NodeFenced, one.node, one) for one in failures)
         is_removal = self._is_simulated and isinstance(chain[-1].body, totem.MembershipInstalled)
         causes = (cause.event_id for cause in self.find_causes(chain[-1]) if is_removal)
         event_ids = (*map(self._find_reset_of_owner, chain), *restarts, *causes)
@@ -168,6 +165,7 @@ class CausalGraph(HaRules):
         For the second instance of a guest, they explain why the first one is still running. For an HA lock that has
         expired late, they show what the HA master was waiting for instead. For an expired watchdog, they are the other
         faults that kept the node from renewing its HA lock. For a wait in a series, the result is the first wait.
+        For a synchronization, it is the fault that blocks another member.
         """
         self._catch_up()
         body, event_ids = event.body, []
@@ -175,9 +173,13 @@ class CausalGraph(HaRules):
             event_ids = self._find_reasons_for_survival(event, body.guest)
         elif isinstance(body, ev.WatchdogExpired):
             causes = self._also_watchdog_expired(event, body)
-            event_ids = [cause for cause in causes if isinstance(self.timeline[cause].body, ev.Intervened)]
+            event_ids = [one for one in causes if isinstance(self.timeline[one].body, ev.Intervened | ev.NodeFenced)]
         elif isinstance(body, ev.ProcessBlocked) and body.processes == ("pmxcfs",) and self._is_simulated:
             event_ids = [*{self._find_first_block(event.id)} - {event.id}]
+        elif isinstance(body, DfsmModeChanged):
+            blocks = self._also_dfsm_mode_changed(event, body)
+            roots = (self.trace_back(block)[-1][0] for block in blocks)
+            event_ids = [root.id for root in roots if isinstance(root.body, ev.Intervened)]
         elif isinstance(body, LockExpired):
             event_ids = [*self._also_lock_expired(event, body), *self._find_end_of_wait(event, body)]
         return [self.timeline[event_id] for event_id in event_ids if event_id >= 0]
@@ -197,6 +199,13 @@ class CausalGraph(HaRules):
         """Return the ID of the last intervention that precedes an event, or -1."""
         self._catch_up()
         return self._find_previous(ev.Intervened, "", before)
+
+
+def _can_recur_after_reboot(body: Body) -> bool:
+    """Return whether a body reports a failure that is attributed directly to a lasting fault, even after a reboot."""
+    has_left_group = isinstance(body, DfsmModeChanged) and body.mode in ("LEAVE", "ERROR")
+    is_inquorate = isinstance(body, QuorumChanged) and not body.quorate
+    return has_left_group or is_inquorate or isinstance(body, DaemonExited | ev.BootStalled)
 
 
 def _is_idle(event: Event) -> bool:

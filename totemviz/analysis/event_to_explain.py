@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from totemviz.analysis.causal_rules.network import is_random_loss
 from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
@@ -59,12 +60,12 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
     timeline, current_id = history.timeline, state.event_id
     if current_id != picked_id and (outage := _find_total_outage(history, state)):
         return outage.event_id
-    if current_id in (-1, picked_id) or current_id in history.data.chain.by_event:
+    if current_id in (-1, picked_id):
         return current_id
     current = timeline[current_id]
-    if isinstance(current.body, ev.Intervened):
-        return current_id
     earlier = [step for step in history.steps if step.event_id <= current_id and not step.has_no_effect]
+    if isinstance(current.body, ev.Intervened) or _is_notable_step(history, current, earlier):
+        return current_id
     if loss := _find_recent_loss(earlier, current.time_ns):
         return loss.event_id
     steps = [step.event_id for step in earlier if not (history.data.is_simulation and _is_side_effect(step))]
@@ -94,6 +95,12 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
         resets = (one for one in earlier if one.kind == "fenced" and step.time_ns - one.last_ns < RESULT_NS)
         problems = [reset.event_id for reset in resets]
     return _prefer_headline(history, state, earlier, max(problems, default=topic.id))
+
+
+def _is_notable_step(history: History, current: ev.Event, earlier: list[IncidentStep]) -> bool:
+    """Return whether an event is part of a step, unless it is a random packet loss while a reset is pending."""
+    is_noise = is_random_loss(current) and _list_threats(history, current, earlier)
+    return current.id in history.data.chain.by_event and not is_noise
 
 
 def _find_latest(history: History, current: ev.Event, step_ids: list[int]) -> int:
@@ -139,6 +146,8 @@ def _prefer_headline(history: History, state: ClusterState, steps: list[Incident
     is_outcome = is_fencing or isinstance(statements[0], guests.GuestsRecovered)
     is_aftereffect = is_write or (is_outcome and step is not None and _is_ring_event(step))
     is_aftereffect |= is_fencing and step is not None and step.kind == "master_changed"
+    if isinstance(statements[0], guests.GuestsDown) and step is not None and not step.guests:
+        is_aftereffect |= step.is_recovery  # The node is back, but its guests aren't.
     is_same_problem = trace_back(topic_id)[-1][0].id in roots and not is_aftereffect
     return topic_id if is_same_problem else max(actions, default=topic_id)
 
@@ -152,7 +161,10 @@ def _list_subjects(history: History, statement: Statement, current: ev.Event, st
         return [event.id for event in events if event is not None and event.id <= current.id]
 
     match statement:
-        case quorum.ClusterPartitioned() | nodes.BlockedNodeRemoved():
+        case quorum.ClusterPartitioned():  # A node that starts behind a cut link is never removed.
+            starts = [step.event_id for step in steps if step.kind == "quorum_lost" and step.detail]
+            return sorted((*starts, *_list_departures(history, current, steps)))[-1:]
+        case nodes.BlockedNodeRemoved():
             return _list_departures(history, current, steps)[-1:]
         case quorum.NodesWithoutQuorum():
             return list_beginnings(Component.QUORUM, statement.nodes)
@@ -324,6 +336,8 @@ def _is_result(event: ev.Event, action: ev.Event) -> bool:
         return event.cause == action.id
     if isinstance(body, ev.WriteFinished):
         return body.write > 0
+    if isinstance(body, ev.QdeviceVoted):
+        return body.vote == "granted"
     if isinstance(body, ev.ProcessStarted):
         return body.process in ("corosync", "pmxcfs")
     return isinstance(body, ev.GuestStarted | ev.GuestStopped | ev.ToolAnswered | ConfigReloaded)

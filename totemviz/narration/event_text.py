@@ -396,7 +396,8 @@ def _describe_watchdog_expired(body: ev.WatchdogExpired, node: str, state: Clust
 
 def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterState) -> str:
     owner = re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path)
-    lock = f"{format_host(state, owner[1])}'s HA lock" if owner else f"the lock {body.path}"
+    other = "the HA master's lock" if body.path.endswith("/ha_manager_lock") else f"the lock {body.path}"
+    lock = f"{format_host(state, owner[1])}'s HA lock" if owner else other
     if body.age_s == ev.UNKNOWN:
         return f"{lock} has expired, so {node} can take it"
     expired, event = f"{node} finds that {lock} has expired", state.last_event

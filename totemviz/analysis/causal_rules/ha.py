@@ -36,6 +36,7 @@ _HA_REQUEST_STATES = ("request_start", "request_start_balance", "request_stop", 
 _SUSPENDED_STATES = ("freeze", "ignored")
 """The HA states of the guests while HA is disarmed."""
 
+_MASTER_LOCK = "priv/lock/ha_manager_lock"
 _MASTER_KEY = ("", "master")
 """The index key of the events in which a simulated CRM becomes the HA master."""
 
@@ -44,10 +45,12 @@ class HaRules(WatchdogRules):
     """The rules for the events of the HA master, expired locks, and guests."""
 
     def _why_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Cause | None:
-        """Attribute an expired HA agent lock to whatever stopped its renewals.
+        """Attribute an expired HA lock to whatever stopped its renewals.
 
         Another node's request for the lock is only the trigger. In a log, the diagnosis has already found the cause.
         """
+        if self._is_simulated and body.path == _MASTER_LOCK:
+            return Cause(self._find_failure_of_master(event, body), "the lock is no longer renewed")
         if not (self._is_simulated and (nodeid := self._get_lock_owner(body))) or (
             event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ClockSet)
         ):
@@ -151,20 +154,26 @@ class HaRules(WatchdogRules):
         return Cause(change, "so") if is_first and body.old in _SUSPENDED_STATES else None
 
     def _find_end_of_master(self, event: Event) -> int:
-        """Return the ID of the event that made the previous HA master release its lock or stop renewing it, or -1."""
+        """Return the ID of the expiry of the previous HA master's lock, or of the reason for its release, or -1."""
         if (elected := self._find_previous(ev.HaStateChanged, _MASTER_KEY, event)) < 0:
             return -1
         node = self.timeline[elected].node
-        if (expired := self._find_previous(pmxcfs.LockExpired, "priv/lock/ha_manager_lock", event)) < elected:
+        if (expired := self._find_previous(pmxcfs.LockExpired, _MASTER_LOCK, event)) < elected:
             keys = [("shutdown", node), ("restart_service", node), _NODE_COMMAND]
             has_stopped = self._find_previous(ev.HaStateChanged, ("", "stopped"), event) > elected
             since_ns = 0 if has_stopped else self.timeline[elected].time_ns  # A shutdown can predate the election.
             return self._find_latest(ev.Intervened, keys, event, event.time_ns - since_ns)
         expiry = self.timeline[expired]
+        return expired if self._find_failure_of_master(expiry, expiry.body) >= 0 else -1
+
+    def _find_failure_of_master(self, expiry: Event, body: pmxcfs.LockExpired) -> int:
+        """Return the ID of the clock jump or the failure that made the HA master's lock expire, or -1."""
         if isinstance(self.timeline[expiry.cause].body, ev.ClockSet):
-            return expired
-        renewed_ns = max(0, expiry.time_ns - expiry.body.age_s * SECOND)
-        overdue = self.timeline[min(expired, self.timeline.position_at(renewed_ns + LRM_OVERDUE_NS))]
+            return expiry.cause
+        if (elected := self._find_previous(ev.HaStateChanged, _MASTER_KEY, expiry)) < 0:
+            return -1
+        node, renewed_ns = self.timeline[elected].node, max(0, expiry.time_ns - body.age_s * SECOND)
+        overdue = self.timeline[min(expiry.id, self.timeline.position_at(renewed_ns + LRM_OVERDUE_NS))]
         processes, window_ns = ("pve-ha-crm", *DAEMONS), overdue.time_ns - renewed_ns + SECOND  # The age is rounded.
         faults = (
             *(self._find_ongoing_block(process, node, overdue) for process in processes),

@@ -318,8 +318,10 @@ class MembershipRules(NetworkRules, ProcessRules):
         return faults if (has_restarted or is_slow) and faults[0] in (killed, blocked) else faults[:1]
 
     def _also_membership_installed(self, event: Event, body: totem.MembershipInstalled) -> Iterator[int]:
-        """Find a clean stop, a second failure, and what led to a removal in a recording, which omits some steps."""
+        """Find a clean stop, a repaired disk, a second failure, and the steps of a removal that a recording omits."""
         yield self._find_stop(_list_clean_departures(body), event)
+        if self._is_simulated and body.joined and not body.left:
+            yield from (self._find_needed_disk_repair(node, event, body) for node in body.members)
         failed = set(body.unannounced) - set(body.members)
         if not failed:
             return
@@ -350,6 +352,23 @@ class MembershipRules(NetworkRules, ProcessRules):
         keys = [(kind, node) for kind in ("cut off", "failed_to_receive") for node in (*failed, *body.members)]
         isolation = self._find_latest((ev.NodeSilent, ev.ProblemReported), keys, event, SECOND)
         yield isolation if isolation >= 0 else self._find_stop(failed, event)
+
+    def _find_needed_disk_repair(self, node: int, merge: Event, body: totem.MembershipInstalled) -> int:
+        """Return the ID of the repair without which a restarted node couldn't have stored its ring ID, or -1."""
+        repaired = self._find_previous(ev.DiskRepaired, node, merge)
+        if not 0 <= repaired < self._find_previous(ev.ProcessStarted, ("corosync", node), merge):
+            return -1
+        repair, installed = self.timeline[repaired], self._event_ids.get((totem.MembershipInstalled, node), ())
+        rings = (self.timeline[one].body for one in installed if repaired < one < merge.id)
+        if any(ring.members[1:] and ring.ring_id != body.ring_id for ring in rings):
+            return -1
+        has_exited = self._find_previous(corosync.DaemonExited, ("error", node), repair) >= 0
+        # A full disk usually still has room for the ring ID.
+        fault = self._find_disk_fault(("stuck", "io_error", "full") if has_exited else ("stuck", "io_error"), repair)
+        keys = ("corosync", node), ("dcdb", "ERROR", node), node
+        kinds = *EXIT_EVENTS, pmxcfs.DfsmModeChanged, ev.WatchdogExpired
+        failure = self._find_latest(kinds, keys, repair, repair.time_ns)
+        return repair.cause if self._find_previous(ev.DiskRepaired, node, repair) < fault < failure else -1
 
     def _find_stop(self, nodes: set[int], before: Event) -> int:
         """Return the ID of the event that began a recent stop of corosync on one of the nodes, or -1."""
@@ -455,7 +474,9 @@ class MembershipRules(NetworkRules, ProcessRules):
                 yield min(report for report in reports if report >= 0)
 
     def _why_device_voted(self, event: Event, body: ev.QdeviceVoted) -> Cause | None:
-        """Attribute a lost connection to the first fault that made it time out, even if a link was restored since."""
+        """Attribute a lost connection to the first fault that made it time out, and a new connection to its repair."""
+        if body.vote == "granted" and self._is_simulated:
+            return Cause(self._find_repair_of_qdevice(event), "the node reconnects")
         change = self.timeline[event.cause] if event.cause >= 0 and body.vote == "silent" else event
         if body.vote == "silent" and (switched := self._find_qnetd_power_off(event)) >= 0:
             cut = self._find_outage((event.node, ev.WORLD), event)
@@ -465,6 +486,18 @@ class MembershipRules(NetworkRules, ProcessRules):
         fault = self._find_link_fault([(link.source, link.target)], event if loses_everything(link) else change)
         is_dead = fault >= 0 and loses_everything(self.timeline[fault].body)
         return Cause(fault, "a heartbeat is lost") if is_dead else None
+
+    def _find_repair_of_qdevice(self, vote: Event) -> int:
+        """Return the ID of the repair that let a node reach the QDevice again within the same membership, or -1."""
+        previous = self._find_previous((ev.QdeviceVoted, totem.MembershipInstalled), vote.node, vote)
+        lost = self._find_previous(ev.QdeviceVoted, vote.node, vote)
+        if lost < 0 or self.timeline[lost].body.vote != "silent":
+            return -1
+        switched = self._find_previous(ev.Intervened, "qdevice_power", vote)
+        was_off = switched >= 0 and self._find_qnetd_power_off(self.timeline[switched]) >= 0
+        links = (self._find_last_repair(pair, vote) for pair in permutations((vote.node, ev.WORLD), 2))
+        repair = max(*links, switched if was_off else -1)
+        return repair if repair > previous else -1
 
     def _find_qnetd_power_off(self, before: Event) -> int:
         """Return the ID of the intervention that turned off the QNetd host, or -1 if the host is on."""

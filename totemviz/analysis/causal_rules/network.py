@@ -21,7 +21,8 @@ from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.units import SECOND
 
-_HARMLESS_TO_LINKS = (ev.ProcessStarted, ev.ProcessResumed, ev.TimeoutsChanged, ev.NodeAdded, corosync.ConfigReloaded)
+_RECONFIGURATIONS = (ev.TimeoutsChanged, ev.NodeAdded, corosync.ConfigReloaded)
+_HARMLESS_TO_LINKS = (ev.ProcessStarted, ev.ProcessResumed, *_RECONFIGURATIONS)
 _TOKEN_LOSS_TIMER, _TOKEN_RETRANSMIT_TIMER = totem.TotemTimer.TOKEN_LOSS.value, totem.TotemTimer.TOKEN_RETRANSMIT.value
 _EFFECTS_OF_PACKET_LOSS = ev.RANDOM_LOSS_REASON, ev.KNET_LINK_DOWN_REASON
 LOSS_PERIOD_NS = 30 * SECOND
@@ -112,7 +113,9 @@ class NetworkRules(CausalIndex):
         ended = self._find_end_of_fault(event, event.node, body.host)
         if down > max(ended, event.cause) and self.timeline[down].body.low_setting:
             return Cause(down)
-        return Cause(ended, "knet's pings get through again") if ended > max(down, event.cause) else None
+        is_reload = isinstance(self.timeline[event.cause].body, _RECONFIGURATIONS)
+        is_latest = ended > max(down, -1 if is_reload else event.cause)
+        return Cause(ended, "knet's pings get through again") if is_latest else None
 
     def _find_last_repair(self, pair: tuple[int, int], before: Event) -> int:
         """Return the ID of the latest event that ended a fault of a (source, target) link, or -1."""
@@ -197,10 +200,16 @@ class NetworkRules(CausalIndex):
         cause = self._find_cause_of_expiry(event, body)
         lost = cause.event_id if cause else event.cause
         if body.timer == _TOKEN_LOSS_TIMER and lost >= 0 and is_random_loss(self.timeline[lost]):
-            for copy in sorted(self._find_copies(self.timeline[lost], event).values()):
+            copies = sorted(self._find_copies(self.timeline[lost], event).values())
+            for copy in copies:
                 is_other_fault = copy > lost and self.timeline[copy].body.reason not in _EFFECTS_OF_PACKET_LOSS
                 if is_other_fault and self._find_loss_of_last_copy(copy, event) == copy:
                     return Cause(copy, "the token didn't arrive")
+            drop = self.timeline[lost].body
+            blocks = (self._find_ongoing_block("corosync", node, event) for node in (drop.source, drop.target))
+            killed = self._find_previous(ev.ProcessKilled, ("corosync", drop.source), event)
+            if len(copies) == 1 and (failure := max(*blocks, killed if killed > lost else -1)) >= 0:
+                return Cause(failure, "a retransmit can't replace the lost token")
         return cause
 
     def _find_cause_of_expiry(self, event: Event, body: ev.TimerExpired) -> Cause | None:
@@ -258,8 +267,11 @@ class NetworkRules(CausalIndex):
         return newest if token_seqs[newest] >= getattr(self.timeline[expiry.cause].body, "token_seq", 0) else -1
 
     def _has_harmless_trigger(self, event: Event) -> bool:
-        """Return whether an event's recorded cause is a spare token, or a change after which its link had worked."""
+        """Return whether an event's recorded cause is harmless, such as a spare token, or quorum before a lost lock."""
         body = event.body
+        if type(body) is ev.HaLockChanged and body.state == "lost":
+            trigger = self.timeline[event.cause].body
+            return isinstance(trigger, corosync.QuorumChanged) and trigger.quorate
         if type(body) is ev.HostLinkChanged and body.change == "down":
             cause = self._why_host_link_changed(event, body)
             if cause is None or cause.event_id < 0:

@@ -43,6 +43,18 @@ class WatchdogRules(MembershipRules, WriteRules):
         cause = self.timeline[event_id].cause if event_id >= 0 else -1
         return cause if cause >= 0 and isinstance(self.timeline[cause].body, ev.NodeFenced) else event_id
 
+    def _why_node_fenced(self, event: Event, body: ev.NodeFenced) -> Cause | None:
+        """Attribute the reset of a frozen node to the watchdog's timeout. The recorded cause of both is the pause."""
+        if not (self._is_simulated and isinstance(self.timeline[event.cause].body, ev.ProcessBlocked)):
+            return None
+        effects = (one for one in self.timeline.iter_range(event.cause, event.id) if one.cause == event.cause)
+        return next((Cause(one.id, "the node resumes") for one in effects if self.is_due_to_pause(one)), None)
+
+    def is_due_to_pause(self, event: Event) -> bool:
+        """Return whether an event is the timeout of a watchdog that a paused watchdog-mux couldn't update."""
+        is_timeout = isinstance(event.body, ev.WatchdogChanged) and event.body.state == "expired"
+        return is_timeout and event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ProcessBlocked)
+
     def _why_ha_lock_changed(self, event: Event, body: ev.HaLockChanged) -> Cause | None:
         return self._find_loss_of_lock(event) if body.state == "lost" and self._is_simulated else None
 
@@ -104,10 +116,12 @@ class WatchdogRules(MembershipRules, WriteRules):
         # If the node was already writable one second earlier, a later membership change only delayed the LRM.
         before = self.timeline[max(0, self.timeline.position_at(event.time_ns - SECOND))]
         before = before if self._is_writable(event.node, before, lost) else event
-        change = max(
-            self._find_last_sync(before, event.node), self._find_previous(corosync.QuorumChanged, event.node, before)
-        )
-        return Cause(max(lost, change), "the LRM tries again")
+        verdict = self._find_previous(corosync.QuorumChanged, event.node, before)
+        left = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "LEAVE", event.node), before)
+        synced = self._find_last_sync(before, event.node)
+        if 0 <= left < verdict < synced and self._find_exit_from_group(self.timeline[verdict]) == left:
+            return Cause(verdict, "the LRM tries again")  # The causes of this sync lead to the fault, not its repair.
+        return Cause(max(lost, synced, verdict), "the LRM tries again")
 
     def _find_reason_for_refusal(self, event: Event) -> Cause:
         """Find why an LRM that has quorum and a running pmxcfs no longer gets its lock."""

@@ -338,11 +338,12 @@ def _is_irrelevant(action: IncidentStep, effect: IncidentStep | None) -> bool:
     """Return whether an action changes nothing, or can't contribute to `effect`.
 
     No fault contributes to a recovery or a completed migration, or to a failed write on a node without power.
-    A requested drop fully explains its retransmit. Only a rerun shows whether a fault decided which write took a name.
+    A requested drop fully explains its retransmit, and a lossy link fully explains its lost packets.
+    Only a rerun shows whether a fault decided which write took a name.
     """
     if effect is None or action.has_no_effect:
         return action.has_no_effect
-    if effect.kind == "name_in_use":
+    if effect.kind in ("name_in_use", "packets_lost"):
         return True
     if effect.kind == "write_failed":
         return any(cause.kind == "power_loss" and cause.nodes == effect.nodes for cause in effect.causes)

@@ -11,7 +11,6 @@ from totemviz.analysis.history.incident_steps import (
     RECURRENCE_WINDOW_NS,
     STEP_TYPES,
     IncidentStep,
-    collect_origins,
 )
 from totemviz.analysis.history.recoveries import (
     can_cause_recovery,
@@ -100,23 +99,10 @@ class MembershipSteps:
                 self._chain.close("rejoined")  # These nodes didn't contribute to that quorum.
         for group, found in groups:
             causes = list(filter(can_cause_recovery, found))
-            causes += self._find_needed_disk_repair(group, causes)
             removal = find_recurring_fault(self._data, "removed", causes)
             self._rejoin = body.ring_id, self._chain.add("rejoined", event, group, causes=causes, ends=removal)
             if not {*group}.isdisjoint(self._data.facts.membership_change.from_minority):
                 self._rejoin[1].custom_type = _MAJORITY_REGAINED
-
-    def _find_needed_disk_repair(self, nodes: list[int], causes: list[IncidentStep]) -> list[IncidentStep]:
-        """Return a list with the repair without which a node that has just started couldn't store its ring ID."""
-        if len(nodes) != 1 or not any(cause.kind in ("booted", "restart") for cause in causes):
-            return []
-        kinds = "disk_fault", "repair_disk", "rejoined"
-        own = [step for step in self._chain.steps if step.kind in kinds and nodes[0] in step.nodes][-2:]
-        if [step.kind for step in own] != ["disk_fault", "repair_disk"]:
-            return []
-        has_failed = any(own[0] in step.causes and step.is_problem for step in self._chain.steps)
-        is_needed = has_failed and self._data.graph.timeline[own[0].event_id].body.arguments.get("fault") != "slow"
-        return own[1:] if is_needed and own[1] not in collect_origins(causes) else []
 
     def _find_unseen_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:
         """Return the event's node if all of its peers come from another membership, which implies its removal.

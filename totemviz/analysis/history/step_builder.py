@@ -431,11 +431,7 @@ class StepBuilder:
         self._chain.add_on_node("boot_stalled", event, self._chain.find_causes(event)[:1])
 
     def _on_node_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:
-        # For a frozen node, the recorded cause of both the expiry and the reset is the pause.
-        causes = self._chain.find_causes(event)
-        expiries = self._chain.find_recent(["watchdog_expired"], 0, [event.node])
-        is_frozen = self._data.is_simulation and any(expiry.causes == causes for expiry in expiries)
-        step = self._chain.add_on_node("fenced", event, expiries if is_frozen else causes)
+        step = self._chain.add_on_node("fenced", event)
         if body.is_assumed:
             step.detail = "probably"
 
@@ -568,9 +564,7 @@ class StepBuilder:
         for loss in losses[-1:]:
             kinds = "quorum_lost", "removed", "left", "qdevice_regained"
             if not self._chain.find_recent(kinds, loss.last_ns, [event.node]):
-                repair = "heal" if loss.root.type.place == Component.NETWORK else "qdevice_power"
-                repairs = self._chain.find_recent([repair], max(loss.last_ns, event.time_ns - SPREAD_WINDOW_NS))
-                causes = [step for step in repairs if not step.is_ineffective]
+                causes = find_recovery_causes(self._chain, event)
                 self._chain.add("qdevice_regained", event, [event.node], causes=causes, ends=loss)
 
 
