@@ -158,6 +158,9 @@ def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str
         if repeats := re.fullmatch(r"During the countdown .*, pve(\d+) lost quorum (?:(\d+) times|twice)\.", sentence):
             yield from [] if _has_lost_quorum_in_countdown(run, *map(int, repeats.groups("2"))) else [sentence]
             continue
+        if alias := re.fullmatch(r"Node (\d+) might be pve(\d+)\.", sentence):
+            yield from [] if alias[1] == alias[2] else [sentence]
+            continue
         match = _OPENING.fullmatch(sentence.removesuffix("."))
         assert match is not None
         if times_s := _parse_times_s(run, match[1] or ""):

@@ -20,7 +20,8 @@ from totemviz.analysis.history import History
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.diagnosis.incident import Diagnosis
 from totemviz.diagnosis.incident.report import build_incident_report
-from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
+from totemviz.diagnosis.incident.summary import can_share_time, summarize_incident
+from totemviz.diagnosis.incident.timeline_events import build_episodes, derive_timeline_events
 from totemviz.diagnosis.report import render_text
 from totemviz.narration.headline import render_headline
 from totemviz.replay.logs.guest_outages import find_guest_outages
@@ -28,7 +29,7 @@ from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.session.simulation import Simulation
 from totemviz.state.facts import Component, FactKey
 from totemviz.state.rings import list_reforming_nodes
-from totemviz.trace.events import LogInterrupted
+from totemviz.trace.events import NO_CAUSE, GuestStopped, LogInterrupted, NodeSilent
 from totemviz.units import SECOND
 
 
@@ -412,3 +413,60 @@ def test_guest_outage_does_not_begin_with_a_removal_that_was_over() -> None:
     )
     (outage,) = find_guest_outages(diagnosis.history)
     assert outage.recovered_ns - outage.since_ns < 140 * SECOND
+
+
+def test_headline_does_not_doubt_a_reset_that_a_peer_confirms() -> None:
+    expiry = "01:00 pve3 watchdog-mux[4]: client watchdog expired - disable watchdog updates"
+    diagnosis = diagnose_journal(*form("00:00", "3", host="pve3"), expiry, *lose("01:18", "pve1", "1 2", "3"))
+    assert "pve3 was fenced" in render_headline(fold(build_log_timeline(derive_timeline_events(diagnosis))))
+
+
+def test_node_with_flapping_links_does_not_blame_its_last_peer() -> None:
+    down, up = "[KNET  ] link: host: {} link: 0 is down", "[KNET  ] rx: host: {} link: 0 is up"
+    changes = (3, down, 3), (6, down, 2), (7, up, 3), (10, up, 2), (12, down, 3)
+    links = (f"01:{second:02} pve1 {text.format(peer)}" for second, text, peer in changes)
+    lines = *form("00:00", "1 2 3 4"), *lose("01:02", "pve1", "1 2", "3 4"), *links, *lose("01:13", "pve1", "1", "2")
+    group = "pve1 pmxcfs[5]: [dcdb] notice: members: 1/5, 2/"
+    lines = f"00:00 {group}6", *lines, *form("03:00", "1 2", "joined: 2"), f"03:01 {group}7"  # The peer reboots later.
+    drafts = derive_timeline_events(diagnose_journal(*lines)).drafts
+    assert not any(isinstance(each.body, NodeSilent) and each.node == 2 for each in drafts)
+
+
+def test_recoveries_that_are_seconds_apart_have_their_own_times() -> None:
+    lines = *form("00:00", "1 2 3"), *form("01:00", "1 2 3 4", "joined: 4"), *form("01:04", "1 2 3 4 5", "joined: 5")
+    assert not can_share_time(*(each for each in diagnose_journal(*lines).events if each.kind == "node_joined"))
+
+
+def test_missed_qdevice_reply_is_no_outage_although_another_node_is_offline() -> None:
+    missed = "01:11 pve1 corosync-qdevice[8]: Server didn't send echo reply message on time"
+    lines = *form("00:00", "1 2 3 4"), *lose("01:07", "pve1", "1", "2 3 4"), *form("01:10", "1 2 3", "joined: 2 3")
+    assert "missed_reply" in {each.case for each in diagnose_journal(*lines, missed).events}
+
+
+def test_summary_says_that_an_id_and_a_name_might_be_one_node() -> None:
+    recovery = f"03:10 pve1 {CRM} recover service 'vm:140' from fenced node 'pve4' to node 'pve2'"
+    missed = (f"01:10 pve1 {CRM} node 'pve{node}': state changed from 'online' => 'unknown'" for node in (4, 5))
+    diagnosis = diagnose_journal(*form("00:00", "1 2 3 4 5"), *lose("01:07", "pve1", "1 2 3", "4 5"), *missed, recovery)
+    assert "Node 4 might be pve4." in summarize_incident(diagnosis)
+
+
+def test_failed_database_write_is_not_moved_before_an_earlier_loss_of_the_ha_lock() -> None:
+    diagnosis = diagnose_journal(
+        "00:10 pve1 pve-ha-lrm[9]: status change active => lost_agent_lock",
+        "00:40 pve1 pmxcfs[5]: [database] crit: commit transaction failed: database or disk is full",
+        "01:00 pve1 watchdog-mux[4]: client watchdog expired - disable watchdog updates",
+    )
+    (fault,) = (each for each in diagnosis.events if each.kind == "disk_fault")
+    assert [each.time_ns for each in build_episodes(diagnosis).by_finding[fault]] == [fault.time_ns]
+
+
+@pytest.mark.slow
+def test_timeout_after_the_addition_of_a_node_is_only_assumed_before_it() -> None:
+    run = simulate(3, 8, "add_node at=16s", "power_loss node=3 at=24s")
+    assert run.open_logs(run.nodes).timeline[0].inferred
+
+
+def test_guest_that_might_be_down_does_not_imply_that_its_node_is_silent() -> None:
+    timeline = build_log_timeline(derive_timeline_events(diagnose_journal(*form("00:00", "1"))))
+    timeline.append(SECOND, 1, NO_CAUSE, GuestStopped("vm:110", "unreachable"), inferred=True)
+    assert "VM 110 on pve1 might be down from this point on" in render_headline(fold(timeline))

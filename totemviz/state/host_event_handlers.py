@@ -309,6 +309,7 @@ def on_node_fenced(state: ClusterData, event: ev.Event, body: ev.NodeFenced) -> 
     node = state.get_or_add_node(event)
     node.fenced_ns, node.is_rebooting = event.time_ns, state.is_simulated and not body.stays_off
     _stop_host(state, event)
+    node.is_inferred &= body.is_assumed  # If other lines confirm the reset, only its time is inferred.
 
 
 def on_node_powered_off(state: ClusterData, event: ev.Event, body: ev.NodePoweredOff) -> None:

@@ -17,8 +17,10 @@ from totemviz.diagnosis.incident.time_windows import INCIDENT_S, REACTION_S, SAM
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
+from totemviz.replay.logs.guest_outages import find_guest_outages
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import TimeRelativeToEntry
+from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
 from totemviz.replay.logs.time_index import TimeIndexedList, split_at_gaps
 from totemviz.units import SECOND
 
@@ -223,6 +225,22 @@ def find_unreported_missing_nodes(diagnosis: Diagnosis, reported: Iterable[Findi
     removed = {node for host in history.hosts for each in host.rings for node in each.unannounced or ()}
     named = (node for each in reported if each.kind in _ABSENCES and each.kind != "split" for node in each.nodes)
     return history.resolve_names(removed - ring.members) - history.resolve_names(named)
+
+
+def find_possible_aliases(diagnosis: Diagnosis, reported: Iterable[Sequence[Finding]]) -> list[tuple[int, str]]:
+    """Return the ID and the name of each node that might appear under both in the `reported` findings or guest outages.
+
+    corosync logs only IDs, and HA logs only names. The views assume the same pairs.
+    """
+    history = diagnosis.history
+    nodes = history.resolve_names(node for each in chain(*reported) for node in each.nodes)
+    if not any(node.isdecimal() for node in nodes):
+        return []
+    names = {name for name in nodes if name and not name.isdecimal()}
+    names |= {outage.original_node for outage in find_guest_outages(history)} - {""}
+    return sorted(
+        (node, name) for name, node in assign_node_ids(history).items() if name in names and str(node) in nodes
+    )
 
 
 def _find_lasting_losses(diagnosis: Diagnosis) -> dict[str, Finding]:

@@ -20,6 +20,7 @@ from totemviz.diagnosis.incident.failure_chain import (
     count_quorum_losses_before_fencing,
     find_captured_restarts,
     find_omitted_losses,
+    find_possible_aliases,
     find_recoveries,
     find_separate_failure,
     find_unreported_missing_nodes,
@@ -93,6 +94,7 @@ def summarize_incident(diagnosis: Diagnosis) -> str:
         *others,
         _describe_lasting_losses(diagnosis, reported) if ring is None else _describe_full_ring(diagnosis, ring),
         "" if chain is None else _describe_final_absence(diagnosis, chain),
+        *(f"Node {node} might be {name}." for node, name in find_possible_aliases(diagnosis, reported)),
         _describe_current_state(diagnosis, happened),
         OTHER_STACK_NOTICE if diagnosis.is_other_stack else "",
     ]
@@ -170,10 +172,10 @@ def can_share_sentence(source: str, findings: Sequence[Finding]) -> bool:
 def can_share_time(first: Finding, other: Finding) -> bool:
     """Return whether two findings are close enough to be reported with one time.
 
-    The limit is lower between a quorum loss and another loss or a rejoin, and for captures, whose times are precise.
+    The limit is lower among losses of quorum and rejoins, and for captures, whose times are precise.
     """
     is_captured = first.first_entry is not None and first.first_entry.channel == CAPTURE_CHANNEL
-    is_about_quorum = first.kind == "quorum_lost" and other.kind in ("quorum_lost", "node_joined")
+    is_about_quorum = {first.kind, other.kind} <= {"quorum_lost", "node_joined"}
     limit_s = 1 if is_captured else SAME_MOMENT_S if is_about_quorum else REACTION_S
     return abs(other.began_ns - first.began_ns) <= limit_s * SECOND
 

@@ -34,7 +34,7 @@ from totemviz.diagnosis.incident.time_windows import (
     get_membership_change_s,
     get_window_s,
 )
-from totemviz.logcatalog.matcher import COROSYNC
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS
 from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
 from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
@@ -160,6 +160,9 @@ class EpisodeBuilder:
                 drafts = self._select_ends_of_renewals(drafts, cause, finding)
             elif isinstance(effect.body, ev.LrmStateChanged):
                 drafts = self._omit_failures_of_peers(drafts, effect)
+            if cause.kind == "disk_fault" and all(line.process == PMXCFS for line in cause.evidence):
+                # Unlike the kernel, pmxcfs reports a failed write immediately.
+                drafts = [draft for draft in drafts if draft.time_ns <= effect.time_ns + REACTION_S * SECOND]
             earlier = bisect_left(drafts, effect.order, key=BY_ORDER)
             if drafts and effect not in drafts and (earlier or isinstance(drafts[0].body, _FAULT_EVENTS)):
                 return drafts[max(0, earlier - 1)]
@@ -291,7 +294,8 @@ class EpisodeBuilder:
         kept = set(body.left) - lost if links else self._find_prompt_returns(membership)
         kept |= self._find_linked_peers(membership) - lost
         has_lost_all = body.members[1:] and lost >= {*body.members} - {*body.joined, membership.node} | {*body.left}
-        unsteady = {node for node in nodes if _has_unsteady_links(node, recent)}
+        is_own_fault = not body.members[1:] and _has_unsteady_links(membership.node, recent)
+        unsteady = {node for node in nodes if is_own_fault or _has_unsteady_links(node, recent)}
         return set(nodes) if (kept if membership.node in nodes else has_lost_all) else kept | unsteady
 
     def _select_changes(self, since_ns: int, until_ns: int) -> list[DraftEvent]:

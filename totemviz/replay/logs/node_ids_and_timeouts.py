@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import islice
+from math import inf
 
 from msgspec.structs import replace
 
@@ -264,12 +265,12 @@ def derive_timeouts_ms(logged: dict[str, int]) -> dict[str, int]:
         return {}
 
 
-def has_known_timeouts(history: LogHistory) -> bool:
-    """Return whether a corosync.conf or a log line reveals the token timeout at the start of the logs.
+def has_known_timeouts(history: LogHistory, until_ns: float = inf) -> bool:
+    """Return whether a corosync.conf or a line up to `until_ns` reveals the token timeout at the start of the logs.
 
     A single warning about a late token doesn't, because it can match a plausible timeout by chance.
     """
-    return history.conf is not None or bool(_find_logged_timeouts_ms(history, min_warnings=2))
+    return history.conf is not None or bool(_find_logged_timeouts_ms(history, until_ns, min_warnings=2))
 
 
 def read_stated_timeouts_ms(entry: LogEntry) -> dict[str, int]:
@@ -279,12 +280,12 @@ def read_stated_timeouts_ms(entry: LogEntry) -> dict[str, int]:
     return stated if "token" in stated else {}
 
 
-def _find_logged_timeouts_ms(history: LogHistory, min_warnings: int = 1) -> dict[str, int]:
+def _find_logged_timeouts_ms(history: LogHistory, until_ns: float = inf, min_warnings: int = 1) -> dict[str, int]:
     """Return the token timeout, and possibly the consensus timeout, if a line before the first reload reveals them."""
-    reload_ns = min((entry.time_ns for entry in history.iter_entries(*catalog.CONFIG_RELOAD)), default=None)
+    reload_ns = min((entry.time_ns for entry in history.iter_entries(*catalog.CONFIG_RELOAD)), default=inf)
 
     def select(*templates: str) -> list[LogEntry]:
-        return [entry for entry in history.iter_entries(*templates) if reload_ns is None or entry.time_ns <= reload_ns]
+        return [entry for entry in history.iter_entries(*templates) if entry.time_ns <= min(reload_ns, until_ns)]
 
     for entry in sorted(select(*catalog.TOKEN_LOST), key=lambda entry: entry.time_ns):
         if stated := read_stated_timeouts_ms(entry):

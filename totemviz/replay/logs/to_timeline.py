@@ -10,6 +10,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice, takewhile
+from math import inf
 from operator import attrgetter
 from pathlib import Path
 from statistics import median
@@ -66,6 +67,7 @@ def build_log_timeline(events: LogEvents) -> Timeline:
         raise LogError(f"{', '.join(stats.path for stats in file_stats)}: {explain_why_logs_are_unusable(file_stats)}")
     drafts, nodes = sorted(events.drafts, key=attrgetter("order")), describe_nodes(history, events.node_ids)
     additions = {draft.node: draft for info in nodes if (draft := _find_addition(events, drafts, info))}
+    added_ns = min((draft.time_ns for draft in additions.values()), default=inf)  # A new node extends the timeouts.
     started = ev.RunStarted(
         world="recorded",
         title=", ".join(Path(stats.path).name for stats in file_stats),
@@ -75,7 +77,7 @@ def build_log_timeline(events: LogEvents) -> Timeline:
         has_pmxcfs=history.is_from_proxmox,
     )
     writer = _DraftWriter(Timeline(), drafts[0].time_ns)
-    writer.timeline.append(0, ev.WORLD, ev.NO_CAUSE, started, inferred=not has_known_timeouts(history))
+    writer.timeline.append(0, ev.WORLD, ev.NO_CAUSE, started, inferred=not has_known_timeouts(history, added_ns))
     if events.has_times:
         _put_expiries_first(drafts)
         mark_continued_waits(drafts, started.timeouts_ms)

@@ -105,7 +105,9 @@ def _make_qdevice_lost_finding(history: LogHistory, host: HostLog, lines: list[L
     # A missed reply is logged so late that the outage can be over. No failed attempt to reconnect follows.
     is_single = len(lines) == 1 and lines[0].template in catalog.NO_QNETD and not is_failure_to_connect(lines[0])
     period_ns = lines[0].time_ns - QDEVICE_VOTE_S * SECOND, lines[0].time_ns + SAME_MOMENT_S * SECOND
-    if is_single and history.find_full_ring(*period_ns):
+    rings = host.rings.find_within(lines[0].time_ns, QDEVICE_VOTE_S, SAME_MOMENT_S)
+    has_rejoined = any(ring.joined and 2 * (ring.size or 0) > len(history.ids) for ring in rings[-1:])
+    if is_single and (has_rejoined or history.find_full_ring(*period_ns)):
         return make_finding([host.name], lines, "missed_reply", might_be_earlier=True)
     case = "timeout" if phrases.CONNECT_TIMEOUT.search(lines[0].text) else ""
     return make_finding(
