@@ -5,18 +5,21 @@ from __future__ import annotations
 import pytest
 
 from tests.oracle.runner import take_samples
-from tests.oracle.runs import make_run
+from tests.oracle.runs import make_run, make_varied_run
 from tests.sim.runs import run_cluster, seconds
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.corosync.effects import VotesChanged
 from totemviz.debugger.cursor import Cursor
+from totemviz.narration.event_text import describe_event
 from totemviz.narration.headline import render_headline, select_statements
+from totemviz.narration.statements.quorum import predict_quorum_loss
 from totemviz.narration.statements.ring import NodeGathering
 from totemviz.narration.statements.watchdog import report_clocks_set_back
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
-from totemviz.totem.effects import StateEntered
+from totemviz.totem.effects import StateEntered, TokenReceived
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND, Duration
 
@@ -111,7 +114,7 @@ def test_predicted_exclusions_come_true() -> None:
         (30, (), "The watchdog on A is counting down, but the pause ends before the deadline."),
         (30, (do.CutLinks(at=seconds(6), nodes=(1,)),), "unless A reconnects in time."),
         (54, (), "unless HA resumes within 33 s. pmxcfs on A is paused for another 29 s, which might be too long."),
-        (70, (), "unless the pause ends and HA resumes within 33 s."),
+        (70, (), "in 45 s if the pause lasts as scheduled."),
     ],
 )
 def test_scheduled_end_of_a_fault_is_not_presented_as_doubtful(
@@ -133,10 +136,12 @@ def test_restart_shortly_before_the_expiry_might_be_too_late(process: str, downt
     assert any(isinstance(event.body, ev.NodeFenced) for event in cursor.timeline) == is_fenced
 
 
-@pytest.mark.parametrize(("duration_s", "left", "is_fenced"), [(59, "30 to 31", False), (59.5, "30", True)])
-def test_pause_that_ends_just_in_time_is_within_the_deadline(duration_s: float, left: str, is_fenced: bool) -> None:
+@pytest.mark.parametrize(
+    ("duration_s", "ending", "is_fenced"), [(59, "within 30 to 31 s", False), (59.5, "as scheduled", True)]
+)
+def test_pause_that_ends_just_in_time_is_within_the_deadline(duration_s: float, ending: str, is_fenced: bool) -> None:
     cursor = simulate(84, do.PauseProcess(at=seconds(12), node=1, duration=seconds(duration_s), process="pve-ha-crm"))
-    assert f"within {left} s. The CRM on A is paused for another 31 s" in read(cursor, 40)
+    assert f"{ending}. The CRM on A is paused for another 31 s" in read(cursor, 40)
     assert any(isinstance(event.body, ev.NodeFenced) for event in cursor.timeline) == is_fenced
 
 
@@ -294,3 +299,70 @@ def test_routine_wait_for_the_disk_does_not_hide_a_guest_outage() -> None:
     block = [each for each in sample.list_events(ev.ProcessBlocked) if "corosync" in each.body.processes][-1]
     sample.session.seek(block.id, block.time_ns)
     assert "VM 130 has been down" in render_headline(sample.session.cursor.state, block.time_ns + 1)
+
+
+def restart(process: str) -> do.Intervention:
+    return do.RestartService(at=seconds(7), node=1, process=process, downtime=seconds(27))
+
+
+_PAUSE = do.PauseProcess(at=seconds(6), node=1, duration=seconds(34))
+
+
+@pytest.mark.parametrize(
+    ("time_s", "nodes", "faults", "expected"),
+    [
+        (25, 2, [_PAUSE, restart("corosync")], "The watchdog will fence"),
+        (8, 2, [_PAUSE, do.WriteFile(at=seconds(7), node=1)], "can't change 100.conf until corosync responds."),
+        (
+            27,
+            3,
+            [do.KillProcess(at=seconds(6), node=3), do.StopClusterServices(at=seconds(26), node=2)],
+            "A has no quorum",
+        ),
+        (16, 3, [_CUT, restart("corosync")], "/etc/pve is read-only on all nodes."),
+    ],
+)
+def test_second_action_is_taken_into_account(
+    time_s: int, nodes: int, faults: list[do.Intervention], expected: str
+) -> None:
+    assert expected in read(simulate(time_s, *faults, nodes=nodes), time_s)
+
+
+def test_stopped_master_is_reported_until_it_starts() -> None:
+    cursor = simulate(50, restart("pve-ha-crm"), nodes=1)
+    assert read(cursor, 25).startswith("pve-ha-crm on A is stopped. HA can't recover or move guests")
+    assert "stopped" not in read(cursor, 50)
+
+
+def test_guest_is_not_said_to_lack_a_quorum_that_is_still_shown() -> None:
+    faults = "power_loss node=1 at=6s", "partition nodes=2 at=26s"
+    simulation = Simulation(*build_scenario(ClusterOptions(nodes=2, qdevice=True, fault=faults)))
+    simulation.advance(27 * SECOND)
+    assert "too few votes are reachable" in read(Cursor(simulation.timeline), 27)
+
+
+def test_token_gives_the_right_to_send_only_within_its_ring() -> None:
+    cursor = simulate(16, _CUT)
+    event = next(each for each in reversed(cursor.timeline) if isinstance(each.body, TokenReceived))
+    cursor.move_to(event.id)
+    assert "can send in its ring." in render_headline(cursor.state)
+
+
+def test_lowered_expected_votes_come_before_the_new_quorum() -> None:
+    state = simulate(1).state
+    event = ev.Event(id=0, time_ns=0, node=1, cause=-1, body=VotesChanged(1, 1, 1, 2))
+    assert describe_event(event, state).endswith("1 of 1 expected vote, but hasn't recalculated quorum yet")
+
+
+def test_links_that_are_coming_up_are_not_reported_as_down() -> None:
+    *_, sample = take_samples(make_varied_run(92011)._replace(step_share=0, duration_s=33))
+    headline = render_headline(sample.state, sample.now_ns)
+    assert "Gather" in headline and "no active link" not in headline
+
+
+def test_forecast_for_one_side_is_never_shown_without_the_risk_to_the_other() -> None:
+    slow_disk = do.InjectDiskFault(at=seconds(6), node=2, fault="slow")
+    cursor = simulate(8, slow_disk, do.CutLinks(at=seconds(7), nodes=(2,)), nodes=2)
+    cursor.seek_time(8 * SECOND)
+    (loss,) = predict_quorum_loss(cursor.state, 8 * SECOND)
+    assert loss.render_sentences(cursor.state)[0].endswith("B might lose quorum too.")

@@ -329,7 +329,7 @@ def test_a_repair_in_the_second_after_the_expiry_is_late() -> None:
     session = simulate(40, pause + "100s")
     (forecast,) = forecast_fencing(session.cursor.state, 40 * SECOND)
     session = simulate(40, f"{pause}{(forecast.due_ns - 5 * SECOND) // MS - 10_500}ms")
-    assert "in 36 s unless the pause ends and HA resumes within 24 s." in read_headline(session)
+    assert "in 36 s if the pause lasts as scheduled." in read_headline(session)
     session.advance(forecast.due_ns - 39 * SECOND)
     assert session.cursor.state.nodes[3].is_fenced
 

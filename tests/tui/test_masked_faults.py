@@ -75,7 +75,7 @@ def test_a_flapping_nic_does_not_explain_an_isolated_node() -> None:
 
 
 def test_a_frozen_node_has_its_own_deadline() -> None:
-    assert "fence A in 52 s unless the pause ends" in read_headline(play(make_random_run(52032), 35.2))
+    assert "fence A in 52 s if the pause lasts" in read_headline(play(make_random_run(52032), 35.2))
 
 
 def test_a_changed_token_timeout_mentions_the_coefficient() -> None:

@@ -84,5 +84,5 @@ def test_separate_losses_of_quorum_have_separate_cards() -> None:
 def test_a_frozen_node_is_not_said_to_need_a_lock_renewal() -> None:
     faults = "loss nodes=3 percent=35 at=8s", "pause node=1 process=host duration=14s at=21s"
     headline = read_headline(simulate(30, *faults, nodes=3, seed=6237))
-    assert "will fence A in 5 s unless the pause ends and HA resumes immediately." in headline
+    assert "will fence A in 5 s if the pause lasts as scheduled." in headline
     assert "will fence C in 49 s unless C renews its HA lock within 37 s." in headline

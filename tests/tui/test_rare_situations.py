@@ -386,9 +386,9 @@ def test_a_forecast_includes_a_node_that_is_overdue_for_another_reason() -> None
     assert "will fence A, B and C" in read_headline(simulate(35, *faults, seed=10824))
 
 
-def test_the_forecast_for_a_frozen_node_says_how_soon_the_pause_must_end() -> None:
+def test_the_forecast_for_a_frozen_node_depends_on_the_length_of_the_pause() -> None:
     headline = read_headline(simulate(17, "pause node=2 process=host duration=30s at=15s"))
-    assert "will fence B in 28 s unless the pause ends and HA resumes within 6 s." in headline
+    assert "will fence B in 28 s if the pause lasts as scheduled." in headline
     in_time = simulate(50, "pause node=2 process=host duration=8s at=15s")
     too_late = simulate(50, "pause node=2 process=host duration=10s at=15s")
     assert [session.cursor.state.nodes[2].is_fenced for session in (in_time, too_late)] == [False, True]

@@ -118,6 +118,7 @@ def select_statements(
     if topics.writes and not step and not refusal:
         refusal = [*writes.report_failed_write(state, now_ns - nodes.SHOW_REFUSAL_NS)]
     problems = _omit_repetitions(problems, step or refusal)
+    refusal += writes.report_write_during_pause(state, now_ns - nodes.SHOW_REFUSAL_NS) if topics.writes else ()
     routine: list[Statement] = []
     if not step and not blockages:
         routine = _describe_routine(state, now_ns, topics, is_brief=bool(problems))
@@ -338,8 +339,9 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     recovered = [*guests.report_recovered_guests(state, now_ns)]
     is_fence_reported = any(isinstance(warning, watchdog.NodesFenced) for warning in warnings)
     inquorate = [*quorum.report_nodes_without_quorum(state, now_ns)] or [*quorum.report_half_of_nodes(state, now_ns)]
-    # These statements already say which nodes have no quorum.
-    if warnings or any(each.quorate_partitions is not None for each in partitions):
+    # These statements already say which nodes have no quorum, unless they warn only about nodes without corosync.
+    is_unrelated = {state.nodes[nodeid].state for nodeid in threatened} == {"DOWN"}
+    if (warnings and not is_unrelated) or any(each.quorate_partitions is not None for each in partitions):
         inquorate = [statement for statement in inquorate if isinstance(statement, quorum.NodesToStart)]
     offline = [] if is_fence_reported else [*_omit_reported_causes(nodes.report_offline_nodes(state, now_ns), warnings)]
     qdevice = [*quorum.report_unreachable_qdevice(state, now_ns)]

@@ -417,8 +417,8 @@ def _list_repairs(node: NodeSnapshot, now_ns: int) -> list[Condition]:
         Condition.DISK_RESPONDS: node.is_disk_hung(now_ns),
         Condition.DISK_CATCHES_UP: node.loaded_until_ns > now_ns,
         Condition.NODE_IS_REPAIRED: node.disk_fault or node.is_shutting_down,
-        Condition.COROSYNC_STARTS: node.state == "DOWN",
-        Condition.PMXCFS_RESTARTS: not node.pmxcfs_alive or node.dcdb_mode == "ERROR",
+        Condition.COROSYNC_STARTS: node.state == "DOWN" or "corosync" in node.restarting,
+        Condition.PMXCFS_RESTARTS: not node.pmxcfs_alive or node.dcdb_mode == "ERROR" or "pmxcfs" in node.restarting,
         Condition.UPDATE_IS_IN_TIME: node.clock_ahead_ns,
     }
     return [condition for condition, applies in is_needed.items() if applies]

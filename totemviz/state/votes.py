@@ -7,7 +7,7 @@ from collections.abc import Collection
 from totemviz.corosync.effects import QuorumChanged, VotesChanged
 from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.state.cluster_data import ClusterData
-from totemviz.state.node import NodeSnapshot
+from totemviz.state.node import MAX_STARTUP_NS, NodeSnapshot
 from totemviz.state.stall_detection import STALL_NS, are_all_links_down, find_process_stall
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -250,6 +250,18 @@ def is_link_down_both_ways(state: ClusterData, nodeid: int, peer: int) -> bool:
     A one-way cut leads to this too, because it stops the pings of one node and the answers to those of the other.
     """
     return are_all_links_down(state, nodeid, peer) and are_all_links_down(state, peer, nodeid)
+
+
+def are_links_coming_up(state: ClusterData, nodeid: int, peer: int) -> bool:
+    """Return whether corosync has just started on one of two simulated nodes, and the network between them works."""
+    ends_ns = *state.switch_down_until_ns.values(), *state.flapping_until_ns.values()
+    is_faulty = peer in find_unreachable_peers(state, nodeid) or has_degraded_link(state, {nodeid, peer})
+    if is_faulty or not state.is_simulated:
+        return False
+    started_ns = max(state.nodes[end].corosync_started_ns for end in (nodeid, peer))
+    reports = (event for key, event in state.host_links.items() if key[:2] == (nodeid, peer))
+    failures_ns = (event.time_ns for event in reports if getattr(event.body, "change", "") == "down")
+    return max(state.time_ns - MAX_STARTUP_NS, 0, *ends_ns, *failures_ns) <= started_ns
 
 
 def find_unreachable_peers(state: ClusterData, nodeid: int) -> set[int]:

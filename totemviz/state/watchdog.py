@@ -275,6 +275,13 @@ def list_paused_ha_daemons(node: NodeSnapshot, now_ns: int) -> tuple[str, ...]:
     return () if node.is_frozen else tuple(sorted(paused & HA_DAEMONS - {*node.killed_ha_daemons}))
 
 
+def list_stopped_ha_daemons(node: NodeSnapshot) -> tuple[str, ...]:
+    """Return the HA daemons that have exited cleanly, unless the node is shutting down or is off."""
+    states = {"pve-ha-crm": node.crm_state, "pve-ha-lrm": node.lrm_state}
+    stopped = (name for name in states if states[name] == "stopped" and name not in node.killed_ha_daemons)
+    return () if node.is_shutting_down or node.is_powered_off else tuple(stopped)
+
+
 def list_fatal_kills(node: NodeSnapshot) -> tuple[str, ...]:
     """Return the killed HA daemons of a node if its watchdog will reset it because a daemon has died."""
     has_expired = node.watchdog is not None and node.watchdog.state == "expired"

@@ -374,6 +374,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         is_update_late(claim)
         or ("expired" in claim.node.watchdog_states and claim.sample.is_shutting_down(claim.node.nodeid))
     ),
+    r"The watchdog will fence <nodes> in (?:[\d to]+|less than 1) s if the pauses? lasts? as scheduled": (
+        is_update_late
+    ),
     r"The watchdog will reset <nodes> in (?:[\d to]+|less than 1) s": lambda claim: (
         "expired" in claim.node.watchdog_states or claim.node.must_be_fenced
     ),
@@ -408,6 +411,12 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         for name in (*_SERVICES, "At least one service")
     },
     f"{_DAEMONS} on <nodes> (?:was|were) killed{_NO_LRM}": lambda claim: all(map(claim.node.was_killed, claim.daemons)),
+    f"{_DAEMONS} on <nodes> <is> stopped{_NO_LRM}": lambda claim: claim.node.host.ha._daemons.keys().isdisjoint(
+        claim.daemons
+    ),
+    "HA can't recover or move guests until it has a working master": lambda claim: all(
+        is_paused(node, CRM) for node in claim.quorate if node.is_ha_master
+    ),
     f"{_DAEMONS} on <nodes> <is> paused{_NO_LRM}": lambda claim: all(
         is_paused(claim.node, daemon) for daemon in claim.daemons
     ),
@@ -556,6 +565,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "The configuration of <guests> is missing from /etc/pve": is_config_missing,
     r"HA has given up on <guests> \(state “error”\)": lambda claim: "error" in claim.ha_states,
     "To retry, set the state to disabled and then started": is_general,
+    "HA needs quorum to start guests, but too few votes are reachable": is_quorum_missing,
     "HA can't start guests without quorum": is_quorum_missing,
     r"HA has also frozen <guests> \(state “freeze”\)": lambda claim: "freeze" in claim.ha_states,
     r"HA won't restart <guests> until HA is active on <nodes> again \(state “freeze”\)": lambda claim: (

@@ -308,7 +308,9 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     writes.SendWindowFull: lambda statement, truth: bool(
         truth[statement.node].get_active_send_queue() or truth[statement.node].packer.staged
     ),
-    writes.WriteBlocked: lambda statement, truth: truth.host(statement.node).processes.threads["pmxcfs"].blocked,
+    writes.WriteBlocked: lambda statement, truth: (
+        truth.host(statement.node).processes.threads[statement.process].blocked
+    ),
     writes.HaRequestWritten: lambda statement, truth: any(
         event.node == statement.node and event.body.write > 0 and event.body.path == f"ha/{statement.file}"
         for event in truth.sample.list_events(WriteStarted)

@@ -477,7 +477,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "watchdog_broken": lambda shown: "broken" in shown.node.watchdog_states,
     "watchdog_idle": lambda shown: "idle" in shown.node.watchdog_states,
     "ha_disarmed": lambda shown: "idle" in shown.node.watchdog_states and shown.sample.is_ha_in_state("disarmed"),
-    "watchdog_armed feed_idle": lambda shown: "armed" in shown.node.watchdog_states,
+    "watchdog_armed watchdog_endangered feed_idle": lambda shown: "armed" in shown.node.watchdog_states,
     "watchdog_at_risk": lambda shown: is_not_updated(shown.node),
     "watchdog_clock": lambda shown: "armed" in shown.node.watchdog_states and was_clock_set_back(shown.node),
     "watchdog_overdue": lambda shown: shown.node.watchdog_states == {"armed", "counting"},

@@ -154,7 +154,7 @@ def depend_on_votes(sample: Sample, leaving: Nodes, others: Nodes) -> bool:
 
 
 def is_read_only(node: Actual) -> bool:
-    return False in node.quorum_verdicts and node.host.pmxcfs is not None
+    return (False in node.quorum_verdicts or node.ring is None) and node.host.pmxcfs is not None
 
 
 def are_all_read_only_nodes(sample: Sample, named: Nodes) -> bool:
@@ -615,15 +615,16 @@ CHECKED_ELSEWHERE = (
     "@ forms a single-node membership|@ is now in a new membership of .*",
     "The token was lost (?:on its way from @ to @|when corosync on @ stopped)",
     "The token is circulating|At the moment, the token is circulating",
-    "@ has the token, so only @ can send|@ holds the token between laps",
+    "@ has the token, so only @ can send(?: in its ring)?|@ holds the token between laps",
     "@ (?:has|have) something to send, so @ will release the token",
     "The token (?:has reached @, but corosync hasn't read it yet|reaches @|is on its way from @ to @)",
     "The token (?:carries a retransmit request for|hasn't confirmed yet that) .*",
-    "The client on @ (?:gets its OK after #|can't change .* until pmxcfs responds)|.* on @ failed: .*",
+    "The client on @ (?:gets its OK after #|can't change .* until (?:pmxcfs|corosync) responds)|.* on @ failed: .*",
     "The change to .* waits in the send queue on @|.* lost on every node",
     r"The change is still in the send queue, so .*|Message \d+ had already been sent, and the failure doesn't undo it",
     "pmxcfs replies once it has applied the change. It doesn't wait for @",
-    "@ receives the token(?:, so only @ can send| and sees that it is missing a message)|The token's seq is .*",
+    "@ receives the token(?:, so only @ can send(?: in its ring)?| and sees that it is missing a message)",
+    "The token's seq is .*",
     "@ (?:finds a retransmit request|adds messages?|is missing message|updates the token|lowers aru to) .*",
     "@ has nothing (?:new )?to (?:retransmit|send)|aru stays at .*|The sender raises aru to .*|.* wait for a later lap",
     r"The messages? (?:carries|include|empties|creates|contains|deletes|changes) .*|memdb on @ is now at version \d+",

@@ -165,3 +165,9 @@ def test_lost_messages_are_not_counted_in_place_of_a_sequence_number() -> None:
 def test_node_that_hangs_during_a_membership_change_is_shown_as_removed() -> None:
     session = simulate(20, *cut_power(3), do.InjectDiskFault(at=at(4), node=2, fault="stuck"))
     assert get_scene(session).nodes[2].status.kind == "removed"
+
+
+def test_watchdog_is_at_risk_once_the_headline_forecasts_a_reset() -> None:
+    situation = simulate(13, do.CutLinks(at=at(12), nodes=(3,)), ha=True)
+    assert "The watchdog will fence C" in read_narration(situation)
+    assert [node.watchdog.kind for node in get_scene(situation).nodes.values()].count("watchdog_endangered") == 1

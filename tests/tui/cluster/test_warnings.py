@@ -34,7 +34,7 @@ def restart(process: str, downtime_s: int) -> do.RestartService:
     [
         (
             pause("pmxcfs", 70),
-            "unless the pause ends and HA resumes within 34 s. pmxcfs on C is paused for another 46 s",
+            "in 46 s if the pause lasts as scheduled. pmxcfs on C is paused for another 46 s",
         ),
         (pause("pmxcfs", 40), "but the pause ends before the deadline."),
         (do.StallDisk(at=at(6), node=3, duration=at(90)), "unless the disk responds within 36 s."),
@@ -43,7 +43,7 @@ def restart(process: str, downtime_s: int) -> do.RestartService:
             restart("pmxcfs", 90),
             "unless pmxcfs is restarted and HA resumes within 34 s. pmxcfs on C is stopped for another 66 s",
         ),
-        (pause("pve-ha-lrm", 95), "unless the pause ends and HA resumes within 34 s."),
+        (pause("pve-ha-lrm", 95), "in 46 s if the pause lasts as scheduled."),
     ],
 )
 def test_warning_considers_the_scheduled_end_of_a_fault(fault: Any, expected: str) -> None:

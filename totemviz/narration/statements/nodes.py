@@ -19,6 +19,7 @@ from totemviz.state.stall_detection import (
     is_token_lost_between_running_nodes,
 )
 from totemviz.state.votes import (
+    are_links_coming_up,
     can_keep_quorum,
     find_lowered_expected_votes,
     list_dependent_nodes,
@@ -430,7 +431,7 @@ def report_lost_joins(state: ClusterState) -> Iterator[Statement]:
     """
     reported: set[tuple[int, int]] = set()
     for nodeid in state.nodes:
-        peers = list_unlinked_peers(state, nodeid)
+        peers = tuple(one for one in list_unlinked_peers(state, nodeid) if not are_links_coming_up(state, nodeid, one))
         if any((peer, nodeid) not in reported for peer in peers):
             reported.update((nodeid, peer) for peer in peers)
             yield KnetLinkDown(nodeid, peers[0], 0, -1, False, peers[1:])
@@ -452,7 +453,8 @@ def report_link_down(state: ClusterState) -> Iterator[Statement]:
     A link without a fallback has priority.
     """
     down = {link_key for link_key, event in state.host_links.items() if getattr(event.body, "change", "") == "down"}
-    if failures := [(nodeid, host, link) for nodeid, host, link in sorted(down) if state.might_be_member(host, nodeid)]:
+    to_members = ((nodeid, host, link) for nodeid, host, link in sorted(down) if state.might_be_member(host, nodeid))
+    if failures := [key for key in to_members if not are_links_coming_up(state, *key[:2])]:
         best = [(*pair, link) for pair, link in state.best_links.items()]
         usable = (key for key in (*sorted(state.host_links, reverse=True), *best) if key not in down)
         # If knet has reported a best link, that link takes priority.

@@ -47,7 +47,7 @@ class ClusterPartitioned(Statement, frozen=True):
     Attributes:
         partitions: The node IDs in each partition.
         quorate_partitions: The partitions that have quorum, or None if that isn't known yet.
-        read_only: The IDs of the nodes that are in the other partitions or still alone, if pmxcfs runs on them.
+        read_only: The IDs of the nodes that run pmxcfs, and are in the other partitions, alone, or without corosync.
         unknown: The nodes whose quorum a recording doesn't show. It is empty unless another partition lacks quorum.
     """
 
@@ -186,6 +186,7 @@ def report_partitions(state: ClusterState, now_ns: int) -> Iterator[ClusterParti
             is_known &= all(_has_settled(nodes[nodeid], partition) for partition in quorate for nodeid in partition)
         others = [nodeid for partition in partitions if partition not in quorate for nodeid in partition]
         others += [nodeid for nodeid in starting if state.nodes[nodeid].quorate is False]
+        others += [nodeid for nodeid, node in state.nodes.items() if state.is_simulated and node.state == "DOWN"]
         read_only = sorted(nodeid for nodeid in others if state.nodes[nodeid].pmxcfs_alive or not state.is_simulated)
         if not starting or (quorate and is_known):
             unknown = _list_nodes_with_unknown_quorum(state, partitions)

@@ -23,6 +23,7 @@ from totemviz.state.watchdog import (
     find_fatal_fault,
     list_fatal_kills,
     list_paused_ha_daemons,
+    list_stopped_ha_daemons,
     read_watchdog,
 )
 from totemviz.units import SECOND
@@ -157,11 +158,12 @@ class WatchdogsBroken(Statement, frozen=True):
 
 
 class HaDaemonsHalted(Statement, frozen=True):
-    """A statement that the HA `daemons` on the node with the ID `node` were killed or, if `are_paused`, are paused."""
+    """A statement that the HA `daemons` on the node with the ID `node` have the `status` killed, paused, or stopped."""
 
     node: int
     daemons: tuple[str, ...]
-    are_paused: bool
+    status: str
+    has_other_master: bool
 
 
 class ClocksSetBack(Statement, frozen=True):
@@ -305,13 +307,13 @@ def report_disarmed_ha(state: ClusterState, now_ns: int) -> Iterator[HaDisarmed]
 
 
 def report_halted_ha_daemons(state: ClusterState, now_ns: int) -> Iterator[HaDaemonsHalted]:
-    """Yield statements about the killed and the paused HA daemons of the nodes that have no warning about fencing."""
+    """Yield statements about the halted HA daemons of the nodes that have no warning about fencing."""
     warned = {forecast.node for forecast in forecast_fencing(state, now_ns)}
-    for nodeid in sorted(state.nodes.keys() - warned):
-        if killed := state.nodes[nodeid].killed_ha_daemons:
-            yield HaDaemonsHalted(nodeid, killed, are_paused=False)
-        if paused := list_paused_ha_daemons(state.nodes[nodeid], now_ns):
-            yield HaDaemonsHalted(nodeid, paused, are_paused=True)
+    for nodeid, node in (item for item in state.nodes.items() if item[0] not in warned):
+        stopped = list_stopped_ha_daemons(node) if state.is_simulated else ()
+        halted = {"killed": node.killed_ha_daemons, "paused": list_paused_ha_daemons(node, now_ns), "stopped": stopped}
+        has_master = any(peer.crm_state == "master" for peer in state.nodes.values() if peer is not node)
+        yield from (HaDaemonsHalted(nodeid, names, status, has_master) for status, names in halted.items() if names)
 
 
 def report_clocks_set_back(state: ClusterState, now_ns: int) -> Iterator[ClocksSetBack]:

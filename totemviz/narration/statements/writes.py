@@ -126,10 +126,11 @@ class WriteFailed(Statement, frozen=True):
 
 
 class WriteBlocked(Statement, frozen=True):
-    """A statement that a write to `file` is waiting because pmxcfs is blocked on the node with the ID `node`."""
+    """A statement that a write to `file` is waiting because `process` is blocked on the node with the ID `node`."""
 
     node: int
     file: str
+    process: str = "pmxcfs"
 
 
 class HaRequestWritten(RoutineActivityStatement, frozen=True):
@@ -230,6 +231,16 @@ def report_failed_write(state: ClusterState, since_ns: int) -> Iterator[Statemen
         is_stopped = write.result == -Errno.ENOTCONN and not node.pmxcfs_alive
         is_read_only = write.result in (-Errno.EPERM, -Errno.EACCES) and node.quorate is False
         yield _describe_failure(state, write, write.node, has_quorum=not is_read_only, is_running=not is_stopped)
+
+
+def report_write_during_pause(state: ClusterState, since_ns: int) -> Iterator[Statement]:
+    """Yield a statement if the latest write has started since `since_ns`, and a paused service holds it up."""
+    write = next(reversed(state.writes.values()), None)
+    if state.is_simulated and write is not None and write.finished_ns < 0 and write.started_ns >= since_ns:
+        waits = state.nodes[write.node].waits.items()
+        paused = {name for name, wait in waits if not wait.is_for_disk and wait.since_ns <= write.started_ns}
+        if process := next((name for name in ("pmxcfs", "corosync") if name in paused), None):
+            yield WriteBlocked(write.node, _get_file_name(write), process)
 
 
 def _describe_failure(

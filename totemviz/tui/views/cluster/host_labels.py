@@ -329,11 +329,12 @@ class HostLabels:
         label = create_label("guest_down", Tone.PROBLEM, *wordings, value=guest.name)
         return label if self._node.is_frozen else label._replace(unaffected=_format_guests(running))
 
-    def label_watchdog(self, *, is_countdown_implied: bool) -> tuple[Label, float]:
+    def label_watchdog(self, *, is_countdown_implied: bool, is_endangered: bool) -> tuple[Label, float]:
         """Return the label for the node's watchdog, and the fraction (0 to 1) of its countdown that has passed.
 
         The fraction is 0 if the watchdog isn't armed. If the node is powered off, the label is `NO_LABEL`.
         Set `is_countdown_implied` if a later line of a log shows that the updates have already stopped.
+        Set `is_endangered` if a reset is expected to follow a forecast loss of quorum.
         """
         watchdog = self._watchdog
         if watchdog.state is WatchdogState.OFF:
@@ -357,6 +358,8 @@ class HostLabels:
             return create_label("watchdog_clock", Tone.PROBLEM, *wordings), share
         if status is Status.UPDATE_OVERDUE:
             return create_label("watchdog_overdue", Tone.PROBLEM, "update is overdue", "overdue"), share
+        if is_endangered:
+            return create_label("watchdog_endangered", Tone.PROBLEM, "armed, node at risk", "at risk"), share
         wordings = ["armed, updates unknown"] if self._state.is_from_logs else []
         return create_label("watchdog_armed", Tone.FAINT, *wordings, "armed"), share
 

@@ -18,6 +18,7 @@ from totemviz.state.node import REMOVED, NodeSnapshot
 from totemviz.state.rings import RingGroup
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
+    are_links_coming_up,
     count_qdevice_votes,
     is_connected_to_qdevice,
     is_link_down_both_ways,
@@ -286,6 +287,7 @@ class NetworkLabels:
             for (nodeid, host, link), event in state.host_links.items()
             if isinstance(event.body, ev.HostLinkChanged) and event.body.change == "down"
             if nodeid in state.nodes and state.might_be_member(host, nodeid)
+            if not are_links_coming_up(state, nodeid, host)
         }
         in_use = {
             link

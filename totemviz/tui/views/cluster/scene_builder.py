@@ -9,7 +9,7 @@ from totemviz.analysis.history.state_lanes import SpecialLaneState
 from totemviz.narration.formatting import format_count, format_node, format_nodes
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component, FactKey, Status, read_power_off
-from totemviz.state.forecasts import forecast_fencing
+from totemviz.state.forecasts import forecast_fencing, forecast_fencing_after, forecast_quorum_loss
 from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import LEFT_CLEANLY, STOP_LOGGED, STOPPING, NodeSnapshot
 from totemviz.state.order_table import list_order_blocks
@@ -122,6 +122,8 @@ class _SceneBuilder:
         self._network = NetworkLabels(state, self._now_ns, node_order)
         self._write = _find_current_write(state, self._now_ns)
         self._forecasts = {forecast.node: forecast for forecast in forecast_fencing(state, self._now_ns)}
+        losses = forecast_quorum_loss(state, self._now_ns)
+        self._endangered = {loss.node for loss in losses if forecast_fencing_after(state, loss, self._now_ns)}
         self._faulty_links: dict[int, tuple[int, int]] = {}
         self._watched, self._guarantees = _choose_line(state, self._write), check_guarantees(state)
         self._values = ValueLabels(state, self._watched, self._guarantees[Guarantee.SAME_FILES])
@@ -192,7 +194,8 @@ class _SceneBuilder:
         state, nodeid = self._state, node.info.nodeid
         host = HostLabels(state, node, self._now_ns, self._write, self._watched, self._forecasts.get(nodeid))
         corosync = CorosyncLabels(state, node, ring, self._now_ns, self._is_circling(ring))
-        watchdog, watchdog_share = host.label_watchdog(is_countdown_implied=self._is_countdown_implied(nodeid))
+        is_implied, is_endangered = self._is_countdown_implied(nodeid), nodeid in self._endangered
+        watchdog, watchdog_share = host.label_watchdog(is_countdown_implied=is_implied, is_endangered=is_endangered)
         value = self._values.label_node(nodeid, host.has_new_value)
         link, faulty_link = self._network.label_link(node)
         if faulty_link:
