@@ -162,7 +162,7 @@ def test_a_fenced_node_names_both_faults_that_led_to_the_reset() -> None:
     causes = [arrow for arrow in histories.list_arrows(history) if arrow.endswith("C watchdog expires")]
     assert "NIC on C flaps > C watchdog expires" in causes and not any("loses power" in arrow for arrow in causes)
     text = get_text(draw_timeline(show(history), 120, 34).canvas)
-    assert "1 at 13.0 s" in text and "9 at 44.0 s" in text and "1,9 ▶ 24 at 83.0 s" in text
+    assert "1 at 13.0 s" in text and "9 from 44.0 s" in text and "1,9 ▶ 24 at 83.0 s" in text
 
 
 def test_an_invalid_corosync_conf_is_reported_and_explains_a_failed_start() -> None:
