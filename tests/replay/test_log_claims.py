@@ -187,7 +187,7 @@ def test_reset_of_an_isolated_node_explains_neither_its_wait_nor_its_rejoin() ->
         "03:10 pve1 corosync[6]: [TOTEM ] A new membership (1.18) was formed. Members joined: 2 3",
         "03:10 pve1 corosync[6]: [QUORUM] This node is within the primary component and will provide service.",
     )
-    assert not list_causes("pve1", "waits for quorum", *lines)
+    assert not list_causes("pve1", "waiting for quorum", *lines)
     assert not list_causes("pve1", "rejoined", *lines)
 
 

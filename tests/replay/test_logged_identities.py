@@ -171,7 +171,7 @@ def test_ha_states_claim_no_more_than_their_lines(tmp_path: Path) -> None:
     changes = "startup => wait_for_quorum", "wait_for_quorum => slave", "slave => master", "maintenance => active"
     text = describe_events(open_lines(tmp_path, *(f"00  status change {change}" for change in changes)))
     assert "this node becomes the HA master" in text
-    assert not any(claim in text for claim in ("waits for quorum", "another node is", "acquires"))
+    assert not any(claim in text for claim in ("waiting for quorum", "another node is", "acquires"))
 
 
 def test_members_that_follow_a_change_of_quorum_are_shown(tmp_path: Path) -> None:
