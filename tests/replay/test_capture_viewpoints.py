@@ -277,3 +277,11 @@ def test_heavy_loss_that_hides_a_ring_causes_no_false_claims() -> None:
 def test_restart_of_one_of_two_nodes_is_not_a_split() -> None:
     run = capture_run(choose_captured_options(91001))
     assert find_false_claims(run, Viewpoint((), 0, run.end_s)) == []
+
+
+@pytest.mark.slow
+def test_packet_loss_at_an_unknown_place_is_marked_in_no_lane() -> None:
+    paths = (Path(path) for path in find_recording("packet-loss").list_input_paths() if not path.endswith(".log"))
+    lanes = draw_lanes(open_files(*paths).timeline)
+    assert "some packets" in lanes
+    assert not re.search(r"network .*\b1\b", lanes)

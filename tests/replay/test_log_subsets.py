@@ -591,12 +591,41 @@ def test_new_pmxcfs_process_outdates_the_reports_of_the_old_one() -> None:
     assert (1, Status.UNKNOWN) in list_statuses(FactKey(1, Component.COROSYNC), *lines)
 
 
+def test_fencing_alone_does_not_date_a_failure() -> None:
+    fence = f"00:00 {CRM} node 'pve3': state changed from 'unknown' => 'fence'"
+    recovery = f"00:10 {CRM} recover service 'vm:100' from fenced node 'pve3' to node 'pve2'"
+    assert "stopped responding" not in summarize_incident(diagnose(fence, recovery))
+
+
+def test_assumed_stop_stays_probable_next_to_a_logged_one() -> None:
+    summary = summarize_incident(
+        diagnose(*FORMED, f"00:40 pve1 {RING.format('1.d', 'left: 3')}", f"00:40 {SYNCED}", EXIT)
+    )
+    assert "node 3 was probably stopped cleanly, and corosync on pve1 was stopped cleanly" in summary
+
+
+@pytest.mark.parametrize("line", ["service status vm:100 started", "status change active => wait_for_agent_lock"])
+def test_guest_is_unknown_before_a_sign_that_it_has_left(line: str) -> None:
+    assert not fold(replay(GUEST_STARTED, f"02:00 {LRM} {line}"), 60 * SECOND).guests["vm:100"].runs_on
+
+
+@needs_lab_recordings
+def test_early_reassignment_is_not_called_normal_and_pairs_no_guest_with_a_node() -> None:
+    summary = summarize("d-pmxcfs-stopped-90s", "pve1*.log")
+    assert "vm:102 to other nodes about 77 s after pve3 had stopped responding." in summary
+
+
+@needs_lab_recordings
+def test_explanation_of_a_new_master_has_the_cause_that_its_card_has() -> None:
+    history = Replay(read_lines(TRACES / "ha" / "c-master-power-cut")).history
+    election = history.data.chain.get_latest("master_changed")
+    assert history.data.graph.trace_back(election.event_id)[-1][0].id == election.root.event_id != election.event_id
+
+
 # The automatic comparison of subsets with whole recordings
 
 QUICK_RECORDINGS = ("catch-up", "corosync-paused", "hung-disk", "partition", "power-loss")
 KNOWN_CONTRADICTIONS = {
-    # The lab logs no migration tasks, so only the log of the master, pve1, shows that a guest leaves a node.
-    "i-commands": r"pve[23].*: fact runs on of (vm:102.* at 01:14:03|ct:103.* at 01:15:43)",
     # Nothing dates the power loss in pve3's own log, and the HA master notices it only after 17 s.
     "b-power-cut-reboot": r"(pve3 until .*|.* ha): fact runs on .* at 01:06:16",
     # pve3 logs that it missed the leave message of pve1, which only pve2 received.

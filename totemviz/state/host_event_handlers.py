@@ -331,8 +331,11 @@ def on_node_powered_off(state: ClusterData, event: ev.Event, body: ev.NodePowere
 
 
 def on_log_interrupted(state: ClusterData, event: ev.Event, body: ev.LogInterrupted) -> None:
-    """Forget what the node's log has shown so far."""
-    outdated_facts.apply_log_gap(state, event)
+    """Forget what the node's log has shown so far about the node, or about one guest."""
+    if body.guest:
+        update_guest(state, body.guest, runs_on=(), stop_reason="")
+    else:
+        outdated_facts.apply_log_gap(state, event)
 
 
 def on_node_booted(state: ClusterData, event: ev.Event, body: ev.NodeBooted) -> None:

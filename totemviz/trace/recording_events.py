@@ -109,8 +109,10 @@ class MembershipImplied(Observation, frozen=True, gc=False, tag="membership_impl
     members: tuple[int, ...]
 
 
-class LogInterrupted(Observation, frozen=True, gc=False, tag="log_interrupted"):
-    """The node's log lacks the lines that would show its next change, so its state is unknown from here on."""
+class LogInterrupted(Observation, frozen=True, gc=False, tag="log_interrupted", omit_defaults=True):
+    """The node's log lacks the next change, so the state of the node, or only that of `guest`, becomes unknown."""
+
+    guest: str = ""
 
 
 class CaptureEnded(Observation, frozen=True, gc=False, tag="capture_ended", omit_defaults=True):

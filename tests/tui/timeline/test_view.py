@@ -231,3 +231,10 @@ def test_the_line_for_hidden_steps_has_the_time_that_the_next_delay_refers_to(pi
     _, marker, following, *_ = _select_text_lines(lines, 12, 8, pins_actions=pins_actions)
     assert marker.text.startswith("⋮")
     assert following.time_ns - marker.time_ns == SECOND
+
+
+@pytest.mark.slow
+async def test_comparison_says_which_card_the_simulation_lacks():
+    async with drive(TotemvizApp(find_recording("recovery").open_session())) as user:
+        await user.press("c")
+        assert "It also recovers the write" in user.text

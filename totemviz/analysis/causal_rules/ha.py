@@ -125,8 +125,9 @@ class HaRules(WatchdogRules):
             return self._find_reason_to_fence(event, self._node_ids.get(body.name, ev.UNKNOWN))
         if body.subject == "node" and body.new in AVAILABILITY_STATES and self._is_simulated:
             return self._find_change_of_availability(event, body)
-        if (body.subject, body.new) == ("crm", "master") and self._is_simulated:
-            return Cause(self._find_end_of_master(event), "the manager lock can be taken")
+        if (body.subject, body.new) == ("crm", "master"):
+            end = self._find_end_of_master(event) if self._is_simulated else self._find_removal_of_master(event)
+            return Cause(end, "the manager lock can be taken")
         if body.subject == "stack":
             return self._find_cause_of_stack_state(event, body)
         return self._find_cause_of_service_state(event, body) if body.subject == "service" else None
@@ -152,6 +153,17 @@ class HaRules(WatchdogRules):
             return Cause(change, "so") if body.new in _SUSPENDED_STATES else None
         is_first = change > self._find_previous(ev.HaStateChanged, body.name, event)
         return Cause(change, "so") if is_first and body.old in _SUSPENDED_STATES else None
+
+    def _find_removal_of_master(self, event: Event) -> int:
+        """Return the ID of the logged membership in which a new HA master lost the previous one, or -1."""
+        keys = [(name, "master") for name in self._node_ids]
+        if (elected := self._find_latest(ev.HaStateChanged, keys, event, event.time_ns)) < 0:
+            return -1
+        removal = self._find_membership(event, lambda change: self.timeline[elected].node in change.unannounced)
+        # A recent removal can't be the cause, because the old master's lock wouldn't have expired yet.
+        is_due = RESET_AFTER_UPDATE_S * SECOND < event.time_ns - self.timeline[removal].time_ns < 2 * MAX_LOCK_EXPIRY_NS
+        lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
+        return removal if is_due and removal > max(elected, lost) else -1
 
     def _find_end_of_master(self, event: Event) -> int:
         """Return the ID of the expiry of the previous HA master's lock, or of the reason for its release, or -1."""

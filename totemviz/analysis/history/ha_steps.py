@@ -16,7 +16,6 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.facts import Component, Status
 from totemviz.state.guest import MIGRATING_STATES
 from totemviz.state.guest_recovery import MAX_LOCK_EXPIRY_NS
-from totemviz.state.watchdog import FULL_COUNTDOWN_NS
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -175,12 +174,7 @@ class HaSteps:
                 is_explained = self._data.graph.find_causes(event)[0].relation != BECAUSE
                 self._chain.add_on_node("master_changed", event, None if is_explained else [])
         elif previous != event.node and self._chain.find_recent(("removed", "fenced"), since_ns):
-            # A recent removal can't be the cause, because the old master's lock wouldn't have expired yet.
-            removals = self._chain.find_recent(["removed"], since_ns, [previous])
-            causes = [step for step in removals if step.time_ns < event.time_ns - FULL_COUNTDOWN_NS]
-            if not self._chain.find_recent(["quorum_lost"], since_ns, [previous]):  # It might have won the split.
-                causes = [step for step in causes if step.kind != "split"]
-            self._chain.add_on_node("master_changed", event, causes)
+            self._chain.add_on_node("master_changed", event)
 
     def _add_maintenance(self, event: ev.Event, body: ev.HaStateChanged) -> None:
         """Add a step for a node that enters maintenance mode, or returns from it to normal operation."""

@@ -160,13 +160,14 @@ def can_share_sentence(source: str, findings: Sequence[Finding]) -> bool:
     """Return whether the template `source` stays true if it is rendered for several findings after they are merged.
 
     That requires that only one side of a relation differs. "A lost B" and "B lost A" don't make "A and B lost A and B."
+    An assumption also can't share a sentence with a fact.
     """
     values = [{**finding.values, "nodes": finding.nodes} for finding in findings]
     lists = [name for name in ("nodes", "observer", "others") if uses_variable(source, name)]
     differing = [
         name for name in lists if any(_as_set(each.get(name)) != _as_set(values[0].get(name)) for each in values)
     ]
-    return len(differing) <= 1 and len({finding.values.get("daemon") for finding in findings}) == 1
+    return len(differing) <= 1 and len({(each.get("daemon"), "is_assumed" in each) for each in values}) == 1
 
 
 def can_share_time(first: Finding, other: Finding) -> bool:

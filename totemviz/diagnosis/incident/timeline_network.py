@@ -47,6 +47,8 @@ def add_nic_failures(episodes: EpisodeBuilder, finding: Finding) -> None:
 def add_packet_loss(episodes: EpisodeBuilder, finding: Finding) -> None:
     """Add a period of packet loss as the cause of the lost tokens and retransmissions in it."""
     (card,) = episodes.create_cards(finding)
+    if card.node == ev.WORLD:  # A marker in any node's lane would blame that node.
+        card.body = replace(card.body, lane="")
     card.position -= 0.25  # It must precede its first symptom.
     if episodes.history.is_captured(card.time_ns):  # The events of a capture are ordered only by time.
         card.time_ns -= 1

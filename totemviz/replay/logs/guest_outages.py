@@ -14,7 +14,6 @@ from itertools import takewhile
 import msgspec
 
 from totemviz.ha.cluster_fs import LOCK_LIFETIME_S
-from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.group_departures import find_only_departure
@@ -497,10 +496,7 @@ def _iter_contact_losses(history: LogHistory, name: str, after_ns: int, before_n
             if ids & ring.gone and (has_recovered or not _has_stayed_in_majority(history.find_host(name), ring)):
                 yield ring.time_ns, _estimate_last_contact_ns(host, ids, ring.time_ns)
         changes = host.select(*catalog.HA_NODE_STATE).iter_since(after_ns + 1)
-        fence_ns = NO_TIME
         for change in reversed([*takewhile(lambda entry: entry.time_ns < before_ns, changes)]):
-            if change.values[0] == name and change.values[2] == "fence":
-                fence_ns = change.time_ns
             if change.values[0] == name and change.values[1:] == ("online", "unknown"):
                 rings = host.rings.find_within(change.time_ns, _MAX_MEMBERSHIP_DELAY_S, 0)
                 contact_ns = _estimate_contact_from_ha_ns(history, host, ids, change.time_ns)
@@ -509,9 +505,6 @@ def _iter_contact_losses(history: LogHistory, name: str, after_ns: int, before_n
                 if contact_ns != NO_TIME and not any(ids & ring.gone for ring in recent):
                     yield change.time_ns, contact_ns
                 break
-        else:
-            if fence_ns != NO_TIME:  # The log starts after the failure was detected.
-                yield fence_ns, fence_ns - (FENCE_DELAY_S + HA_DETECTION_DELAY_S) * SECOND
 
 
 def _has_stayed_in_majority(own: HostLog | None, ring: RingChange) -> bool:

@@ -60,6 +60,27 @@ def find_log_gaps(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iter
         deadlines_ns += (*(_iter_unfinished_stop(own) if witnesses else _iter_missed_links(own, by_node)),)
         for time_ns in {*deadlines_ns, *_iter_missed_changes(own), *_iter_missed_lock_loss(own, drafts[-1])}:
             yield DraftEvent(time_ns, len(drafts), node, ev.LogInterrupted(), inferred=True)
+    if not any(isinstance(draft.body, ev.HaStateChanged) and draft.body.subject == "service" for draft in drafts):
+        for own in by_node.values():
+            yield from _iter_unlogged_guest_stops(own)
+
+
+def _iter_unlogged_guest_stops(own: list[DraftEvent]) -> Iterator[DraftEvent]:
+    """Yield a gap after the start of a guest if, with no stop in between, it starts again or its LRM becomes idle."""
+    gaps: dict[str, DraftEvent] = {}
+    for draft in own:
+        match draft.body:
+            case ev.GuestStarted(guest=guest):
+                if guest in gaps and gaps[guest].time_ns < draft.time_ns:
+                    yield gaps[guest]
+                gap = ev.LogInterrupted(guest)
+                gaps[guest] = DraftEvent(draft.time_ns + SECOND, draft.position, draft.node, gap, inferred=True)
+            case ev.GuestStopped(guest=guest):
+                gaps.pop(guest, None)
+            case ev.LrmStateChanged(old="active", new="wait_for_agent_lock"):
+                yield from gaps.values()
+        if isinstance(draft.body, _LRM_CHANGES):
+            gaps.clear()
 
 
 def find_unlogged_departures(events: LogEvents, timeouts_ms: dict[str, int]) -> Iterator[DraftEvent]:

@@ -35,12 +35,14 @@ class _Option(NamedTuple):
         create: Returns the second run, or None if the option no longer applies.
         note: The text, the time, and the event ID of an example's fault, or None. The ID is -1 if it wasn't recorded.
         key: A stable identifier for an option whose title can change. If it is "", the title identifies the option.
+        remark: A sentence for the notice that introduces the second run, or "".
     """
 
     title: str
     create: Callable[[], compare.ComparisonRun | None]
     note: tuple[str, int, int] | None = None
     key: str = ""
+    remark: str = ""
 
 
 class ComparisonRunController:
@@ -128,7 +130,8 @@ class ComparisonRunController:
         create = partial(compare.compare_with_scenario, *example.load_scenario(), fault_ns)
         event = example.find_fault_event(session.timeline)
         note = (example.fault, fault_ns, -1) if event is None else (example.fault, event.time_ns, event.id)
-        return [_Option(f"A simulation of the same {'writes' if example.starts_with_write else 'fault'}", create, note)]
+        title = f"A simulation of the same {'writes' if example.starts_with_write else 'fault'}"
+        return [_Option(title, create, note, remark=example.simulation_remark)]
 
     def set_visible(self, visible: bool) -> None:
         """Start or end the comparison with a second run, without switching to the Timeline view.
@@ -189,7 +192,7 @@ class ComparisonRunController:
         workspace.remove_demo_pauses()  # They concern only the first run, and the cards keep every step in view.
         model = self._comparison.world.scenario.host_model
         is_other_model = isinstance(workspace.session, Simulation) and workspace.simulation.scenario.host_model != model
-        remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else ""
+        remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else option.remark
         if workspace.is_demo_unfinished and not workspace.clock.playing:
             remark = f"Press {workspace.keymap.describe('play')} to run both to the end."
         self._notice = f"The lower timeline shows {option.title[0].lower()}{option.title[1:]}. {remark}".strip()

@@ -351,6 +351,7 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
         lock_wait=lock_ms if is_fenced and lock_ms > 1000 * SAME_MOMENT_S else None,
         start_time=max(starts) if is_fenced and starts else None,
         is_normal=(case not in ("ran_twice", "not_reset") and _is_downtime_normal(history, group)) or None,
+        might_have_stopped_earlier=is_guess or None,
         might_have_kept_running=(is_fenced and not (first.is_start_certain or is_guess)) or None,
         is_start_slow=any(start > FAILOVER_S * 1000 for start in starts) or None,
         wait_after_boot=_measure_late_start_ms(history, group),

@@ -14,6 +14,7 @@ from totemviz.diagnosis.incident.rules.membership.departures import (
     did_node_keep_running,
     find_clean_leavers,
     find_guest_freezes,
+    was_stopped,
 )
 from totemviz.diagnosis.incident.time_windows import (
     INCIDENT_S,
@@ -58,7 +59,9 @@ def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
             if left and not host.is_stopping(ring.time_ns, after_s=0):
                 frozen = find_guest_freezes(history, ring)
                 earlier = frozen[:1] or _find_earlier_departure(host, ring, left)
-                yield make_finding(sorted(left), [*earlier, *ring.entries], "restarted" if frozen else "leave_message")
+                is_assumed = not all(was_stopped(history, node, ring) for node in left) or None
+                case = "restarted" if frozen else "leave_message"
+                yield make_finding(sorted(left), [*earlier, *ring.entries], case, is_assumed=is_assumed)
         for entry in host.iter_entries(*catalog.SHUT_DOWN_BY_ADMIN):
             if (
                 not host.is_stopping(entry.time_ns)
