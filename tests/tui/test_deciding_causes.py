@@ -393,7 +393,7 @@ SWITCH_AND_LATER_FAULTS = (
 
 def test_a_reset_that_keeps_a_node_away_is_the_cause_of_the_decision_to_fence_it() -> None:
     session = simulate(100, *SWITCH_AND_LATER_FAULTS, nodes=7, seed=8337)
-    assert "B fenced" in list_known_causes(session, "fence_requested")
+    assert "B fenced" in list_known_causes(session, "returned_late")
 
 
 def test_the_later_cause_of_a_fencing_is_the_last_one_to_fold() -> None:

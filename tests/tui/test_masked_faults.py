@@ -568,8 +568,52 @@ def test_a_pending_reset_outranks_a_random_packet_loss() -> None:
 
 def test_a_node_that_starts_without_quorum_names_the_missing_nodes() -> None:
     faults = "power_loss node=1 at=5s", "power_loss node=2 at=6s", "restart node=2 at=7s"
-    assert "with A missing" in explain_last(simulate(10, *faults, nodes=2, ha=False), "quorum_changed")
+    explanation = explain_last(simulate(10, *faults, nodes=2, ha=False), "quorum_changed")
+    assert "with A missing" in explanation
+    assert "cut the power to A" in explanation
 
 
 def test_an_expiry_names_the_reset_of_the_peer_that_the_node_needed_for_quorum() -> None:
     assert "the watchdog resets A" in explain_last(play(make_varied_run(87155), 122), "watchdog_expired")
+
+
+def test_a_frozen_guest_is_down_before_the_reset() -> None:
+    session = simulate(20, "pause node=3 process=host duration=12s at=6s")
+    assert "frozen with C, so its downtime began 12.0 s earlier" in explain_last(session, "guest_stopped")
+
+
+def test_a_guest_crash_does_not_cost_the_master_its_role() -> None:
+    assert "A B rejoined > B no longer HA master" in list_arrows(index_world(play(make_varied_run(84151), 205).world))
+
+
+def test_an_exit_in_a_minority_is_not_blamed_for_its_loss_of_quorum() -> None:
+    assert "I/O errors" not in explain_last(play(make_random_run(84056), 66), "quorum_changed")
+
+
+def test_a_node_without_an_armed_watchdog_is_not_shown_as_about_to_be_fenced() -> None:
+    run = make_varied_run(89274)
+    session = play(run._replace(actions=run.actions[:1]), 128)
+    assert "A reboot requested > A back too late for HA" in list_arrows(index_world(session.world))
+
+
+@pytest.mark.parametrize(("nodes", "has_ha"), [(1, False), (3, True)])
+def test_a_stopped_guest_outranks_the_other_effects_of_a_shutdown(nodes: int, has_ha: bool) -> None:
+    session = simulate(45, "shutdown node=1 policy=freeze at=5s", nodes=nodes, ha=has_ha)
+    assert "VM 110" in explain_present(session)
+
+
+def test_the_effects_of_a_reboot_are_not_attributed_to_a_restart_that_it_overtook() -> None:
+    session = simulate(140, "restart_service node=1 process=corosync downtime=80s at=7s", nodes=2)
+    assert "service_started" not in [step.kind for step in index_world(session.world).steps]
+
+
+def test_the_reset_of_the_master_explains_its_replacement() -> None:
+    session = simulate(215, "stop_services node=1 at=5s", "restart node=1 at=80s", nodes=2)
+    assert list_known_causes(session, "master_changed")[-2] == "A fenced"
+    start = next(step for step in index_world(session.world).steps if step.detail == "no quorum at start")
+    assert re.findall("resets (.)", "".join(explain_event(session.timeline, start.event_id))) == ["B"]
+
+
+def test_a_pause_is_listed_once_as_the_cause_of_a_failed_link() -> None:
+    steps = index_world(play(make_random_run(87176), 60).world).steps
+    assert {len(step.causes) for step in steps if step.kind == "link_down"} == {1}

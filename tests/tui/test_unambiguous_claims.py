@@ -490,7 +490,7 @@ def test_the_reset_of_a_frozen_node_has_a_reason() -> None:
 
 
 def test_the_wait_before_a_failover_has_a_reason() -> None:
-    assert "after waiting for the node to return" in explain_last(play(make_varied_run(45058), 104), "guest_started")
+    assert "the node hasn't returned in time" in explain_last(play(make_varied_run(45058), 104), "guest_started")
 
 
 def test_light_packet_loss_is_a_cause_if_the_majority_is_fenced() -> None:

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 import msgspec
 
 from totemviz.analysis.causal_graph import MAX_CHAIN_STEPS, CausalGraph
+from totemviz.analysis.causal_rules.membership import EXIT_EVENTS
 from totemviz.analysis.causal_rules.network import is_random_loss
 from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS
 from totemviz.analysis.causal_rules.writes import is_prompt_write
@@ -386,6 +387,11 @@ def _describe_result(event: ev.Event, cursor: Cursor) -> Iterator[str]:
         yield "this action had no effect"
     elif isinstance(event.body, ev.Intervened) and event.body.arguments.get("file") == HOST_PATH:
         yield "corosync reads this file only when it starts or reloads its configuration"
+    elif isinstance(event.body, ev.GuestStopped) and event.body.reason == "host" and cursor.state.is_simulated:
+        since_ns = cursor.state.guests[event.body.guest].down_since_ns
+        if 0 <= since_ns < event.time_ns:
+            name, duration = format_node(cursor.state, event.node), format_duration(event.time_ns - since_ns)
+            yield f"the guest was frozen with {name}, so its downtime began {duration} earlier"
     yield from _describe_missing_write(event, cursor)
 
 
@@ -457,7 +463,7 @@ def _describe_implicit_wait(before: ev.Event, event: ev.Event, state: ClusterSta
         case _, ev.HaStateChanged(new="master") if is_late:
             return "the master's lock is available, so "
         case _, ev.HaStateChanged(subject="node", old="fence") if is_late:
-            return "after waiting for the node to return, "
+            return "the node hasn't returned in time, and "
         case ev.GuestStopped(reason="crashed"), ev.GuestStarted() if state.is_simulated:
             return "HA has noticed the crash, so "
         case ev.GuestStopped(), ev.GuestStarted() if is_late and before.time_ns < state.nodes[event.node].booted_ns:
@@ -505,6 +511,9 @@ def _describe_missing_votes(before: ev.Body, nodeid: int, verdict: QuorumChanged
         return f"corosync has started on {format_node(state, nodeid)} while the link is still down, and "
     qdevice = "while the QNetd host is off, " if state.qdevice is not None and not state.qdevice.powered else ""
     missing = state.nodes.keys() - verdict.members
+    if isinstance(before, (*EXIT_EVENTS, ev.ProcessBlocked)):
+        names = format_nodes(state, sorted(missing))
+        return f"corosync has started on {format_node(state, nodeid)}, but with {names} missing, "
     already_missing = isinstance(before, totem.MembershipInstalled) and missing.difference(before.left)
     if already_missing and state.qdevice is None:  # With a QDevice, the step itself lists the missing votes.
         return f"with {format_nodes(state, sorted(missing))} missing, "

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import cache
-from itertools import islice
+from itertools import islice, pairwise
 from typing import Any
 
 from totemviz.analysis.causal_rules.cause import BECAUSE, Cause
@@ -138,7 +138,9 @@ class CausalGraph(HaRules):
     def list_resets(self, chain: list[Event]) -> list[Event]:
         """Return the resets of the nodes that are removed, fail after a reboot, or lose their HA locks in a chain."""
         self._catch_up()
-        failures = (one for one in chain if self._is_simulated and _can_recur_after_reboot(one.body))
+        # A node's own reset is beside the point if it lacks quorum because a peer has gone down.
+        effects = (one for before, one in pairwise(chain) if not isinstance(before.body, ev.ProcessKilled))
+        failures = (one for one in effects if self._is_simulated and _can_recur_after_reboot(one.body))
         restarts = (self._find_previous(ev.NodeFenced, one.node, one) for one in failures)
         is_removal = self._is_simulated and isinstance(chain[-1].body, totem.MembershipInstalled)
         causes = (cause.event_id for cause in self.find_causes(chain[-1]) if is_removal)

@@ -77,6 +77,7 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
     if isinstance(latest.body, ev.NodeFenced) and current.time_ns - latest.time_ns <= DIRECT_EFFECT_NS:
         return latest_id  # The headline reports the reset, and not the routine events that follow it.
     is_background = isinstance(current.body, Log) or getattr(current.body, "kind", "") == MERGE_DETECT
+    is_background |= isinstance(current.body, ev.DatagramDropped) and current.body.source == current.body.target
     is_direct = current.time_ns - latest.time_ns <= DIRECT_EFFECT_NS and not is_background
     if is_direct and _follows(history, current, latest_id) and not _chain_stops_at(history, current, latest_id):
         return current_id
@@ -147,7 +148,7 @@ def _prefer_headline(history: History, state: ClusterState, steps: list[Incident
     is_aftereffect = is_write or (is_outcome and step is not None and _is_ring_event(step))
     is_aftereffect |= is_fencing and step is not None and step.kind == "master_changed"
     if isinstance(statements[0], guests.GuestsDown) and step is not None and not step.guests:
-        is_aftereffect |= step.is_recovery  # The node is back, but its guests aren't.
+        is_aftereffect |= step.is_recovery or step.kind == "master_changed"  # The guests are still down.
     is_same_problem = trace_back(topic_id)[-1][0].id in roots and not is_aftereffect
     return topic_id if is_same_problem else max(actions, default=topic_id)
 

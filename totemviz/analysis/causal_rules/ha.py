@@ -128,6 +128,11 @@ class HaRules(WatchdogRules):
         if (body.subject, body.new) == ("crm", "master"):
             end = self._find_end_of_master(event) if self._is_simulated else self._find_removal_of_master(event)
             return Cause(end, "the manager lock can be taken")
+        if body.new == "lost_manager_lock" and self._is_simulated:
+            expired = self._find_latest(pmxcfs.LockExpired, [_MASTER_LOCK], event, HA_DELAY_NS)
+            elected = self._find_previous(ev.HaStateChanged, _MASTER_KEY, self.timeline[expired])
+            is_own = min(expired, elected) >= 0 and self.timeline[elected].node == event.node
+            return Cause(expired, "the lock can't be renewed") if is_own else self._find_loss_of_lock(event)
         if body.subject == "stack":
             return self._find_cause_of_stack_state(event, body)
         return self._find_cause_of_service_state(event, body) if body.subject == "service" else None
@@ -198,7 +203,9 @@ class HaRules(WatchdogRules):
         timely = (lost for lost in losses if -SECOND < self.timeline[lost].time_ns - renewed_ns < HA_DELAY_NS)
         # After a reboot, the node's requests for the lock can postpone its expiry.
         kills = (kill for kill in self._event_ids.get((ev.ProcessKilled, ("pmxcfs", node)), ()) if kill > elected)
-        return self._resolve_to_reset(next(timely, next(kills, -1)))
+        failure = self._resolve_to_reset(next(timely, next(kills, -1)))
+        reset = self._find_previous(ev.NodeFenced, node, self.timeline[failure] if failure >= 0 else expiry)
+        return reset if reset > elected else failure
 
     def _also_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Iterator[int]:
         """Find the election of the HA master, if a simulated agent lock had expired long before a master noticed."""

@@ -212,7 +212,10 @@ class MembershipRules(NetworkRules, ProcessRules):
             return -1
         installed = self._find_previous(totem.MembershipInstalled, event.node, event)
         if (timeout := self._find_previous(totem.StateEntered, "timeout", event)) > installed:
-            return timeout if _list_clean_departures(body) else -1
+            # If the majority was already out of reach, a later failure has only delayed this membership.
+            has_later_failure = any(self._find_downtime("corosync", node, event) > timeout for node in failed)
+            absences = self._find_absent_majority(event.node, event, failed) if has_later_failure else ()
+            return timeout if _list_clean_departures(body) or max(absences, default=timeout) < timeout else -1
         kills = (self._find_previous(ev.ProcessKilled, ("corosync", node), event) for node in failed)
         killed = max((kill for kill in kills if kill > installed and not self._was_excluded(kill, event)), default=-1)
         if killed >= 0 or not _list_clean_departures(body):
@@ -383,8 +386,8 @@ class MembershipRules(NetworkRules, ProcessRules):
     def _why_quorum_changed(self, event: Event, body: corosync.QuorumChanged) -> Cause | None:
         """Attribute a change of quorum to the latest change of the membership, the votes, or the expected votes."""
         membership = self._why_sync_completed(event, body)
-        if not body.quorate and membership.event_id >= 0 and (cut := self._find_cut_at_startup(event, body)) >= 0:
-            return Cause(cut, "the node still can't reach enough nodes")
+        if not body.quorate and membership.event_id >= 0 and (fault := self._find_fault_at_startup(event, body)) >= 0:
+            return Cause(fault, "the node still can't reach enough nodes")
         voted = self._find_vote(event, body)
         changes = [Cause(voted, "with its vote")] if body.quorate else []
         # Votes can also change within a membership. Only changes since the previous report can be the cause.
@@ -415,15 +418,15 @@ class MembershipRules(NetworkRules, ProcessRules):
         is_from_corosync = line.cause == loss.id and getattr(line.body, "subsystem", "") == "QUORUM"
         return synced if is_from_corosync and loss.time_ns - self.timeline[synced].time_ns > 2 * SECOND else -1
 
-    def _find_cut_at_startup(self, event: Event, body: corosync.QuorumChanged) -> int:
-        """Return the ID of a dead link that has kept a node from gaining quorum since it started, or -1."""
+    def _find_fault_at_startup(self, event: Event, body: corosync.QuorumChanged) -> int:
+        """Return the ID of a dead link or a peer's failure that keeps a starting node from gaining quorum, or -1."""
         started = self._find_previous(ev.ProcessStarted, ("corosync", event.node), event)
         if self._find_previous(corosync.QuorumChanged, event.node, event) > started or body.votes == ev.UNKNOWN:
             return -1
         faults = [self._find_link_fault([(event.node, peer)], event) for peer in self._node_ids.values()]
         dead = [fault for fault in faults if fault >= 0 and loses_everything(self.timeline[fault].body)]
-        if 2 * len(dead) < len(faults):  # A majority is within reach.
-            return -1
+        if 2 * len(dead) < len(faults):  # The dead links alone leave a majority within reach.
+            return max(self._find_absent_majority(event.node, event), default=-1) if self._is_simulated else -1
         # A link to a node that is down makes no difference, so prefer another one, even if it leads to the QNetd host.
         useful = (one for one in dead if self._find_downtime("corosync", self.timeline[one].body.target, event) < 0)
         qdevice = self._find_outage((event.node, ev.WORLD), event)

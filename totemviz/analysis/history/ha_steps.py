@@ -7,7 +7,7 @@ import re
 from totemviz.analysis.causal_index import AVAILABILITY_STATES
 from totemviz.analysis.causal_rules.cause import BECAUSE
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
-from totemviz.analysis.history.incident_steps import IncidentStep
+from totemviz.analysis.history.incident_steps import STEP_TYPES, IncidentStep
 from totemviz.analysis.history.recoveries import (
     find_recovery_causes,
     find_recurring_fault,
@@ -64,6 +64,7 @@ class HaSteps:
             request = self._chain.by_event.get(decision) or self._add_fence_request(
                 graph.timeline[decision], event.node
             )
+            request.custom_type = STEP_TYPES["fence_requested"]  # The LRM can arm the watchdog after the decision.
             self._chain.add_on_node("lock_abandoned", event, [request])
         elif body.new == "lost_agent_lock":
             # If the renewal itself makes pmxcfs fail, pmxcfs reports that only after it has answered.
@@ -154,15 +155,18 @@ class HaSteps:
             self._chain.add("migration_failed", event).add_guest(event, body.name)
 
     def _add_fencing_of_member(self, event: ev.Event, name: str) -> None:
-        """Add a step if the master decides to fence a node that has recovered. Nothing else explains that reset."""
+        """Add a step if the master decides to fence a node that has recovered. Nothing else explains what follows."""
         graph, nodes = self._data.graph, self._data.facts.state.nodes
         for nodeid, node in nodes.items():
             if node.info.name == name and graph.is_working_member(nodeid, event):
                 self._add_fence_request(event, nodeid)
 
     def _add_fence_request(self, decision: ev.Event, nodeid: int) -> IncidentStep:
+        """Add the decision to fence a node. Without an armed watchdog, the node only loses its guests."""
         is_explained = self._data.graph.find_causes(decision)[0].relation != BECAUSE
-        return self._chain.add("fence_requested", decision, [nodeid], causes=None if is_explained else [])
+        watchdog = self._data.facts.state.nodes[nodeid].watchdog
+        kind = "returned_late" if watchdog is None or watchdog.state == "idle" else "fence_requested"
+        return self._chain.add(kind, decision, [nodeid], causes=None if is_explained else [])
 
     def _add_master_change(self, event: ev.Event) -> None:
         """Add a step for a new HA master after a failure, because no guest is recovered until it has taken over."""

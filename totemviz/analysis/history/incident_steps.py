@@ -374,7 +374,7 @@ class StepChain:
             step = IncidentStep(kind, time_ns, event.id, nodes, ends=ends)
             insort(self.steps, step, key=lambda other: other.order)
             self._open.setdefault(kind, []).append(step)
-        step.causes += [cause for cause in causes if cause.order < step.order and cause not in step.causes]
+        step.causes += [one for one in dict.fromkeys(causes) if one.order < step.order and one not in step.causes]
         self.by_event[event.id] = self._latest[kind] = step
         return step
 

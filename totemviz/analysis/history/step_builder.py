@@ -394,7 +394,8 @@ class StepBuilder:
         if (body.process, event.node) in self._restarts:
             request = self._restarts.pop((body.process, event.node))
             # A boot or the user can start the service earlier.
-            if not self._chain.find_recent(("booted", "restart"), request.time_ns, [event.node]):
+            has_booted = self._data.facts.state.nodes[event.node].booted_ns > request.time_ns
+            if not (has_booted or self._chain.find_recent(["restart"], request.time_ns, [event.node])):
                 self._chain.close("service_started")
                 self._chain.add_on_node("service_started", event, [request]).process = body.process
         if body.process == Component.COROSYNC and self._data.is_simulation:
