@@ -138,7 +138,7 @@ def test_a_cut_to_one_peer_is_not_why_a_starting_node_lacks_quorum():
         do.StartNode(at=seconds(7), node=1),
     )
     arrows = list_arrows(simulate(15, *faults))
-    assert any("A's services start requested > " in arrow and "no quorum" in arrow for arrow in arrows)
+    assert any("B services killed > A" in arrow and "no quorum" in arrow for arrow in arrows)
 
 
 def test_corosync_that_exits_again_after_a_start_gets_another_card():

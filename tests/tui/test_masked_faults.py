@@ -617,3 +617,8 @@ def test_the_reset_of_the_master_explains_its_replacement() -> None:
 def test_a_pause_is_listed_once_as_the_cause_of_a_failed_link() -> None:
     steps = index_world(play(make_random_run(87176), 60).world).steps
     assert {len(step.causes) for step in steps if step.kind == "link_down"} == {1}
+
+
+def test_a_fault_that_delays_a_write_is_not_blamed_for_a_vmid_conflict() -> None:
+    faults = "power_loss node=1 at=5s", "write node=3 at=10s", "write node=2 at=15s"
+    assert "power" not in explain_last(simulate(16, *faults, ha=False), "write_finished")

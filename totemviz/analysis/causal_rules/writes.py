@@ -160,7 +160,12 @@ class WriteRules(NetworkRules, ProcessRules):
         """Find the change that created or removed the file that made a write fail, or else the start of the write."""
         started = self._find_previous(ev.WriteStarted, (event.node, body.write), event)
         if body.result == -Errno.EEXIST:
-            change = Cause(self._find_competing_change(event, body), "the name is already in use")
+            rival = self._find_competing_change(event, body)
+            if rival >= 0 and isinstance((applied := self.timeline[rival]).body, pmxcfs.ChangeApplied):
+                queued = self._find_previous(pmxcfs.ChangeQueued, (applied.body.nodeid, applied.body.count), applied)
+                if queued >= 0 and applied.time_ns - self.timeline[queued].time_ns > PROMPT_WRITE_NS:
+                    rival = queued  # Whatever delayed that change isn't the reason for the conflict.
+            change = Cause(rival, "the name is already in use")
         else:
             path = self.timeline[started].body.path if started >= 0 else ""
             change = Cause(self._find_removal_of_file(event, path), "the file no longer exists")
