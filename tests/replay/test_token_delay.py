@@ -10,7 +10,10 @@ from tests.replay.capture_files import read_frames, write_frames
 from tests.replay.recordings import DATA, KNET
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture_loader import load_recording
+from totemviz.replay.inference.node_silences import SilentPeriod
+from totemviz.replay.inference.ring_facts import RingFacts
 from totemviz.replay.inference.token_delay import TokenDelayDetector, _TokenHop, _TokenWait
+from totemviz.totem.effects import RingId
 from totemviz.trace.events import CaptureGap, NodeSilent
 from totemviz.units import MS, SECOND
 
@@ -58,3 +61,32 @@ def test_reload_excuses_only_a_wait_that_could_not_recur(reloads_s: list[int], e
     detector.reloads_ns, detector.silences.now_ns = [each * SECOND for each in reloads_s], end_s * SECOND
     wait = _TokenWait(_TokenHop(b"", 1, 7 * SECOND, 3, 1, captured_at_target=False), 9 * SECOND)
     assert detector._might_be_new_hold(wait) == is_excused
+
+
+@pytest.fixture
+def knet_detector() -> TokenDelayDetector:
+    detector = TokenDelayDetector(4300, 808 * MS, 1023)
+    detector.silences._last_knet_seqs[1] = 1, 0
+    return detector
+
+
+def explain_stop(detector: TokenDelayDetector) -> NodeSilent | None:
+    """Explain why the token of ring 1.9 stopped at node 2 from 10 s until a join message at 14 s."""
+    hop = _TokenHop(b"\1\0\0\0\x09" + bytes(7), 50, 10 * SECOND, 1, 2, captured_at_target=True)
+    return detector._explain_wait(_TokenWait(hop, 14 * SECOND), RingFacts(), (1, 2, 3), 0)
+
+
+def test_token_that_knet_discards_after_a_pause_is_not_blamed_on_a_peer(knet_detector: TokenDelayDetector) -> None:
+    knet_detector.silences._handle_late_pong(10 * SECOND, 1)
+    assert explain_stop(knet_detector) is None
+
+
+def test_time_between_two_pings_is_not_a_silence(knet_detector: TokenDelayDetector) -> None:
+    knet_detector.silences._silent_periods[3, False].append(SilentPeriod(13_900 * MS, 14_000 * MS, 15_100 * MS))
+    assert not explain_stop(knet_detector).is_attributed
+
+
+def test_first_ping_of_a_new_process_ends_the_silence(knet_detector: TokenDelayDetector) -> None:
+    knet_detector.silences._restart_times_ns[2].append(12 * SECOND)
+    knet_detector.silences._record_own_ring(14 * SECOND, 2, RingId(2, 14))
+    assert explain_stop(knet_detector).until_ns == 12 * SECOND

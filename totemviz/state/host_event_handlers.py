@@ -93,6 +93,7 @@ def on_process_started(state: ClusterData, event: ev.Event, body: ev.ProcessStar
         node.qdevice_vote, node.qdevice_votes, node.is_stop_logged = "", 0, False
         if state.is_from_logs:
             outdated_facts.end_silence(state, node, event.time_ns)
+        if state.is_from_logs or not event.inferred:
             node.min_startup_ns = MAX_STARTUP_NS  # Logs might not state the timeouts that determine the startup.
     elif not state.is_simulated and body.process == "pmxcfs":
         node.forget_waits()

@@ -201,7 +201,7 @@ class NodeSnapshot(msgspec.Struct):
     token_armed_ns: int = -1
     """When the token timer was last started. A running timer keeps its deadline if `token_ms` changes."""
     consensus_deadline_ns: int = -1
-    """When the consensus timer of the latest gather state expires."""
+    """When the consensus timer of the latest gather state expires, or -1 if that is unknown."""
     hold_deadline_ns: int = -1
     """When the node's latest hold of the token ends."""
     blocked_since_ns: int = -1

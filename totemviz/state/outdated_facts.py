@@ -17,7 +17,7 @@ from totemviz.state.guest import MIGRATING_STATES
 from totemviz.state.node import LEFT_CLEANLY, REMOVED, STOP_LOGGED, STOPPING, NodeSnapshot
 from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 SAME_MOMENT_NS = 2 * SECOND
 """The time within which the lines of two logs can be in the wrong order, because many logs have only whole seconds."""
@@ -422,7 +422,8 @@ def _infer_absence(state: ClusterData, event: ev.Event, body: MembershipInstalle
     has_started = body.joined == (event.node,) == body.members
     is_blamed = peer.state == "SILENT" and event.node not in peer.get_split_group(event.time_ns)
     is_minority = has_started or (len(body.unannounced) > len(body.members) and not is_blamed)
-    is_own_view = not (peer.is_inferred or has_started)
+    is_gather_overdue = event.time_ns - peer.state_since_ns > 2 * peer.token_ms * MS
+    is_own_view = not (is_gather_overdue if has_started else peer.is_inferred)
     is_forming = is_minority and peer.state == "GATHER" and (is_own_view or not state.is_from_logs)
     if has_moved_on or has_later_ring or is_forming:
         return

@@ -309,6 +309,7 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
         node.is_ring_inherited = event.inferred and not (is_entered or state.is_from_logs)
     has_no_reason = body.state == "GATHER" and body.reason == ev.UNKNOWN
     node.is_gather_unlogged = state.is_from_logs and event.inferred and has_no_reason
+    might_be_older = has_no_reason and not node.state  # knet drops the first joins while its links are down.
     node.state = body.state
     node.state_text = body.text
     node.state_since_ns = event.time_ns
@@ -319,18 +320,20 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
     if body.state == "OPERATIONAL":
         node.aru_readings = AruReadings(body.ring_id, ev.UNKNOWN, 0, ev.UNKNOWN, ev.UNKNOWN)
         state.multicasts.install_ring(event.node, body.ring_id, node.aru)
-        node.members, node.members_ring_id = body.proc, body.ring_id
+        if body.proc or node.members_ring_id != body.ring_id:  # `proc` is empty if a capture doesn't show the members.
+            node.members, node.members_ring_id = body.proc, body.ring_id
         if not state.is_simulated:
             _forget_token_of_silent_node(state, event, body)
-            if not state.is_from_logs:  # `proc` is empty if the capture doesn't show the members.
-                node.quorate = outdated_facts.carry_over_quorum(state, node.quorate, body.proc)
+            if not state.is_from_logs:
+                node.quorate = outdated_facts.carry_over_quorum(state, node.quorate, node.members)
     if body.state == "GATHER":
         state.multicasts.discard_provisional(event.node)
         if not (state.is_simulated or state.is_from_logs):
             outdated_facts.apply_captured_gather(state, event, body)
         node.proc, node.failed, node.answered = body.proc, body.failed, frozenset((event.node,))
         node.token_deadline_ns = -1
-        node.consensus_deadline_ns = event.time_ns + state.get_timeout_ms(event.node, "consensus") * MS
+        consensus_ns = state.get_timeout_ms(event.node, "consensus") * MS
+        node.consensus_deadline_ns = -1 if might_be_older else event.time_ns + consensus_ns
     # A recording shows the token only on the nodes where it was captured.
     elif state.is_simulated or node.seq != ev.UNKNOWN:
         _arm_token_timer(state, node)

@@ -41,6 +41,9 @@ _RECENT_GATHER_NS = 20 * SECOND
 _MAX_MERGE_NS = 15 * SECOND
 """The longest time that two rings need to merge after they can reach each other, unless another fault interferes."""
 
+_LINK_UP_NS = 3 * SECOND
+"""The time that knet needs to bring a link up again after a silence has ended."""
+
 STOP_DELAY_NS = 30 * SECOND
 """The longest time from the start of a clean stop to the new membership, in a recording."""
 
@@ -143,11 +146,17 @@ class MembershipRules(NetworkRules, ProcessRules):
         return next((index for index in earlier if is_match(self.timeline[index].body)), -1)
 
     def _also_state_entered(self, event: Event, body: totem.StateEntered) -> Iterator[int]:
-        """Find a stall that only a log reports, and that explains the token timeout in a capture."""
+        """Find the silence that explains a token timeout in a capture, even if only a log reports one of the two."""
         start = self.timeline[0].body
-        if body.reason == GatherReason.TOKEN_LOST_OPERATIONAL and event.inferred and isinstance(start, ev.RunStarted):
-            window_ns = start.timeouts_ms.get("token", 0) * MS + SECOND
-            yield self._find_latest(ev.NodeSilent, [ev.STALLED], event, window_ns)
+        if body.reason != GatherReason.TOKEN_LOST_OPERATIONAL or not isinstance(start, ev.RunStarted):
+            return
+        token_ns = start.timeouts_ms.get("token", 0) * MS
+        if event.inferred:
+            yield self._find_latest(ev.NodeSilent, [ev.STALLED], event, token_ns + SECOND)
+        if start.transport and (event.inferred or event.cause < 0):
+            silence = self._find_latest(ev.NodeSilent, ["cut off", "silent", "one of them"], event, token_ns + SECOND)
+            if silence >= 0 and event.time_ns - self.timeline[silence].time_ns > token_ns // 2:
+                yield silence
 
     def _why_membership_installed(self, event: Event, body: totem.MembershipInstalled) -> Cause | None:
         """Attribute a clean departure to the node's stop, and a simulated merge to what reconnected the nodes.
@@ -349,7 +358,7 @@ class MembershipRules(NetworkRules, ProcessRules):
             return
         for key in product(("cut off", ev.STALLED), sorted(failed) if event.inferred else ()):
             silence = self._find_previous(ev.NodeSilent, key, event)  # A capture doesn't always prove the timeout.
-            if silence > installed and self.timeline[silence].body.is_ongoing_at(event.time_ns):
+            if silence > installed and self.timeline[silence].body.is_ongoing_at(event.time_ns - _LINK_UP_NS):
                 yield silence
         # A node that gives up after FAILED TO RECEIVE is removed immediately, without a token timeout.
         keys = [(kind, node) for kind in ("cut off", "failed_to_receive") for node in (*failed, *body.members)]

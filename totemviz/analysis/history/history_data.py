@@ -176,8 +176,8 @@ class HistoryData:
     def format_nodes(self, nodes: Collection[int], max_width: int = 14) -> str:
         """Format node IDs as `A B`, `pve1, pve2`, or `nodes 1, 2`. ID 0 gives `QDevice`.
 
-        If that has more than `max_width` characters, the result is `all 5`, `A–D F`, `all but E`, or else `3 nodes`. A
-        single node and the QDevice are always named.
+        If that has more than `max_width` characters, the result is `both`, `all 5`, `A–D F`, `all but E`, or else
+        `3 nodes`. A single node and the QDevice are always named.
         """
         ordered = sorted(nodes, key=lambda node: node or math.inf)
         if ordered[1:] and not ordered[-1]:  # The QDevice isn't a node, so it must not be listed or counted as one.
@@ -188,7 +188,7 @@ class HistoryData:
         if self.source is TimelineSource.LOG:  # The cluster might have nodes that the logs don't mention.
             return f"{len(nodes)} nodes"
         if set(nodes) == set(self.names):
-            return f"all {len(nodes)}"
+            return "both" if len(nodes) == 2 else f"all {len(nodes)}"
         # In a capture, the same might be true of the other nodes, so they aren't named as exceptions.
         choices = self._abbreviate(nodes) if self.is_simulation and set(nodes) < set(self.names) else ()
         return next((choice for choice in choices if len(choice) <= max_width), f"{len(nodes)} nodes")

@@ -133,6 +133,8 @@ class MembershipSteps:
             return body.members  # All nodes had lost contact, so none of them has stayed in a majority.
         if is_shown or not (body.joined and self._is_majority(body)) or (change.rejoined and not was_interrupted):
             return change.rejoined
+        if not self._chain.steps and all(node.corosync_started_ns >= 0 for node in nodes.values()):
+            return ()  # A cluster that starts can form in several stages.
         smaller, larger = sorted(({*body.joined}, {*body.members} - {*body.joined}), key=len)
         if len(smaller) == len(larger):
             smaller = {*(change.rejoined or body.members)} if was_interrupted else set()

@@ -95,7 +95,9 @@ class FindingGraph:
         is_quorum_loss = sign.finding.kind == "quorum_lost"
         if is_quorum_loss and isinstance(until, LogEntry) and isinstance(update, TimeRelativeToEntry):
             return until.time_ns < update.time_ns  # The watchdog was updated after quorum had returned.
-        if finding.kind not in _MEMBERSHIP_EFFECTS or sign.finding.kind not in _ABSENCES or finding.is_current:
+        is_earlier_outage = finding.kind == "node_unreachable" and finding.time_ns < sign.time_ns
+        can_be_separate = is_earlier_outage or finding.kind in _MEMBERSHIP_EFFECTS
+        if not can_be_separate or sign.finding.kind not in _ABSENCES or finding.is_current:
             return False
         if NO_TIME in (finding.time_ns, sign.time_ns):
             return False

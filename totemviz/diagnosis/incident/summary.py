@@ -473,7 +473,8 @@ def _split_by_onset(history: LogHistory, findings: Sequence[Finding]) -> Sequenc
         if not steps or not can_share_time(steps[-1][0], onset):
             steps.append([])
         steps[-1].append(onset)
-    if len(steps) == 2 and findings[0].kind == "quorum_lost":  # A node can lose quorum again, together with the others.
+    if len(steps) == 2 and (findings[0].kind == "quorum_lost" or steps[1][0].case == "all_isolated"):
+        # The first node can be affected again, together with the others.
         steps[1] += [each for each in findings if can_share_time(steps[1][0], each) and each not in steps[0] + steps[1]]
     return steps if len(steps) == 2 else [findings]
 

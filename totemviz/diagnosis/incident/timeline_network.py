@@ -82,6 +82,8 @@ def add_unreachable_node(episodes: EpisodeBuilder, finding: Finding) -> None:
     """Add an event for a node with no working link, unless the timeline already shows why the node dropped out."""
     time_ns, shown = episodes.events.locate(finding.first_entry)[0], episodes.locate_fault(finding)
     since_ns, until_ns = time_ns - episodes.change_ns, time_ns + episodes.change_ns
+    if recovery := episodes.history.find_full_ring(time_ns, until_ns):
+        until_ns = recovery.time_ns  # A later failure doesn't explain this one.
     nodes = (*episodes.find_node_ids(shown), episodes.events.find_node_id(finding.writer))
     causes = episodes.diagnosis.graph.find_causes(finding)
     splits = {cause.case for cause in causes if cause.kind == "split"}

@@ -250,6 +250,11 @@ class SilenceTracker:
 
         return tuple(filter(has_restarted, members))
 
+    def find_restart_ns(self, nodes: Sequence[int], since_ns: int, until_ns: int) -> int:
+        """Return the last time between two Unix times at which a ping revealed a new process, or else `until_ns`."""
+        times_ns = (time_ns for node in nodes for time_ns in self._restart_times_ns[node])
+        return max((time_ns for time_ns in times_ns if since_ns < time_ns < until_ns), default=until_ns)
+
     def classify(self, node: int, quiet: SilentPeriod, ring_id: RingId, facts: RingFacts) -> SilenceKind:
         """Classify a node's silence from its behavior, and the first ring that it names, when it returns.
 

@@ -585,7 +585,8 @@ class NodeObserver:
         has_seen_leave = any(time_ns - self._leaves_ns.get(node, 0) < 3 * self._token_ns for node in self._members)
         if self.is_captured and is_previous_ring and is_silent and not (self._announced_leaves or has_seen_leave):
             self._switch_ring(ring)
-            self._install_membership(ISOLATION_REASON, time_ns, self._facts.token_delay)
+            is_current = self._facts.token_delay_until_ns > self._token_received_ns
+            self._install_membership(ISOLATION_REASON, time_ns, self._facts.token_delay if is_current else None)
 
     def _add_missed_single_node_ring(self, ring: RingId | None, event: PendingEvent) -> None:
         """Add the events, belatedly, for an earlier single-node ring that sent no packets.

@@ -228,7 +228,7 @@ class QuorumObserver:
         if node not in silence.nodes and len(membership.left) > len(membership.members):
             return  # The larger side can have lost quorum through another fault, at any time.
         returned = self._find_next_announcement(node, membership.ring_id, installed.time_ns)
-        if returned is None or returned.flags & NodeFlag.QUORATE:
+        if returned is None or self._was_quorate(returned):
             return
         own_ring = self._facts.get_previous_rings(returned.ring_id).get(node)
         if own_ring is None or own_ring.seq != membership.ring_id.seq:
@@ -298,12 +298,22 @@ class QuorumObserver:
         is_brief = self._is_brief(node, ring_id, time_ns)
         if following is None or self._facts.get_previous_rings(following.ring_id).get(node) != ring_id:
             return None if is_brief and not counted else counted
-        was_quorate = bool(following.flags & NodeFlag.QUORATE)
+        was_quorate = self._was_quorate(following)
         if counted is False and is_brief and (was_quorate or self._qdevice_votes):
             return None
         # The votes can be out of date if the node's announcements in this ring never reached the wire.
         is_observed = (node, ring_id) in self._first_announcements
         return was_quorate if counted is None or (counted and membership.left and not is_observed) else counted
+
+    def _was_quorate(self, first: _Announcement) -> bool:
+        """Return whether a node was quorate in its previous ring, given its first announcement in a new one.
+
+        A node that announces late has already counted the votes of the new members, so its old peers must agree.
+        """
+        rings = {} if self._qdevice_votes else self._facts.get_previous_rings(first.ring_id)
+        peers = (node for node, ring_id in rings.items() if ring_id == rings.get(first.node))
+        reports = (self._first_announcements.get((node, first.ring_id), first) for node in peers)
+        return all(report.flags & NodeFlag.QUORATE for report in (first, *reports))
 
     def _is_brief(self, node: int, ring_id: RingId, installed_ns: int) -> bool:
         """Return whether a membership might have ended before its votes were counted, which a QDevice can delay."""

@@ -319,7 +319,7 @@ class TokenDelayDetector:
     def _explain_wait(
         self, wait: _TokenWait, facts: RingFacts, members: Sequence[int], epoch_ns: int
     ) -> NodeSilent | None:
-        """Return the event that says who held the token, or None for the normal hold of an idle ring."""
+        """Return the event that says who held the token, or None if the wait is no fault of its own."""
         ring_id, holders = wire.decode_ring_id(wait.last.ring), self._find_possible_holders(wait, members)
         # Only the representative holds an idle token, so a hold cancel doesn't affect the nodes before it.
         due_ns = dict.fromkeys(takewhile(lambda node: node != ring_id.rep, holders), wait.since_ns)
@@ -343,15 +343,26 @@ class TokenDelayDetector:
             if blame := self._blame(dated, are_isolated, members, ring_id, facts):
                 kind, nodes, (heard_ns, since_ns, until_ns) = blame
         elif restarted:
-            nodes, kind, until_ns = restarted, "ended", wait.until_ns
+            nodes, kind, until_ns = (
+                restarted,
+                "ended",
+                self.silences.find_restart_ns(restarted, since_ns, wait.until_ns),
+            )
         elif wait.hops and facts.predates_capture(ring_id) and wait.last in self._first_hops:
             return None  # The capture might begin with a retransmission of a token that had stopped elsewhere.
+        elif self._follows_pause(wait, members):
+            return None
         elif self._was_token_lost(wait, holders) and not self.silences.has_slow_link(wait.since_ns):
             nodes, kind = (), "lost"
             self._losses_ns.append(wait.until_ns)
         elif not wait.hops and wait.last.token_seq < len(members) and not facts.predates_capture(ring_id):
             return None  # A node that still waits for the commit token ignores the first token of the new ring.
         return self._describe_silence(nodes, kind, SilentPeriod(heard_ns, since_ns, until_ns), epoch_ns)
+
+    def _follows_pause(self, wait: _TokenWait, members: Sequence[int]) -> bool:
+        """Return whether a wait began as a member resumed. knet discards the token until its links are up again."""
+        period_ns = wait.since_ns - MAX_PONG_DELAY_NS, wait.since_ns + MAX_PONG_DELAY_NS
+        return self.silences.has_pings and any(self.silences.was_paused(node, *period_ns) for node in members)
 
     def _describe_silence(
         self, nodes: tuple[int, ...], kind: SilenceKind, quiet: SilentPeriod, epoch_ns: int
@@ -472,6 +483,8 @@ class TokenDelayDetector:
 
         Without pings, the silence only becomes visible when the node doesn't answer join messages.
         """
+        # A node that can't receive answers nothing, but the time between two of its own pings isn't a silence.
+        shortest_ns = max(SECOND, self._token_ns // 2) if self.silences.has_pings else SECOND
         for period in self.silences.list_periods(viewpoint):
             shared_ns = min(period.until_ns, wait.until_ns) - max(period.asked_ns, wait.since_ns)
             covers_most = 2 * shared_ns > wait.until_ns - wait.since_ns
@@ -479,7 +492,7 @@ class TokenDelayDetector:
             missed_gather &= period.heard_ns < wait.until_ns  # Otherwise, the silence began after the wait.
             if (
                 covers_most
-                or (missed_gather and period.until_ns - period.asked_ns > SECOND)
+                or (missed_gather and period.until_ns - period.asked_ns > shortest_ns)
                 or (shared_ns > 0 and self.silences.has_resumed_after(viewpoint[0], period))
             ):
                 return period

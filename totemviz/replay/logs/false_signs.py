@@ -18,12 +18,31 @@ _SHUTDOWN_NS = {
 """How long the daemons can keep logging after each of these lines if the host really shuts down."""
 _BRIDGE_PORT_LINES = {line for line in (*catalog.NIC_DOWN, *catalog.NIC_UP) if "port {}" in line}
 _AUTOMATIC_RESTART_NS = 30 * SECOND
+_NORMAL_START_NS = 10 * SECOND
 
 
 def remove_false_signs(entries: list[LogEntry]) -> list[LogEntry]:
     """Return the entries, which must be in time order, without the misleading ones."""
-    false_signs = _find_false_stops(entries) | _find_added_bridge_ports(entries)
+    false_signs = _find_false_stops(entries) | _find_added_bridge_ports(entries) | _find_slow_starts(entries)
     return _hide_second_instances([entry for entry in entries if id(entry) not in false_signs])
+
+
+def _find_slow_starts(entries: list[LogEntry]) -> set[int]:
+    """Return the `id` of each entry that reports the initialization of corosync as a pause.
+
+    corosync starts the timer that detects pauses before it sets up knet, which can take seconds (`main.c: main`).
+    """
+    found: set[int] = set()
+    starts_ns: dict[str, int] = {}
+    for entry in entries:
+        if entry.template in catalog.COROSYNC_STARTS and entry.time_ns != NO_TIME:
+            starts_ns[entry.node] = entry.time_ns
+        elif entry.node in starts_ns:
+            if entry.template in catalog.NEW_RING or entry.time_ns - starts_ns[entry.node] > _NORMAL_START_NS:
+                del starts_ns[entry.node]
+            elif entry.template in catalog.NOT_SCHEDULED:
+                found.add(id(entry))
+    return found
 
 
 def _find_added_bridge_ports(entries: list[LogEntry]) -> set[int]:

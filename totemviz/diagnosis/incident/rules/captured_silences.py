@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from totemviz.diagnosis.incident.time_windows import (
     DAY_S,
     SAME_MOMENT_S,
+    get_failure_detection_s,
     get_membership_change_s,
     get_partition_window_s,
 )
@@ -19,14 +20,23 @@ from totemviz.units import MS, SECOND
 
 
 def find_token_stalls(history: LogHistory, node: str, ring: RingChange) -> Sequence[LogEntry]:
-    """Return the capture entries in which the token stalled at a node until after this ring formed."""
+    """Return the capture entries in which the token stalled at a node until after this ring formed.
+
+    An exit of corosync counts even if a new process started before the timeouts had removed the old one.
+    """
     node_log = history.find_host(node)
     stalls = (
         node_log.select(TOKEN_DELAYED).find_within(ring.time_ns, get_partition_window_s(history), 0)
         if node_log is not None
         else ()
     )
-    return [entry for entry in stalls if not 0 < float(entry.values[3]) < (ring.time_ns - entry.time_ns) / 1e6]
+    since_ns = ring.time_ns - (get_failure_detection_s(history) + SAME_MOMENT_S) * SECOND
+    return [
+        entry
+        for entry in stalls
+        if not 0 < float(entry.values[3]) < (ring.time_ns - entry.time_ns) / MS
+        or (entry.values[0] == "ended" and node in ring.gone and entry.time_ns > since_ns)
+    ]
 
 
 def find_late_silences(history: LogHistory, ring: RingChange, gone: frozenset[str]) -> dict[str, int]:

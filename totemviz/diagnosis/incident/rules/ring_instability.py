@@ -85,11 +85,13 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
 
     The rule yields one finding for each occurrence in a node's log.
     """
+    timeouts = [host.select(*catalog.TOKEN_LOST) for host in history.hosts]
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.NOT_SCHEDULED):
             if find_captured_pause(host, entry) is not None:
                 continue
             pause_ms, threshold_ms = parse_number(entry.values[-2]), parse_number(entry.values[-1])
+            nearby_timeouts = (each.has_any_within(entry.time_ns, RESUME_S, threshold_ms / 1000) for each in timeouts)
             yield make_finding(
                 [host.name],
                 [entry],
@@ -100,6 +102,7 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
                 since=TimeRelativeToEntry(entry, pause_ms) if entry.time_ns != NO_TIME else None,
                 until=entry,
                 has_dropped_out=_shows_own_removal(history, host, entry) or None,
+                has_timed_out=any(nearby_timeouts) or None,
             )
         pauses = host.select(*PAUSE_MESSAGES, *catalog.FAILED_TO_RECEIVE)  # A node that gives up sees the same pattern.
         for ring in host.rings:

@@ -115,6 +115,7 @@ def _make_partition_finding(
         values["might_be_reachable"] = True
     elif stalls and float(stalls[0].values[3]) > 0:  # Otherwise, the end is unknown.
         values |= {"since": stalls[0], "until": TimeRelativeToEntry(stalls[0], -float(stalls[0].values[3]))}
+    undated = {"might_be_earlier": True} if ring.entries[0].channel == CAPTURE_CHANNEL and not since_ms else {}
     might_be_down = not (alive or have_returned_without_restart(history, ring, gone)) or None
     if is_in_minority(history, host, ring, gone):
         members = (ring.members or history.ids - gone) - ring.joined
@@ -122,10 +123,14 @@ def _make_partition_finding(
         # Without logs from the other nodes, it is unknown whether they kept running.
         case = "all_isolated" if _are_all_isolated(history, ring) else "smaller" if alive else "lost_all_peers"
         case = "" if case == "smaller" and _have_split_too(history, ring, gone) else case
+        if case == "smaller" and any(
+            each.values[0] == "cut off" and gone < {*each.values[1].split()} for each in stalls
+        ):
+            case, alone = "all_isolated", sorted(members | gone)  # A capture shows that each peer was alone too.
         is_single_node = case == "smaller" and ring.size == 1 and len(gone) > 1
         values |= {"isolated_node": alone if is_single_node else None, "might_be_down": might_be_down}
-        if case == "lost_all_peers" and ring.entries[0].channel == CAPTURE_CHANNEL and not since_ms:
-            values["might_be_earlier"] = True
+        if case == "lost_all_peers":
+            values |= undated
         return make_finding(alone, ring.entries, case, values, earlier_ms=since_ms, others=gone)
     if ring.size == len(gone):
         is_remainder = 2 * len(gone) < len(history.ids)
@@ -133,7 +138,7 @@ def _make_partition_finding(
         case = "halves_running" if alive else "halves"
         values = {name: values.get(name) for name in ("is_lossy", "might_be_earlier")}
         values |= {"is_tie": is_tie or None, "might_be_down": might_be_down, "is_remainder": is_remainder or None}
-        return make_finding([], ring.entries, case, values, earlier_ms=since_ms, others=gone)
+        return make_finding([], ring.entries, case, {**values, **undated}, earlier_ms=since_ms, others=gone)
     values["isolated_node"] = alive if len(gone) == 1 and ring.size not in (None, 1) else None
     return make_finding(sorted(alive), ring.entries, "majority_continued", values, earlier_ms=since_ms)
 
