@@ -62,7 +62,7 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
         variables = narration_templates.ENGINE.find_variables(source) - {"cluster", "node"}
         if subject in EVENT_TEXTS:
             variables -= {"packet", "is_current", "is_inferred", "is_duplicate"}  # `describe_event` supplies them.
-        if subject is MessagesMulticast:
+        if subject in (MessagesMulticast, effects.TokenReceived):
             variables -= {"content", "has_resent", "nodeid"}  # `TokenStageCompleted` supplies them.
         assert variables <= set(dir(subject)), subject
         assert_filters_exist(narration_templates.ENGINE, source)

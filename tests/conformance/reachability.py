@@ -68,7 +68,7 @@ def load_complete_capture(path: Path, keys: Keyring | None = None) -> Timeline:
     nodes, it also can't tell which node made the capture, and so it doesn't assume that join messages have arrived.
     """
     with (
-        patch.object(LinkObserver, "_are_two_pongs_missing", return_value=True),
+        patch.object(LinkObserver, "_are_pongs_missing", return_value=True),
         patch.object(EventBuilder, "_is_arrival_evident", return_value=True),
     ):
         return load_recording([path], keys=keys).timeline

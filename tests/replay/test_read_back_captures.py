@@ -682,10 +682,10 @@ def test_all_nodes_rejoin_after_a_switch_failure() -> None:
     assert re.search("≈ isolated.*reachable", draw_lanes(timeline))
 
 
-def test_stop_of_a_peer_leaves_its_restart_open_and_the_majority_quorate() -> None:
+def test_stop_of_a_peer_leaves_its_restart_and_the_quorum_open() -> None:
     timeline = read_without_knet(3, 1, "stop_services node=2 at=4s")
     assert "stopped, no packets since" in draw_lanes(timeline)
-    assert "≈ quorate" in draw_cluster(timeline, 6)
+    assert "quorum unknown" in draw_cluster(timeline, 6)
 
 
 def test_restart_of_the_capturing_node_is_no_startup_of_the_cluster() -> None:

@@ -305,9 +305,9 @@ def _measure_repeat_interval_ns(state: ClusterData, event: ev.Event, body: Membe
     node = state.nodes[event.node]
     if node.state != "OPERATIONAL" or not node.logged_ring_id or body.joined or body.left:
         return 0
-    if node.ring_id == body.ring_id:  # A peer has logged this membership first.
-        reporters = (peer for peer in state.nodes.values() if peer.logged_ring_id == body.ring_id)
-        return next((peer.repeat_interval_ns for peer in reporters), 0)
+    for peer in state.nodes.values():
+        if peer.logged_ring_id == body.ring_id:  # The peer's report has already updated this node's state.
+            return peer.repeat_interval_ns
     is_explained = any(peer.state == "GATHER" for nodeid, peer in state.nodes.items() if nodeid in body.members)
     return 0 if is_explained else event.time_ns - node.state_since_ns
 

@@ -206,7 +206,8 @@ class EventBuilder:
                     self.pending.add(max(until_ns, self._complete_until_ns), node, CaptureEnded(is_unheard=True))
                 elif node != self._capturing_node != UNKNOWN and self._observers[self._capturing_node].has_left:
                     self._end_capture(until_ns, node)
-        self._expire_forming_states(now_ns)
+        if self._forming_deadlines:  # This runs for every packet, so it avoids the call if it can.
+            self._expire_forming_states(now_ns)
 
     def _expire_forming_states(self, now_ns: int) -> None:
         """Make the state of each node unknown that has stopped sending while it was forming a membership."""

@@ -52,7 +52,6 @@ class PendingEvent:
         inferred: True if the capture implies the event but doesn't show it.
         cause: The earlier event that triggered this one, or None.
         event_id: The ID in the timeline, or `NO_CAUSE` until the event has been flushed.
-        is_change: False if the event only confirms a state, so that no daemon would log it.
     """
 
     __slots__ = (
@@ -62,7 +61,6 @@ class PendingEvent:
         "cause",
         "event_id",
         "inferred",
-        "is_change",
         "node",
         "position",
         "time_ns",
@@ -76,7 +74,6 @@ class PendingEvent:
         self.inferred = inferred
         self.cause: PendingEvent | None = None
         self.event_id = NO_CAUSE
-        self.is_change = True
         self._count_before = 0
         self._count_after = 0
 
@@ -175,7 +172,7 @@ class PendingEventBuffer:
             if isinstance(body, DatagramReceived):
                 body = DatagramReceived(body.source, cause, body.kind)
             event.event_id = timeline.append(event.time_ns - epoch_ns, event.node, cause, body, event.inferred)
-            if type(body) in _NOTABLE_TYPES and event.is_change and _is_notable(body):
+            if type(body) in _NOTABLE_TYPES and _is_notable(body):
                 self.notable_events.append(timeline[event.event_id])
             event.cause = None  # Otherwise, each event would keep its entire chain of causes in memory.
         del self._events[:end]

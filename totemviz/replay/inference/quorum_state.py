@@ -6,7 +6,7 @@ vote changes (`votequorum.c: votequorum_exec_send_nodeinfo`). Two things can pro
 - Its membership has too few votes, and no option such as `two_node` could make up for that.
 - It still reports that it isn't quorate when it enters its next membership.
 
-Events show that a node loses quorum, regains it, or keeps it when other nodes leave. Otherwise, quorum stays unknown.
+Only a loss of quorum and the end of that loss become events. If the packets prove neither, quorum stays unknown.
 """
 
 from __future__ import annotations
@@ -204,9 +204,6 @@ class QuorumObserver:
                 first := self._first_announcements.get((node, membership.ring_id))
             ) and first.flags & NodeFlag.QUORATE:
                 self._quorate.add(node)  # This flag still describes the previous membership.
-            if is_quorate and node in self._quorate - self._lost_quorum and not self._qdevice_votes:
-                body = QuorumChanged(True, UNKNOWN, UNKNOWN, UNKNOWN, membership.ring_id, membership.members)
-                self._pending.add(installed.time_ns, node, body, installed, inferred=True).is_change = False
             if is_quorate is not None:
                 self._report(node, membership, installed, is_quorate=is_quorate)
             elif membership.left and not self._is_brief(node, membership.ring_id, installed.time_ns):
