@@ -123,7 +123,7 @@ def test_restart_of_the_capturing_node_shows_in_the_summary_and_the_lanes() -> N
         3, 3, "stop_services node=2 at=4s", "stop_services node=3 at=7s", "restart node=3 at=9s", after_s=6
     )
     summary = summarize_incident(inputs.diagnosis)
-    assert re.search(r"node 2 left the membership, probably .* corosync on node 3 was stopped cleanly", summary)
+    assert re.search(r":24, node 2 left .* probably .* stopped cleanly.*:27, corosync on node 3 was stopped", summary)
     assert list_statuses(inputs, 3, Component.NETWORK)[-1] in ("links_up", "other_links_up")
     assert list_statuses(inputs, 0, Component.MEMBERSHIP)[:2] == ["complete", "incomplete"]
 

@@ -467,6 +467,8 @@ def test_a_removed_node_is_not_said_to_have_quorum() -> None:
     session = Simulation(*build_scenario(options))
     session.advance(59 * SECOND)
     assert "on D is counting down" in read_headline(session) and "D has quorum" not in read_headline(session)
+    session.advance(45 * SECOND)
+    assert session.cursor.state.nodes[4].fenced_ns < 0
 
 
 def test_a_lock_that_a_clock_jump_expires_is_not_said_to_have_expired_earlier() -> None:

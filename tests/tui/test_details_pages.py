@@ -159,7 +159,10 @@ def test_a_difference_at_the_end_of_a_long_file_is_visible():
     page = FilesPage()
     page.selected_path = "long"
     lines = page._draw_content(session.cursor.state.files.get_tree(1), old, 10)
-    assert [line[-1][0] for line in lines[1:]] == ["@@ -29,3 +29,3 @@", "same", "same", "old", "new"]
+    assert [line[-1][0] for line in lines[1:]] == ["⋮ from line 29", "same", "same", "old", "new"]
+    session.intervene(do.WriteFile(node=1, path="long", content="same\n" * 30 + "old"))
+    session.advance(at(1))
+    assert page._draw_content(session.cursor.state.files.get_tree(1), old, 10)[1][-1][0] == "same"
 
 
 def test_a_paused_pmxcfs_that_has_fallen_behind_is_not_called_synced():

@@ -593,7 +593,7 @@ def test_an_exit_in_a_minority_is_not_blamed_for_its_loss_of_quorum() -> None:
 def test_a_node_without_an_armed_watchdog_is_not_shown_as_about_to_be_fenced() -> None:
     run = make_varied_run(89274)
     session = play(run._replace(actions=run.actions[:1]), 128)
-    assert "A reboot requested > A back too late for HA" in list_arrows(index_world(session.world))
+    assert "A reboot requested > A too late to keep guests" in list_arrows(index_world(session.world))
 
 
 @pytest.mark.parametrize(("nodes", "has_ha"), [(1, False), (3, True)])
@@ -622,3 +622,8 @@ def test_a_pause_is_listed_once_as_the_cause_of_a_failed_link() -> None:
 def test_a_fault_that_delays_a_write_is_not_blamed_for_a_vmid_conflict() -> None:
     faults = "power_loss node=1 at=5s", "write node=3 at=10s", "write node=2 at=15s"
     assert "power" not in explain_last(simulate(16, *faults, ha=False), "write_finished")
+
+
+def test_the_end_of_a_pause_is_not_the_only_condition_for_an_isolated_node() -> None:
+    faults = "pause node=1 process=pmxcfs duration=70s at=12s", "partition nodes=1 at=14s"
+    assert "and A reconnects in time" in read_headline(simulate(30, *faults))

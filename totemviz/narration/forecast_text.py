@@ -84,9 +84,10 @@ def format_unless(
         return ""
     condition = conditions[0] if len(conditions) == 1 else _COMMON_CONDITIONS[forecasts[0].outcome]
     nodeids = [forecast.node for forecast in forecasts]
-    when = _IN_TIME if now_ns is None else _format_time_to_act(forecasts, now_ns)
-    # The deadline is for HA, and "recovers" could be taken for the repair itself.
-    recovery = format_recovery(state, nodeids) if when == _IN_TIME else f"unless HA resumes {when}"
+    deadline = None if now_ns is None else _format_time_to_act(forecasts, now_ns)
+    when = deadline or _IN_TIME
+    # HA must resume by the deadline. "Recovers" would suggest that fixing the fault by then is enough.
+    recovery = f"unless HA resumes {deadline}" if deadline else format_recovery(state, nodeids)
     # The end of the fault isn't in doubt if it is scheduled. What remains open is how long the recovery takes.
     is_scheduled = any(forecast.repair_ns >= 0 and not forecast.is_repair_late for forecast in forecasts)
     if len(forecasts) == 1 and forecasts[0].needs_network and not (is_brief or now_ns is None):
@@ -99,11 +100,11 @@ def format_unless(
         return format_condition(state, Condition.LOCK_IS_RENEWED, nodeids, when) if condition in _RESTARTS else recovery
     if conditions[1:] and _UNRELATED_TO_LOCKS.intersection(conditions):
         return recovery
-    if when == _IN_TIME and all(forecast.is_repair_late for forecast in forecasts):
+    if not deadline and all(forecast.is_repair_late for forecast in forecasts):
         when = "early"
-    elif when != _IN_TIME and condition in (Condition.QUORUM_RETURNS, Condition.MEMBERSHIP_FORMS):
+    elif deadline and condition in (Condition.QUORUM_RETURNS, Condition.MEMBERSHIP_FORMS):
         condition = Condition.LOCK_IS_RENEWED  # The deadline is for the renewal, which the LRM tries only every 5 s.
-    elif when != _IN_TIME and (condition in _DAEMON_REPAIRS or _needs_rejoin(condition, forecasts)):
+    elif deadline and (condition in _DAEMON_REPAIRS or _needs_rejoin(condition, forecasts)):
         if is_brief:
             return recovery
         when = f"and HA resumes {when}"
@@ -116,10 +117,10 @@ def _needs_rejoin(condition: Condition, forecasts: Sequence[Forecast]) -> bool:
     return is_disk and any(forecast.needs_rejoin for forecast in forecasts)
 
 
-def _format_time_to_act(forecasts: Sequence[Forecast], now_ns: int) -> str:
-    """Return a phrase such as `within 30 s` if the condition must occur before the deadline, or else `in time`."""
+def _format_time_to_act(forecasts: Sequence[Forecast], now_ns: int) -> str | None:
+    """Return a phrase such as `within 30 s` if the condition must occur before the deadline, or else None."""
     if not all(each.lead_ns for each in forecasts) or all(each.might_be_too_late for each in forecasts):
-        return _IN_TIME
+        return None
     if max(forecast.latest_ns - forecast.safe_lead_ns for forecast in forecasts) - now_ns < SECOND:
         return "immediately"
     ranges = map(_allow_for_close_call, forecasts)

@@ -93,9 +93,12 @@ def _format_endpoint(cluster: ClusterState, nodeid: int | str) -> str:
     return formatting.format_node(cluster, nodeid) if nodeid and isinstance(nodeid, int) else "the QDevice"
 
 
+def _lacks_members(cluster: ClusterState, nodeid: int) -> bool:
+    return nodeid in cluster.nodes and 0 < len(cluster.nodes[nodeid].members) < len(cluster.nodes)
+
+
 def _name_peer(cluster: ClusterState, nodeid: int) -> str:
-    members = cluster.nodes[nodeid].members if nodeid in cluster.nodes else ()
-    return "member" if 0 < len(members) < len(cluster.nodes) else "node"
+    return "member" if _lacks_members(cluster, nodeid) else "node"
 
 
 def _format_gather_reason(variables: Mapping[str, Any], log_text: str) -> str:
@@ -146,6 +149,7 @@ ENGINE = TemplateEngine(
         "host": _bind_cluster(format_host),
         "node": _bind_cluster(formatting.format_node),
         "nodes": _bind_cluster(formatting.format_nodes),
+        "lacks_members": _bind_cluster(_lacks_members),
         "peer": _bind_cluster(_name_peer),
         "unless": _bind_cluster(forecast_text.format_unless),
     },

@@ -236,11 +236,11 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
         if dog.is_counting_down or cause is not FenceCause.NO_MEMBERSHIP or not _is_in_sound_majority(state, nodeid)
     ]
     frozen = [each for each in forecasts if state.nodes[each.node].is_frozen]
-    thawing = {
+    resuming = {
         each.node for each in frozen if each.repair_ns >= 0 and not (each.is_repair_close or each.is_repair_late)
     }
     early = [
-        each for each in (frozen if forecasts[1:] else forecasts) if _is_repair_early(state, each, now_ns, thawing)
+        each for each in (frozen if forecasts[1:] else forecasts) if _is_repair_early(state, each, now_ns, resuming)
     ]
     if all(_is_recovery_expected(state, each, now_ns) for each in forecasts):
         early = forecasts
@@ -268,8 +268,8 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
     if cause not in _CAUSES_WITHOUT_DISARMING:
         reset = _allow_for_disarming(node, reset)
     if cause in _LOCAL_CAUSES and reset.unless is not Condition.CRM_UPDATES:
-        is_out = not node.quorate or find_process_stall(node, "corosync", now_ns) is not None
-        reset = reset._replace(needs_network=_is_lrm_cut_off(state, node), needs_rejoin=state.is_simulated and is_out)
+        must_rejoin = state.is_simulated and bool(not node.quorate or find_process_stall(node, "corosync", now_ns))
+        reset = reset._replace(needs_network=_is_lrm_cut_off(state, node), needs_rejoin=must_rejoin)
     repair_ns = _get_repair_ns(node, reset.unless)
     # A paused watchdog-mux can prevent the reset until the last moment. A running watchdog-mux gives up earlier.
     is_mux_paused = node.watchdog is not None and node.watchdog.state == "paused"
@@ -387,11 +387,11 @@ def _get_rejoin_ns(state: ClusterState, nodeid: int) -> int:
     return sum(state.get_timeout_ms(nodeid, key) for key in ("token", "consensus")) * MS
 
 
-def _is_repair_early(state: ClusterState, forecast: Forecast, now_ns: int, thawing: set[int]) -> bool:
+def _is_repair_early(state: ClusterState, forecast: Forecast, now_ns: int, resuming: set[int]) -> bool:
     """Return whether the cluster's only fault is scheduled to end early enough for the watchdog to get an update.
 
     A frozen node only has to resume to meet its deadline, so the faults of other nodes count only if they can cost it
-    its quorum or block its synchronization. `thawing` has the IDs of the frozen nodes that resume in time.
+    its quorum or block its synchronization. `resuming` has the IDs of the frozen nodes that resume in time.
     """
     node = state.nodes[forecast.node]
     if forecast.repair_ns < now_ns or forecast.is_repair_close or forecast.is_repair_late:
@@ -400,7 +400,7 @@ def _is_repair_early(state: ClusterState, forecast: Forecast, now_ns: int, thawi
     peers = {
         nodeid: each
         for nodeid, each in state.nodes.items()
-        if {*_list_repairs(each, now_ns)} - {Condition.PAUSE_ENDS if nodeid in thawing else Condition.DISK_CATCHES_UP}
+        if {*_list_repairs(each, now_ns)} - {Condition.PAUSE_ENDS if nodeid in resuming else Condition.DISK_CATCHES_UP}
     }
     can_block_sync = any(each.corosync_alive and "corosync" not in each.waits for each in peers.values())
     is_independent = node.is_frozen and can_keep_quorum(state, forecast.node, peers) and not can_block_sync

@@ -7,7 +7,7 @@ import re
 from totemviz.analysis.causal_index import AVAILABILITY_STATES
 from totemviz.analysis.causal_rules.cause import BECAUSE
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
-from totemviz.analysis.history.incident_steps import STEP_TYPES, IncidentStep
+from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.analysis.history.recoveries import (
     find_recovery_causes,
     find_recurring_fault,
@@ -64,7 +64,7 @@ class HaSteps:
             request = self._chain.by_event.get(decision) or self._add_fence_request(
                 graph.timeline[decision], event.node
             )
-            request.custom_type = STEP_TYPES["fence_requested"]  # The LRM can arm the watchdog after the decision.
+            request.kind = "fence_requested"  # The LRM can arm the watchdog after the decision.
             self._chain.add_on_node("lock_abandoned", event, [request])
         elif body.new == "lost_agent_lock":
             # If the renewal itself makes pmxcfs fail, pmxcfs reports that only after it has answered.

@@ -138,7 +138,7 @@ class MembershipSteps:
         smaller, larger = sorted(({*body.joined}, {*body.members} - {*body.joined}), key=len)
         if len(smaller) == len(larger):
             smaller = {*(change.rejoined or body.members)} if was_interrupted else set()
-        # If a node returns before its removal, one step says that it left and rejoined, unless its silence has a step.
+        # A node that left and rejoined in one change needs a rejoin step only if its silence has a step.
         covered = (node for node in body.left if not self._chain.find_recent(["node_silent"], last_ns, [node]))
         return tuple(sorted(smaller & self._find_former_members(event, body) - {*covered, *change.joined}))
 

@@ -113,9 +113,10 @@ def _select_effects(diagnosis: Diagnosis, cause: list[Finding], failures: list[F
     """Return the two most severe kinds of failure, any loss of quorum or of another node, and a separate split."""
     groups = sorted(_group_by_kind(failures), key=lambda group: group[0].type.rank)
     resolve = diagnosis.history.resolve_names
-    shown = (each for each in chain(cause, *groups[:2]) if each.kind != "watchdog_warning")  # This implies no absence.
+    # A watchdog warning doesn't show that a node left. The case "removed" means that a long pause removed a node.
+    shown = (each for each in chain(cause, *groups[:2]) if each.kind != "watchdog_warning")
     named = resolve(node for finding in shown for node in finding.nodes)
-    lost = (each for each in chain(*groups[2:]) if each.kind in _NODE_LOSSES or each.case == "removed")  # A long pause.
+    lost = (each for each in chain(*groups[2:]) if each.kind in _NODE_LOSSES or each.case == "removed")
     decisive = {diagnosis.graph.find_direct_cause(each) for each in failures if each.kind == "quorum_lost"}
     lost = (
         each for each in lost if each.kind == "corosync_gave_up" or each in decisive or not named & resolve(each.nodes)
@@ -313,7 +314,7 @@ def _find_end(diagnosis: Diagnosis, loss: Finding, node: str) -> LogEntry | None
 
 
 def _list_reunited(diagnosis: Diagnosis, join: Finding) -> frozenset[str]:
-    """Return the nodes that a finding names, and the peers that they found if they logged the join themselves."""
+    """Return the nodes in a join finding, and all nodes that joined in the same membership change."""
     host = diagnosis.history.find_host(join.writer)
     ring = host.get_ring_change(join.evidence[0]) if host is not None else None
     return diagnosis.history.resolve_names((*join.nodes, *(ring.joined if ring is not None else ())))

@@ -210,7 +210,7 @@ class EventBuilder:
             self._expire_forming_states(now_ns)
 
     def _expire_forming_states(self, now_ns: int) -> None:
-        """Make the state of each node unknown that has stopped sending while it was forming a membership."""
+        """Mark a node's state as unknown if the node went silent while it was forming a membership."""
         while self._forming_deadlines and self._forming_deadlines[0][0] < now_ns:
             until_ns, node = self._forming_deadlines.popleft()
             observer = self._observers[node]

@@ -319,7 +319,7 @@ class TokenDelayDetector:
     def _explain_wait(
         self, wait: _TokenWait, facts: RingFacts, members: Sequence[int], epoch_ns: int
     ) -> NodeSilent | None:
-        """Return the event that says who held the token, or None if the wait is no fault of its own."""
+        """Return the event that says who held the token, or None if the wait is normal or already explained."""
         ring_id, holders = wire.decode_ring_id(wait.last.ring), self._find_possible_holders(wait, members)
         # Only the representative holds an idle token, so a hold cancel doesn't affect the nodes before it.
         due_ns = dict.fromkeys(takewhile(lambda node: node != ring_id.rep, holders), wait.since_ns)

@@ -85,7 +85,7 @@ def _label_network(scene: ClusterScene, node: NodeScene) -> Label:
         return create_label("split", Tone.PROBLEM, "✕ isolated", "isolated", "✕ cut")
     groups = [partition for partition in partitions if partition[1:]]
     number = next(number for number, group in enumerate(groups, 1) if node.nodeid in group)
-    return create_label("split", Tone.PROBLEM, f"partition {number}", f"side {number}") if groups[1:] else NO_LABEL
+    return create_label("split", Tone.PROBLEM, f"partition {number}", f"group {number}") if groups[1:] else NO_LABEL
 
 
 _NETWORK = Column("network", 12, 9, _label_network)

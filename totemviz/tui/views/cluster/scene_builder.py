@@ -67,7 +67,7 @@ SAFE_WRITE_VISIBLE_NS = 10 * SECOND
 """How long the picture follows a write after it has become durable on all nodes, or has failed."""
 
 OLD_WRITE_NS = 45 * SECOND
-"""The age from which only the first durable copy of a write counts, so that a late resync doesn't make it look new."""
+"""After this time, a resync no longer makes the view show a write again."""
 
 _FINDING_WORDINGS = {
     "stranger_refused": ("logged rejected packets", "rejected packets"),

@@ -176,9 +176,14 @@ def _draw_diff(local: TreeEntry | None, remote: TreeEntry | None) -> list[Line]:
     lines: list[Line] = []
     if local is not None and remote is not None:
         lines.append([(f"version {local.version} on this node, {remote.version} on the other node", Tone.DIM)])
-    diff = difflib.unified_diff(_decode_lines(remote), _decode_lines(local), n=DIFF_CONTEXT_LINES, lineterm="")
-    for line in list(diff)[2:]:  # The first two lines are for file names.
-        sign = {"+": ONLY_LOCAL, "-": ONLY_ON_PEER}.get(line[0], SAME)
-        text = line if line[0] == "@" else line[1:]
-        lines.append([(f"{sign} ", MARK_TONES[sign]), (text, Tone.DIM if sign == SAME else Tone.TEXT)])
+    old, new = _decode_lines(remote), _decode_lines(local)
+    groups = [*difflib.SequenceMatcher(None, old, new).get_grouped_opcodes(DIFF_CONTEXT_LINES)]
+    for group in groups or [[("equal", 0, len(old), 0, len(new))]]:
+        if first := group[0][3]:
+            lines.append([(f"⋮ from line {first + 1}", Tone.FAINT)])
+        for tag, old_start, old_end, start, end in group:
+            changed = {ONLY_ON_PEER: old[old_start:old_end], ONLY_LOCAL: new[start:end]}
+            for sign, texts in ({SAME: new[start:end]} if tag == "equal" else changed).items():
+                tone = Tone.DIM if sign == SAME else Tone.TEXT
+                lines += ([(f"{sign} ", MARK_TONES[sign]), (text, tone)] for text in texts)
     return lines

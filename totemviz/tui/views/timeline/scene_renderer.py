@@ -188,4 +188,4 @@ def _select_text_lines(
 def _summarize_hidden(lines: list[TimedTextLine]) -> TimedTextLine:
     """Return a line that replaces hidden steps. It has the last one's time, from which the next delay is counted."""
     last = next((line for line in reversed(lines) if line.event_id >= 0), lines[0])
-    return last._replace(text="⋮ scroll up for the steps up to this time", is_continuation=False)
+    return last._replace(text="⋮ scroll up to see this step and earlier ones", is_continuation=False)
