@@ -627,3 +627,21 @@ def test_a_fault_that_delays_a_write_is_not_blamed_for_a_vmid_conflict() -> None
 def test_the_end_of_a_pause_is_not_the_only_condition_for_an_isolated_node() -> None:
     faults = "pause node=1 process=pmxcfs duration=70s at=12s", "partition nodes=1 at=14s"
     assert "and A reconnects in time" in read_headline(simulate(30, *faults))
+
+
+def test_a_nic_stops_flapping_at_the_end_of_its_last_outage() -> None:
+    headline = read_headline(simulate(10, "flap_link node=3 duration=8s at=5s"))
+    assert "flapping" not in headline
+    assert "The network works, but knet hasn't marked all links as up yet." in headline
+
+
+def test_guests_that_went_down_at_different_times_share_no_downtime() -> None:
+    faults = "migrate_guest node=3 vmid=130 target=1 duration=2s at=6s", "crash_guest node=1 at=5s"
+    text = read_cluster(simulate(14, *faults, "power_loss node=1 at=11s", ha=False))
+    assert re.search(r"○.*○.* down(?! for)", text)
+
+
+def test_a_node_without_quorum_is_warned_before_older_outages_are_described() -> None:
+    run = make_varied_run(95014)
+    headline = read_headline(play(run._replace(actions=run.actions[:1]), 140))
+    assert headline.index("might be fenced") < headline.index("B was fenced")

@@ -30,6 +30,7 @@ from totemviz.narration.statements import (
 from totemviz.state.cluster import ClusterState
 from totemviz.state.file_sync import is_state_transfer
 from totemviz.state.guest_recovery import LOCK_EXPIRY_NS, RecoveryObstacle
+from totemviz.state.rings import is_network_healthy
 from totemviz.state.stall_detection import is_token_link_down, is_token_lost_between_running_nodes
 from totemviz.state.token import is_duplicate_token
 from totemviz.state.watchdog import FenceCause
@@ -291,7 +292,10 @@ def _list_bad_links(state: ClusterState, now_ns: int, problem: Statement) -> lis
         return faults
     if isinstance(problem, _MEMBERSHIP_STATEMENTS):
         # The link that loses the join messages might not be the one that lost a commit token.
-        return [*faults, *nodes.report_lost_joins(state)] if isinstance(problem, ring.NodeGathering) else faults
+        lost = [*nodes.report_lost_joins(state)] if isinstance(problem, ring.NodeGathering) else []
+        if lost and is_network_healthy(state, {*state.nodes}):
+            faults.append(quorum.NetworkRestored(tuple(state.nodes), awaits_knet=True))
+        return [*faults, *lost]
     return [*faults, *nodes.report_dropped_resends(state)]
 
 
@@ -350,6 +354,8 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     at_risk = [*watchdog.report_watchdogs_at_risk(state, now_ns)]
     # A clock that was set back can keep such a node from being fenced, so it matters as much as a broken watchdog.
     is_fence_delayed = any({*clock.nodes} & {*risk.nodes} for clock in clocks for risk in at_risk)
+    if inquorate and state.is_simulated and not warnings:
+        inquorate[1:1] = at_risk  # The risk of fencing matters more than the reason for the missing votes.
     is_disk_named = any(getattr(statement, "obstacle", None) is RecoveryObstacle.DISK for statement in down)
     return [
         *warnings,

@@ -290,10 +290,12 @@ def _record_network_outage(state: ClusterData, event: ev.Event, body: ev.Interve
         state.has_manual_cut = True
     elif body.action in ("flap_link", "fail_switch") and "duration" in body.arguments:
         ends_ns = state.flapping_until_ns if body.action == "flap_link" else state.switch_down_until_ns
-        nodeid = body.arguments.get("node", 0)
-        ends_ns[nodeid] = max(ends_ns.get(nodeid, 0), event.time_ns + body.arguments["duration"])
-        duration_ns = body.arguments["duration"]  # The end of the flapping also ends the last downtime.
-        state.outage_lengths_ns[event.id] = min(duration_ns, body.arguments.get("downtime", duration_ns))
+        nodeid, duration_ns = body.arguments.get("node", 0), body.arguments["duration"]
+        # The end of the flapping also ends the last downtime.
+        downtime_ns = state.outage_lengths_ns[event.id] = min(duration_ns, body.arguments.get("downtime", duration_ns))
+        interval_ns = body.arguments.get("interval")
+        last_start_ns = max(0, duration_ns - 1) // interval_ns * interval_ns if interval_ns else 0
+        ends_ns[nodeid] = max(ends_ns.get(nodeid, 0), event.time_ns + min(duration_ns, last_start_ns + downtime_ns))
 
 
 def on_tool_answered(state: ClusterData, event: ev.Event, body: ev.ToolAnswered) -> None:

@@ -283,17 +283,18 @@ def is_leave_pending(state: ClusterState, nodeid: int, peer: int) -> bool:
 def is_network_restored(state: ClusterState, nodeids: set[int]) -> bool:
     """Return whether all links between the simulated nodes work again, and no node has changed state since then."""
     is_newer = all(state.nodes[nodeid].state_since_ns <= state.link_restored_ns for nodeid in nodeids)
-    return is_newer and _is_network_healthy(state, nodeids)
+    return is_newer and is_network_healthy(state, nodeids)
 
 
 def list_unconnected_nodes(state: ClusterState, nodeids: set[int]) -> tuple[int, ...]:
     """Return the simulated nodes that have been alone since corosync started, although all links work."""
-    nodes = (state.nodes[nodeid] for nodeid in sorted(nodeids) if _is_network_healthy(state, nodeids))
+    nodes = (state.nodes[nodeid] for nodeid in sorted(nodeids) if is_network_healthy(state, nodeids))
     alone = (node for node in nodes if len(node.members) == 1)
     return tuple(node.info.nodeid for node in alone if node.state_since_ns - node.corosync_started_ns < SECOND)
 
 
-def _is_network_healthy(state: ClusterState, nodeids: set[int]) -> bool:
+def is_network_healthy(state: ClusterState, nodeids: set[int]) -> bool:
+    """Return whether the nodes are simulated, and no link between them is cut, lossy, or slow."""
     is_cut = any(link.cut for pair, link in state.links.items() if nodeids.issuperset(pair))
     return state.is_simulated and not is_cut and not has_degraded_link(state, nodeids)
 

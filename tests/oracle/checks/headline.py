@@ -349,7 +349,7 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     nodes.AllNodesDown: lambda statement, truth: not truth.running,
     quorum.ClusterPartitioned: verify_partitions,
     quorum.NetworkRestored: lambda statement, truth: (
-        len({truth[node].ring_id for node in statement.nodes}) > 1
+        (statement.awaits_knet or len({truth[node].ring_id for node in statement.nodes}) > 1)
         and not any(truth.world.network.links[pair].cut for pair in permutations(statement.nodes, 2))
     ),
     quorum.NodesWithoutQuorum: verify_without_quorum,

@@ -311,7 +311,15 @@ def has_degraded_links(sample: Sample, *groups: Any) -> bool:
 def list_outages(sample: Sample, kind: type[FlapLink | FailSwitch]) -> set[int]:
     """Return the IDs of the nodes, or 0 for all nodes, for which a fault of this kind hasn't reached its end."""
     actions = (applied.intervention for applied in sample.world.applied)
-    return {each.node for each in actions if isinstance(each, kind) and sample.now_ns < each.at + each.duration}
+    return {each.node for each in actions if isinstance(each, kind) and sample.now_ns < find_end_ns(each)}
+
+
+def find_end_ns(outage: FlapLink | FailSwitch) -> int:
+    """Return the virtual time at which a fault restores its links for the last time."""
+    end_ns = outage.at + outage.duration
+    if isinstance(outage, FailSwitch):
+        return end_ns
+    return min(end_ns, max(range(outage.at, end_ns, outage.interval), default=end_ns) + outage.downtime)
 
 
 def is_switch_down(sample: Sample, named: Nodes | None = None) -> bool:
@@ -443,7 +451,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
         lambda _, named, cause: is_blocked_by(named[0], "corosync", cause)
     ),
     "@ was removed from the membership and is still frozen": each(lambda node: node.is_frozen),
-    "@ stopped waiting and started to form a new membership": each(lambda node: node.is_in(GATHER)),
+    "@ (?:is|are) trying to form a new membership": each(lambda node: node.is_in(GATHER)),
     "Until it responds, @ can't finish synchronizing /etc/pve and can't write to it": each(
         lambda node: node.is_syncing and not node.is_outside_group
     ),
@@ -495,6 +503,10 @@ SENTENCES: dict[str, Callable[..., object]] = {
         and all(find_last_event(sample, node, MembershipInstalled).body.joined == (node.nodeid,) for node in named)
     ),
     "The network works again, but the partitions haven't merged yet": does_network_work,
+    "The network works, but knet hasn't marked all links as up yet": lambda sample: (
+        does_network_work(sample)
+        and not all(list_active_links(one, other.nodeid) for one, other in permutations(sample.actual.values(), 2))
+    ),
     "The QDevice hasn't answered yet": is_vote_pending,
     "corosync on @ has just started and is looking for other nodes": have_just_started,
     "To restore quorum, start (.*)": would_restore_quorum,

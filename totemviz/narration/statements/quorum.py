@@ -61,10 +61,12 @@ class NetworkRestored(Statement, frozen=True):
     """A statement that all links between `nodes` work again, but that the partitions haven't merged yet.
 
     If no link was repaired, `unconnected` has the IDs of the nodes that have been alone since corosync started.
+    `awaits_knet` means that join messages are lost only because knet still considers some links down.
     """
 
     nodes: tuple[int, ...]
     unconnected: tuple[int, ...] = ()
+    awaits_knet: bool = False
 
 
 class NodesWithoutQuorum(Statement, frozen=True):

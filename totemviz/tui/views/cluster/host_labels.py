@@ -322,6 +322,7 @@ class HostLabels:
         downtime_ns = self._now_ns - guest.down_since_ns
         # A log shows a crash only when HA restarts the guest, so the time of the crash is unknown.
         is_known = downtime_ns >= SECOND and (self._state.is_simulated or guest.stop_reason != "crashed")
+        is_known &= all(other.runs_on or abs(other.down_since_ns - guest.down_since_ns) < SECOND for other in others)
         about = "" if self._state.is_simulated else "≈ "
         wordings = [f"{names} down for {about}{format_seconds(downtime_ns)}" for names in lists if is_known]
         wordings += [*(f"{names} down" for names in lists), short]
