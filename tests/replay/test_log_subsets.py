@@ -168,7 +168,7 @@ def test_node_that_returns_proves_only_its_own_rejoin() -> None:
 
 def test_node_whose_removal_no_log_shows_has_a_rejoin() -> None:
     lines = *form("00:30", "1", "left: 2 3"), *form("01:00", "1 2", "joined: 2"), *form("03:00", "1 2 3", "joined: 3")
-    assert list_rejoins(*FORMED, *lines) == [[1], [3]]
+    assert list_rejoins(*FORMED, *lines) == [[1, 2], [3]]
 
 
 def test_only_peer_is_not_blamed_for_a_lost_contact() -> None:

@@ -29,6 +29,7 @@ from totemviz.sim.world import World
 from totemviz.state.cluster import ClusterState
 from totemviz.state.fact_log import SLOW_EVENTS, FactLog
 from totemviz.state.facts import Component, Status
+from totemviz.state.order_table import Absence, OrderTable, list_order_blocks
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
@@ -567,3 +568,26 @@ def test_capture_does_not_draw_pmxcfs_as_healthy_on_a_silent_node() -> None:
     timeline = read_back(simulate(3, 25, act.CutPower(at=seconds(12), node=3), has_ha=True), "capture")
     assert not re.search(r"pmxcfs +not in", draw_cluster(timeline, 1))
     assert len(re.findall(r"pmxcfs +not in", draw_cluster(timeline, 24))) == 1
+
+
+def test_logs_supply_what_the_capture_of_a_paused_node_lacks() -> None:
+    """In this recording of three real daemons, pve2 was paused for 4.6 s."""
+    screen = draw_lanes(open_files(*Path(__file__).parent.glob("data/brief-pause*")).timeline)
+    assert "longest wait" in screen
+    assert re.search(r"stalled\W+running", screen)
+    assert " and logs" in screen
+
+
+@pytest.mark.parametrize(("node", "expected"), [(1, "the token stopped"), (2, "no working corosync link to node 1")])
+def test_one_brief_outage_is_reported_and_is_not_packet_loss(node: int, expected: str) -> None:
+    """In this recording of five real daemons, the switch port of node 1 was down for 1.8 s."""
+    headline = open_files(Path(__file__).parent / f"data/brief-outage-pve{node}.pcap.gz").build_report().headline
+    assert expected in headline
+    assert "packet loss" not in headline
+
+
+def test_a_stopped_node_has_no_unconfirmed_messages_of_the_next_membership() -> None:
+    """In this recording of five real daemons, node 3 was stopped from about 21 s to 41 s."""
+    state = fold(open_files(Path(__file__).parent / "data/clean-stop-pve3.pcap.gz").timeline, seconds(30))
+    table = OrderTable(state, list_order_blocks(state)[0])
+    assert [table.get_cell(node, table.columns[-1]) for node in (1, 3)] == [Absence.UNKNOWN, Absence.NOT_A_MEMBER]

@@ -470,3 +470,47 @@ def test_guest_that_might_be_down_does_not_imply_that_its_node_is_silent() -> No
     timeline = build_log_timeline(derive_timeline_events(diagnose_journal(*form("00:00", "1"))))
     timeline.append(SECOND, 1, NO_CAUSE, GuestStopped("vm:110", "unreachable"), inferred=True)
     assert "VM 110 on pve1 might be down from this point on" in render_headline(fold(timeline))
+
+
+def form_ring(time: str, seq: int, members: str, change: str = "") -> list[str]:
+    prefix = f"10:{time}+00:00 pve1 corosync[7]: "
+    return [
+        f"{prefix}[TOTEM ] A new membership (1.{seq}) was formed. Members {change}",
+        *([f"{prefix}[TOTEM ] Failed to receive the leave message. failed:{change[5:]}"] if "left" in change else []),
+        f"{prefix}[QUORUM] Members[{len(members.split())}]: {members}",
+        f"{prefix}[MAIN  ] Completed service synchronization, ready to provide service.",
+    ]
+
+
+def test_an_earlier_isolation_is_not_part_of_the_flapping_of_one_link(tmp_path: Path) -> None:
+    down = "10:{}+00:00 pve1 corosync[7]: [KNET  ] link: host: {} link: 0 is down".format
+    lines = [*form_ring("00:00", 1, "1 2 3"), down("01:00", 2), down("01:00", 3)]
+    lines += form_ring("01:06", 2, "1", "left: 2 3") + form_ring("01:15", 3, "1 2 3", "joined: 2 3")
+    findings = open_log(tmp_path, *lines, down("01:40", 3), down("01:50", 3)).diagnosis.events
+    assert [each.values["times"] for each in findings if each.kind == "link_flapping"] == [2]
+
+
+def test_retries_during_a_membership_change_blame_no_node(tmp_path: Path) -> None:
+    retries = [f"10:01:0{n}+00:00 pve1 pmxcfs[8]: [dcdb] notice: cpg_send_message retry {n}0" for n in (1, 2, 3, 4)]
+    change = [*form_ring("01:00", 2, "1 2", "left: 3")[:2], *retries, *form_ring("01:05", 2, "1 2")[1:]]
+    assert "writes on pve1 are delayed" not in list_cards(open_log(tmp_path, *form_ring("00:00", 1, "1 2 3"), *change))
+
+
+def test_a_short_pause_leads_to_the_membership_that_follows_it(tmp_path: Path) -> None:
+    pause = (
+        "10:01:00+00:00 pve1 corosync[7]: [MAIN  ] Corosync main process was not scheduled (@1772445660000) for "
+        "2959.0000 ms (threshold is 2920.0000 ms). Consider token timeout increase."
+    )
+    inputs = open_log(tmp_path, *form_ring("00:00", 1, "1 2 3"), pause, *form_ring("01:03", 2, "1 2 3"))
+    assert "and then a new membership formed" in summarize_incident(inputs.diagnosis)
+    history = History(inputs.timeline)
+    history.update()
+    stall, membership = history.steps
+    assert membership.causes == [stall]
+    assert membership.is_recovery
+
+
+def test_all_nodes_rejoin_if_none_of_them_was_in_a_majority(tmp_path: Path) -> None:
+    lines = form_ring("00:00", 1, "1 2 3") + form_ring("01:00", 2, "1", "left: 2 3")
+    lines += form_ring("01:30", 3, "1 2", "joined: 2") + form_ring("01:30", 4, "1 2 3", "joined: 3")
+    assert "3 nodes rejoined" in list_cards(open_log(tmp_path, *lines))

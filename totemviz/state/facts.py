@@ -375,6 +375,8 @@ def _read_running_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int)
         return Fact(Status.RUNNING, is_inferred=True)  # A capture reports an isolation only if the node kept running.
     if (is_isolated or not node.state) and state.is_from_logs and state.is_corosync_reporting(node.info.nodeid):
         return _RUNNING
+    if node.state_text == ev.STALLED and node.corosync_resumed_ns > node.state_since_ns:
+        return _RUNNING
     if node.state in ("", "SILENT") or node.is_suspected(now_ns):
         return UNKNOWN_FACT
     return Fact(Status.RUNNING, is_inferred=True) if node.is_inferred else _RUNNING

@@ -120,7 +120,10 @@ class MembershipChanges:
             return rejoined
         peers = (node for key, node in state.nodes.items() if key in body.members and key != nodeid)
         if nodeid in rejoined and all(peer.is_inferred for peer in peers):
-            self.departed |= self._former_members - {*body.members}
+            missing = self._former_members - {*body.members} - self.departed
+            self.departed |= missing
+            if missing and 2 * len(body.joined) <= len(state.nodes) and state.qdevice is None and not body.left:
+                return {*rejoined, *body.joined}  # The peers don't come from a majority either.
         if body.joined[1:] and any(node.unseen_absence for key, node in state.nodes.items() if key in rejoined):
             return {*(rejoined if body.left else body.members)} - {*body.joined}  # Peers might have rejoined earlier.
         return rejoined

@@ -251,7 +251,9 @@ class OrderTable:
         if isinstance(column, Configuration) or nodeid not in (column.membership.members or state.nodes):
             return Absence.NOT_A_MEMBER
         if not state.is_simulated:
-            return Absence.UNKNOWN
+            last = max((self._places[item][0] for item in self._cells[nodeid]), default=column.membership.event_id)
+            had_stopped = state.deliveries.get_membership(nodeid) is None and last < column.membership.event_id
+            return Absence.NOT_A_MEMBER if had_stopped and not column.membership.members else Absence.UNKNOWN
         progress = state.multicasts.messages.get((column.membership.ring_id, column.seq))
         if progress is not None and nodeid in progress.delivered:
             return column

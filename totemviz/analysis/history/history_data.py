@@ -93,7 +93,7 @@ class HistoryData:
         self.omitted_waits = PeakSeries()
         """The logged waits that `token_waits` lacks because the node might have been paused, in nanoseconds."""
         self.token_captured_nodes: set[int] = set()
-        """The IDs of the nodes at which a capture shows the token arriving. `token_waits` lacks the other nodes."""
+        """The IDs of the nodes whose waits a capture or its logs show. `token_waits` lacks the other nodes."""
         self.fsync_waits = LongestWaitSeries(includes_open_waits=self.is_simulation)
         self.write_latency, self.user_write_latency = PeakSeries(), PeakSeries()
         self.queue_depth = LevelSeries()

@@ -11,6 +11,7 @@ from totemviz.analysis.history.incident_steps import (
     RECURRENCE_WINDOW_NS,
     STEP_TYPES,
     IncidentStep,
+    StepRole,
 )
 from totemviz.analysis.history.recoveries import (
     can_cause_recovery,
@@ -27,6 +28,8 @@ _REFORMING_KINDS = ("removed", "capture_gap", "finding:no_stable_ring")
 _UNSEEN_REMOVAL = msgspec.structs.replace(STEP_TYPES["rejoined"], verb="removed and rejoined")
 _MAJORITY_REGAINED = msgspec.structs.replace(STEP_TYPES["rejoined"], verb="back in a majority")
 _UNKNOWN_CHANGE = msgspec.structs.replace(STEP_TYPES["formed_again"], verb="might have lost nodes")
+_RING_RESTORED = msgspec.structs.replace(STEP_TYPES["formed_again"], role=StepRole.SUCCESS)
+_TOKEN_STOPS = ("node_stalled", "node_isolated", "node_silent", "token_stopped", "finding:node_unreachable")
 _MERGE_NS = 5 * SECOND
 """How soon a resumed node merges with its only peer. If that happens later, the peer might have restarted instead."""
 
@@ -175,7 +178,12 @@ class MembershipSteps:
         is_unchanged = not (body.left or body.joined)
         if is_unchanged and not self._chain.find_recent(_REFORMING_KINDS, event.time_ns - RECURRENCE_WINDOW_NS):
             causes = self._chain.find_causes(event, can_add=False)
-            self._chain.add("formed_again", event, causes=[cause for cause in causes if cause.kind == "token_timeout"])
+            causes = [cause for cause in causes if cause.kind == "token_timeout"]
+            since_ns = event.time_ns - 3 * self._data.get_timeout_ns("token", event.time_ns)  # This covers consensus.
+            for kinds in (["token_timeout"], _TOKEN_STOPS):
+                causes = causes or self._chain.find_recent(kinds, since_ns)
+            step = self._chain.add("formed_again", event, causes=causes)
+            step.custom_type = _RING_RESTORED if step.causes and not step.repeats_ns else None
 
     def _note_logged_members(self, event: ev.Event, body: totem.MembershipInstalled, previous: tuple[int, ...]) -> None:
         if body.members[1:]:

@@ -63,6 +63,8 @@ class PlotBuilder:
         """When each node last logged a token warning."""
         self._unconfirmed_ns: dict[int, int] = {}
         """When a captured token was last sent to each node, until the capture shows that the node has had it."""
+        self._uncaptured_waits_ns: dict[int, int] = {}
+        """When each node began a wait that only its log shows, because no capturing node was waiting."""
         self._highest_seqs: dict[totem.RingId, int] = {}
         self._settled_ns = 0
         self._captured_requests: tuple[int, ...] = ()
@@ -304,6 +306,8 @@ class PlotBuilder:
         if data.source is TimelineSource.LOG and late_since_ns is None:
             data.token_waits.add_wait(since_ns, event.time_ns)
             data.token_waits.open_waits[event.node] = since_ns
+        elif data.source is TimelineSource.CAPTURE and not (event.inferred or data.token_waits.open_waits):
+            self._uncaptured_waits_ns[event.node] = since_ns
 
     def _is_new_failure(self, timeout: ev.Event) -> bool:
         """Return whether a node has joined since the previous token timeout, and that timeout had other root causes."""
@@ -377,6 +381,10 @@ class PlotBuilder:
         if self._data.source is TimelineSource.LOG:
             waits.stop(event.node, event.time_ns)
         elif self._data.source is TimelineSource.CAPTURE:
+            own, since_ns = self._data.facts.state.nodes[event.node], self._uncaptured_waits_ns.pop(event.node, -1)
+            if since_ns > max(own.corosync_resumed_ns, own.corosync_started_ns):
+                waits.add_wait(since_ns, event.time_ns)
+                self._data.token_captured_nodes.add(event.node)
             is_new_ring = any(ring_id != body.ring_id for ring_id in self._highest_seqs)
             self._data.is_capture_interrupted |= is_new_ring or bool(body.joined or body.left)
             for node in set(body.left) - set(body.unannounced):

@@ -511,6 +511,11 @@ def _describe_quiet_logs(diagnosis: Diagnosis, events: str, *, is_routine: bool)
         return "The capture shows no node failure."
     if captured_ns is not None and all(end.entry.time_ns <= captured_ns[1] for end in open_ends.values()):
         end_time = format_time(entries[-1], (entries[-1].time_ns - captured_ns[1]) / MS).partition(".")[0]
+        delays = history.iter_entries(TOKEN_DELAYED)
+        if stops := [
+            each for each in delays if each.values[0] in ("kept", "one of them") and not float(each.values[2])
+        ]:
+            events += f" At {format_time(stops[0]).partition('.')[0]}, the token stopped for an unknown reason."
         return f"{events} The capture ends at {end_time}, and it shows no node failure.".strip()
     for host in history.hosts:
         if (start := host.find_start_without_stop()) is not None:

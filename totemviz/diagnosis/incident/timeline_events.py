@@ -612,13 +612,20 @@ def _add_blocked_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
             episodes.add_episode(finding, [failure])
         # Without quorum, no node can write, but only those that tried to write log that.
         if not any(cause.kind == "quorum_lost" for cause in episodes.diagnosis.graph.find_causes(finding)):
-            if all(entry.template in catalog.RETRY for entry in finding.evidence):
+            if any(entry.template not in catalog.RETRY for entry in finding.evidence):
+                episodes.add_card(finding)
+            elif not all(_is_during_brief_sync(episodes, entry) for entry in finding.evidence):
                 text = replace(CARD_TEXTS[finding.kind], subject="writes on {node}", summary="are delayed")
                 episodes.add_card(finding, replace(finding, case="retries"), text)
-            else:
-                episodes.add_card(finding)
     if finding.case == "sync_stalled" and episodes.diagnosis.graph.find_direct_cause(finding) is None:
         _add_late_sync_members(episodes, finding)
+
+
+def _is_during_brief_sync(episodes: EpisodeBuilder, retry: LogEntry) -> bool:
+    """Return whether pmxcfs only waited for an ordinary membership change to complete, as all members must."""
+    host = episodes.history.find_host(retry.node)
+    rings = host.rings.find_within(retry.time_ns, episodes.change_ns / SECOND, 0) if host is not None else ()
+    return any(ring.completed and 0 <= ring.entries[-1].time_ns - retry.time_ns < episodes.change_ns for ring in rings)
 
 
 def _add_late_sync_members(episodes: EpisodeBuilder, finding: Finding) -> None:

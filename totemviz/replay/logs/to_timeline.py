@@ -209,6 +209,7 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
     are_timeouts_assumed = capture[0].inferred
     if not all(draft.is_captured or draft.inferred for draft in events.drafts):
         _check_same_period(events.history, begin_ns, end_ns)
+        started = replace(started, title=f"{started.title} and logs")
         if are_timeouts_assumed and has_known_timeouts(events.history):
             started = replace(started, timeouts_ms=infer_timeouts_ms(events.history, len(started.nodes)))
             are_timeouts_assumed = False

@@ -310,6 +310,11 @@ def _find_single_link_failures(
             first = _find_peers_lost_with(host, failures[0])
             if all(first < _find_peers_lost_with(host, down) for down in failures[1:]):
                 del failures[0]  # The peer had failed before this node's link began to flap.
+        shared = [down for down in failures if _find_peers_lost_with(host, down) != {peer}] if failures[2:] else []
+        if len(shared) == 1 and all(
+            links.is_membership_lost(each, shared[0]) for each in _find_peers_lost_with(host, shared[0])
+        ):
+            failures.remove(shared[0])  # That was a partition, which says nothing about the link to this peer.
         if len(failures) == 1 and unreachable[peer].has_any_within(failures[0].time_ns, SAME_MOMENT_S, REACTION_S):
             continue
         if failures and (len(failures) > 1) == repeated:

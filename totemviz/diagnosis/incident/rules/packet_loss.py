@@ -105,7 +105,10 @@ def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
         moments = len({(entry.time_ns - period[0].time_ns) // (SAME_MOMENT_S * SECOND) for entry in period})
         # Retransmissions alone can also mean that a node is slow.
         is_loss = moments >= 2 if tokens else moments >= 3 and failed and requests
-        is_coincidence = tokens == 1 and not requests and not outages.has_any_within(period[0].time_ns, 0, REACTION_S)
+        # A single outage also loses a token, and it takes each link down once.
+        has_recurred = len({(outage.entry.node, outage.ends) for outage in failed}) < len(failed)
+        is_unsteady = has_recurred and outages.has_any_within(period[0].time_ns, 0, REACTION_S)
+        is_coincidence = tokens == 1 and not requests and not is_unsteady
         if (
             is_loss
             and not is_coincidence

@@ -103,6 +103,7 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
                 until=entry,
                 has_dropped_out=_shows_own_removal(history, host, entry) or None,
                 has_timed_out=any(nearby_timeouts) or None,
+                has_new_ring=find_next_ring(host, entry, get_failure_detection_s(history)) is not None or None,
             )
         pauses = host.select(*PAUSE_MESSAGES, *catalog.FAILED_TO_RECEIVE)  # A node that gives up sees the same pattern.
         for ring in host.rings:
