@@ -55,6 +55,7 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
     "N began to shut down cleanly": ("shuts down", 0, 0),
     "N shut down cleanly.*": (OFF, 0, 30),
     "corosync (started on N|on N restarted.*)": ("starts", 0, 0),
+    "pmxcfs on N restarted.*": ("starts, pmxcfs running", 0, DETECTION_S),
     "corosync and pmxcfs on N restarted.*": ("starts", 0, DETECTION_S),
     "corosync on N exited.*": ("dies", 0, 0),
     "corosync on N was paused.*": (PAUSED, 0, 0),

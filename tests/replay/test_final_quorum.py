@@ -31,7 +31,7 @@ def test_summary_ends_with_the_loss_of_quorum_that_lasts(monkeypatch: pytest.Mon
         assert text.endswith("At 22:16:25, pve1 and pve2 lost quorum.")
         assert [*find_false_sentences(logs, diagnosis)] == []
     monkeypatch.setattr(summary, "find_omitted_losses", lambda *_: [])
-    assert sum("wrong idea" in claim for claim in find_false_sentences(logs, diagnosis)) == 3
+    assert sum("wrong idea" in claim for claim in find_false_sentences(logs, diagnosis)) == 2
 
 
 @pytest.mark.slow
@@ -61,3 +61,13 @@ def test_log_of_a_peer_shows_that_a_node_whose_log_has_ended_regained_quorum() -
         "00:40 pve2 [QUORUM] Members[2]: 1 2",
     )
     assert re.search(r"pve1 (rejoined and )?regained quorum[^:]*$", summarize_incident(diagnosis))
+
+
+def test_restart_after_a_recovery_ends_the_summary() -> None:
+    diagnosis = diagnose_lines(
+        *isolate("00:07", 3),
+        "00:20 pve3 [TOTEM ] A new membership (1.d) was formed. Members joined: 1 2",
+        "00:20 pve3 [QUORUM] Members[3]: 1 2 3",
+        "02:00 pve3 [MAIN  ] Corosync Cluster Engine 3.1.7 starting up",
+    )
+    assert summarize_incident(diagnosis).endswith("corosync on pve3 restarted without a logged shutdown.")

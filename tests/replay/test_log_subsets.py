@@ -14,6 +14,7 @@ from tests.replay.test_boxes_and_lanes import show_boxes
 from tests.replay.test_log_claims import ERROR_CLEARED, EXPIRY, diagnose, list_statuses, read_history, replay
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
+from totemviz.analysis.history.index import History
 from totemviz.corosync.conf import parse
 from totemviz.diagnosis.incident.rules.membership.departures import is_immediate
 from totemviz.diagnosis.incident.summary import summarize_incident
@@ -106,6 +107,28 @@ def test_restart_without_a_logged_stop_gets_no_reassurance() -> None:
     summary = summarize("b-power-cut-reboot", "pve3-corosync.log")
     assert "no failure" not in summary
     assert "don't show why corosync on pve3 started again at 01:06:35" in summary
+
+
+@needs_lab_recordings
+@pytest.mark.parametrize(
+    ("log", "lines", "sentence", "card"),
+    [
+        ("h-switch-off/pve1-corosync", slice(63, 131), "01:05:29, corosync on pve1 restarted", "corosync restarts"),
+        ("h-switch-off/pve3-pmxcfs", slice(5, 64), "01:05:29, pmxcfs on pve3 restarted", "pmxcfs restarts"),
+        ("b-power-cut-reboot/pve1-pmxcfs", slice(9, 51), "stopped listing node 3", "loses node 3"),
+        ("c-master-power-cut/pve3-ha", slice(21, 29), "reassigned vm:100 from pve1 to pve2", "assigned to pve2"),
+    ],
+)
+def test_event_in_an_excerpt_is_in_the_summary_and_on_a_card(
+    tmp_path: Path, log: str, lines: slice, sentence: str, card: str
+) -> None:
+    excerpt = tmp_path / "journal.txt"
+    excerpt.write_bytes(b"".join((TRACES / "ha" / f"{log}.log").read_bytes().splitlines(keepends=True)[lines]))
+    inputs = open_files(excerpt)
+    history = History(inputs.timeline)
+    history.update()
+    assert sentence in summarize_incident(inputs.diagnosis)
+    assert any(card in " ".join(history.describe(step)) for step in history.steps)
 
 
 def test_node_whose_leave_message_reached_only_one_peer_does_not_go_silent() -> None:

@@ -274,7 +274,7 @@ def test_restart_has_only_a_latest_time_if_the_log_omits_the_start(is_start_logg
         "05:00 pve1 pmxcfs[8]: [dcdb] notice: members: 1/8, 2/20",
     )
     assert ("By 10:05:00, corosync and pmxcfs" in summarize_incident(diagnosis)) != is_start_logged
-    assert ("by 10:05:00 corosync started" in render(diagnosis)) != is_start_logged
+    assert ("by 10:05:00 corosync on pve1 restarted" in render(diagnosis)) != is_start_logged
 
 
 @pytest.mark.parametrize("has_resumed", [False, True])

@@ -261,7 +261,7 @@ def test_start_of_corosync_does_not_mean_that_the_node_was_down():
 
 
 def test_advice_for_a_missing_half_does_not_assume_a_network_failure():
-    assert "on nodes 3 and 4 to see whether they went down. If not, check the switches" in render(
+    assert "on nodes 3 and 4 to see whether they went down at that time. If not, check the switches" in render(
         diagnose_lines(*lose("00:07", "pve1", "1 2", "3 4"))
     )
 

@@ -23,10 +23,8 @@ from totemviz.units import MS, SECOND
 MAX_SEARCH_STEPS = 3000
 """The number of events that the search for a cause follows backward."""
 
-ABSENCE_KINDS = ("node_silent", "node_missed", "log_broke_off", f"finding:{PLANNED_STOP_FINDING}")
-"""The steps that mean that a node is absent."""
-
-EXIT_KINDS = (*ABSENCE_KINDS[2:], "corosync_exited", "process_crashed", "fenced", "powered_off")
+_PLANNED_STOP = f"finding:{PLANNED_STOP_FINDING}"
+EXIT_KINDS = ("log_broke_off", _PLANNED_STOP, "corosync_exited", "process_crashed", "fenced", "powered_off")
 """The steps that already tell the user that a node's corosync is gone."""
 
 ROUTINE_ACTIONS = frozenset({"write", "write_in_place", "mkdir", "rename", "delete", "create_guest"})

@@ -64,6 +64,10 @@ class MembershipSteps:
         elif self._data.source is TimelineSource.LOG:
             self._note_logged_members(event, body, previous)
 
+    def note_process(self, node: int) -> None:
+        """Note that a node's corosync process was already running when the recording began."""
+        self._member_since_ns.setdefault(node, 0)
+
     def forget_process(self, node: int) -> int | None:
         """Note that a node's corosync process has ended, and return since when a recording showed it as a member."""
         return self._member_since_ns.pop(node, None)

@@ -14,7 +14,6 @@ import msgspec
 from totemviz.analysis.history.ha_steps import HaSteps
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import (
-    ABSENCE_KINDS,
     EXIT_KINDS,
     REPEAT_WINDOW_NS,
     ROUTINE_ACTIONS,
@@ -145,6 +144,8 @@ class StepBuilder:
             self._known_quorum[change.key] = old if is_open else new
         elif change.key.component is Component.NETWORK and old is not new:
             self._add_link_change(change)
+        elif change.key.component is Component.COROSYNC and new is Status.RUNNING:
+            self._note_running_corosync(change)
         if event is None or old is new:
             return
         match change.key.component:
@@ -173,6 +174,14 @@ class StepBuilder:
                 was_stopped = old is Status.STOPPED and self._data.is_simulation and not event.body.source
                 if was_stopped or old in GUEST_OUTAGES or self._ends_logged_outage(event, event.body.guest, old):
                     self._chain.add_on_node("guest_restarted", event).add_guest(event, event.body.guest)
+
+    def _note_running_corosync(self, change: FactChange) -> None:
+        """Note a process that started before its log begins, so that the next start counts as a restart."""
+        node = int(change.key.owner)
+        if self._data.source is TimelineSource.LOG and change.event and change.event.node == node:
+            known = self._data.facts.state.nodes[node]
+            if known.corosync_started_ns < 0 and known.booted_ns <= 0:
+                self._memberships.note_process(node)
 
     def _restores_quorum(self, event: ev.Event, old: Status) -> bool:
         """Return whether a node that has just started gains quorum together with nodes that had lost it."""
@@ -386,8 +395,9 @@ class StepBuilder:
     def _on_booted(self, event: ev.Event, body: ev.NodeBooted) -> None:
         """Add the boot of a node that wasn't known to be offline, unless it is one of the routine boots in a log."""
         self._memberships.forget_process(event.node)
-        absences = self._chain.find_recent(ABSENCE_KINDS, event.time_ns - MAX_REBOOT_NS, [event.node])
-        if not self._data.is_simulation and (event.inferred or absences) and event.id not in self._chain.by_event:
+        kinds = {step.kind for step in self._chain.steps} - {"booted"}
+        recent = self._chain.find_recent(kinds, event.time_ns - MAX_REBOOT_NS, [event.node])
+        if not self._data.is_simulation and (event.inferred or recent) and event.id not in self._chain.by_event:
             self._chain.add_on_node("booted", event)
 
     def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:

@@ -336,19 +336,25 @@ def _group_by_kind(findings: Iterable[Finding]) -> list[list[Finding]]:
     return list(groups.values())
 
 
-def find_captured_restarts(diagnosis: Diagnosis, incident: IncidentChain) -> list[Finding]:
-    """Return the starts of corosync that a capture shows on the nodes that lost quorum in an incident.
+def find_restarts(diagnosis: Diagnosis, incident: IncidentChain) -> tuple[list[Finding], list[Finding]]:
+    """Return the unexplained restarts in logs, and those that a capture shows on the nodes that lost quorum.
 
-    A capture doesn't show a fencing, so such a start is the only sign that the node didn't simply reconnect.
+    If the input doesn't show a fencing, such a start is the only sign that the node didn't simply reconnect.
+    The first list has the restarts before the incident began, and the second has the others.
     """
     losses = [finding for group in incident.groups for finding in group if finding.kind == "quorum_lost"]
-    return [
+    exits = (each for group in incident.groups for each in group if each.kind in ("corosync_gave_up", "power_lost"))
+    covered = {node for each in exits for node in each.nodes}
+    logged = (each for each in diagnosis.events if "lacks_stop" in each.values and each.writer not in covered)
+    found = [each for each in logged if diagnosis.graph.find_superseding(each) is None] or [
         finding
         for finding in diagnosis.events
         if finding.kind == "node_restarted" and finding.first_entry and finding.first_entry.channel == CAPTURE_CHANNEL
         if is_same_incident(finding, incident.first)
         and any(loss.nodes == finding.nodes and loss.time_ns < finding.time_ns for loss in losses)
     ]
+    before = [each for each in found if each.time_ns < incident.first.began_ns]
+    return before, [each for each in found if each not in before]
 
 
 def is_restart_of_member(diagnosis: Diagnosis, finding: Finding) -> bool:

@@ -18,10 +18,10 @@ from totemviz.diagnosis.incident.failure_chain import (
     IncidentChain,
     build_incident_chain,
     count_quorum_losses_before_fencing,
-    find_captured_restarts,
     find_omitted_losses,
     find_possible_aliases,
     find_recoveries,
+    find_restarts,
     find_separate_failure,
     find_unreported_missing_nodes,
     is_restart_of_member,
@@ -260,14 +260,15 @@ def _describe_incident(
     last_ns = max(onset.began_ns for step in steps for onset in _find_onsets(history, step))
     for _, group in groupby(stops, lambda stop: stop.began_ns > last_ns):
         steps += _split_by_onset(history, [*group])
-    if restarts := find_captured_restarts(diagnosis, chain):
-        steps += _split_by_onset(history, restarts)
+    before, after = find_restarts(diagnosis, chain)
+    if after:
+        steps += _split_by_onset(history, after)
     steps += find_recoveries(diagnosis, steps, final)
     # Sort a stop before failures in the same second, because the stop probably caused them.
     early = [stop for stop in stops if stop.began_ns <= last_ns]
     steps[1:] = sorted(steps[1:], key=lambda step: min(each.began_ns - (each in early) * SECOND for each in step))
     later = [step for step in steps[1:] if min(finding.began_ns for finding in step) > last_ns]
-    sentences = [_describe_in_sequence(diagnosis, [step for step in steps if step not in later])]
+    sentences = [_describe_in_sequence(diagnosis, [step for step in (before, *steps) if step and step not in later])]
     reported += [*(step for step in steps if step not in later), *(recurrences[-1:] if is_series else ()), *later]
     if is_series:
         sentences.append(_describe_in_sequence(diagnosis, recurrences[-1:]))
@@ -370,7 +371,8 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
     ]
     # A log usually begins with the start of the cluster, which isn't what the user asks about.
     starts = [each for each in diagnosis.events if each.kind in ("node_restarted", "node_joined")]
-    startup = next(iter(split_at_gaps(starts, SETTLING_S * SECOND)), ())
+    first_starts = [each for each in starts if "lacks_stop" not in each.values]
+    startup = next(iter(split_at_gaps(first_starts, SETTLING_S * SECOND)), ())
     later = [*dropwhile(lambda each: each in startup and not is_restart_of_member(diagnosis, each), minor)]
     minor = later if any(not finding.type.is_symptom for finding in later) else minor
     groups: dict[tuple[object, ...], list[Finding]] = {}
@@ -416,7 +418,7 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
         if merged.kind == "link_down" and "until" in merged.values:  # Its summary ends with a later time.
             stated = None
         sentences.append(finish_sentence(diagnosis.history, f"{opening}{when}{describe_briefly(diagnosis, group)}"))
-        opening = ""
+        opening, stated = "", None if "lacks_stop" in merged.values else stated  # A rejoin comes seconds later.
     return " ".join(sentences)
 
 
@@ -518,11 +520,12 @@ def _describe_quiet_logs(diagnosis: Diagnosis, events: str, *, is_routine: bool)
             events += f" At {format_time(stops[0]).partition('.')[0]}, the token stopped for an unknown reason."
         return f"{events} The capture ends at {end_time}, and it shows no node failure.".strip()
     for host in history.hosts:
-        if (start := host.find_start_without_stop()) is not None:
-            node = format_nodes(history, [host.name])
+        if host.starts_without_stop:
+            node, start = format_nodes(history, [host.name]), host.starts_without_stop[0]
             gap_text = f"These lines don't show why corosync on {node} started again at {format_time(start)}."
             return f"{events} {gap_text}".strip()
-    if departure_text := _describe_group_departures(history):
+    departure_text = _describe_group_departures(history)
+    if departure_text or any("lacks_stop" in each.values for each in diagnosis.events):
         return f"{events} {departure_text}".strip()
     has_crash = any(
         finding.case in ("crashed", "error_cleared")
@@ -579,6 +582,8 @@ def _describe_guest_downtime(diagnosis: Diagnosis, chain: IncidentChain | None) 
     open_cases = dict.fromkeys(finding.case for finding in outages if finding not in ended)
     groups = [[finding for finding in outages if finding.case == case] for case in open_cases]
     groups += [[_merge_outages(diagnosis, ended)]] if ended else []
+    if chain and not groups:  # An excerpt can show a recovery without the start of the outage.
+        groups = [[each] for each in diagnosis.events if each.kind == "guest_recovered" and each.time_ns >= last_ns]
     return " ".join(finish_sentence(diagnosis.history, describe_briefly(diagnosis, group)) for group in groups)
 
 
@@ -613,6 +618,7 @@ def _find_final_recovery(
     # Such an exit follows a rejoin.
     exits = (each for each in diagnosis.events if each.kind == "config_version_mismatch")
     times_ns += [line.time_ns for stop in (*stops, *exits) for line in stop.evidence]
+    times_ns += [each.time_ns for each in diagnosis.events if "lacks_stop" in each.values and each.case != "pmxcfs"]
     last_ns = max(*times_ns, *(max(each.time_ns, each.began_ns) for each in failures))  # A reset follows its last line.
     end_ns = max(last_ns, history.latest_ring.time_ns + REACTION_S * SECOND)
     ring = history.find_full_ring(last_ns, end_ns) or history.latest_full_ring

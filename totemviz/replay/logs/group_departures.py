@@ -31,6 +31,10 @@ def find_group_departures(history: LogHistory) -> list[GroupDeparture]:
     node_ids = assign_node_ids(history)
     hosts = [host for host in history.hosts if host.name in node_ids]  # The QNetd host has no ID.
     lists = {node_ids[host.name]: [*_iter_member_lists(host)] for host in hosts}
+    for host in hosts:  # An excerpt can begin during a synchronization, after the full list of members.
+        own, synced = lists[node_ids[host.name]], next(iter(host.select(*catalog.SYNCED_MEMBERS)), None)
+        if own and synced and own[0][0].follows(synced) and node_ids[host.name] in (members := _parse_members(synced)):
+            own.insert(0, (synced, members))
     witnesses = {node_ids[host.name]: host for host in hosts if host.rings}
     found = [
         GroupDeparture(node, entry)

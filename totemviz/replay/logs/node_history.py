@@ -214,16 +214,19 @@ class HostLog(msgspec.Struct, dict=True):
     def _pmxcfs_entries(self) -> TimeIndexedList[LogEntry]:
         return TimeIndexedList(entry for entry in self.entries if entry.process == PMXCFS and entry.pid)
 
-    def find_start_without_stop(self) -> LogEntry | None:
-        """Return the first start of corosync whose previous process logged a membership but no shutdown, or None."""
-        since_ns = NO_TIME
+    @cached_property
+    def starts_without_stop(self) -> list[LogEntry]:
+        """The boots and the starts of corosync whose previous process logged some activity but no shutdown."""
+        since_ns, found = NO_TIME, []
+        symptoms = self.select(*catalog.LINK_DOWN, *catalog.TOKEN_LOST, *catalog.RETRANSMIT)
         for start in self.starts:
-            ring, stop = self.rings.find_last_before(start.time_ns), self.stops.find_last_before(start.time_ns + 1)
-            has_formed = ring is not None and ring.time_ns != NO_TIME and ring.time_ns >= since_ns
-            if has_formed and (stop is None or stop.time_ns < since_ns):
-                return start
+            sign = self.rings.find_last_before(start.time_ns) or symptoms.find_last_before(start.time_ns)
+            stop = self.stops.find_last_before(start.time_ns + 1)
+            was_running = sign is not None and sign.time_ns != NO_TIME and sign.time_ns >= since_ns
+            if was_running and (stop is None or stop.time_ns < since_ns):
+                found.append(start)
             since_ns = start.time_ns
-        return None
+        return found
 
     def shows_boot(self, start: LogEntry) -> bool:
         """Return whether the kernel or watchdog-mux started at about the time of `start`, which indicates a boot."""

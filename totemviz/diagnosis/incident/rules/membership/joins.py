@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 
 from totemviz.diagnosis.incident.finding import (
     Finding,
@@ -14,8 +15,9 @@ from totemviz.diagnosis.incident.time_windows import (
     REACTION_S,
     RESTART_S,
 )
+from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import BOOT_MARKER, NO_TIME, LogEntry
-from totemviz.replay.logs.command_output import RECORD_CHANNEL
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL
 from totemviz.replay.logs.node_history import HostLog, LogHistory
 from totemviz.units import SECOND
 
@@ -47,7 +49,7 @@ def detect_node_join(history: LogHistory, host: HostLog) -> Iterator[Finding]:
 
 @register_host_rule("node_restarted")
 def detect_node_restart(history: LogHistory, host: HostLog) -> Iterator[Finding]:
-    """Detect that a node, or its corosync, started again.
+    """Detect that a node, or its corosync or pmxcfs, started again.
 
     The rule yields one finding for each occurrence in the log.
     """
@@ -55,8 +57,15 @@ def detect_node_restart(history: LogHistory, host: HostLog) -> Iterator[Finding]
         booted = any(entry.process == "kernel" for entry in lines)
         # Otherwise, the finding for the shutdown covers the restart.
         if booted or not host.stops.has_any_within(lines[0].time_ns, RESTART_S, 0):
-            might_be_earlier = host.is_start_omitted(lines[0]) or None
-            yield make_finding([host.name], lines, "booted" if booted else "", might_be_earlier=might_be_earlier)
+            case, is_late = "booted" if booted else "", host.is_start_omitted(lines[0]) or None
+            lacks_stop = lines[0].channel != CAPTURE_CHANNEL and lines[0] in host.starts_without_stop
+            yield make_finding([host.name], lines, case, might_be_earlier=is_late, lacks_stop=lacks_stop or None)
+    # Without corosync's lines, only a new pmxcfs process shows that the node might have been down.
+    if not (host.starts or host.rings or host.select(*catalog.LOCK_HELD)):
+        lines = [*host.select(*catalog.PMXCFS_MEMBERS, *catalog.PMXCFS_STOPS, *catalog.PMXCFS_STARTS)]
+        for last, start in pairwise(lines):
+            if last.template in catalog.PMXCFS_MEMBERS and start.template in catalog.PMXCFS_STARTS:
+                yield make_finding([host.name], [start], "pmxcfs", lacks_stop=True)
     recorded_boots = [
         end for end in history.find_unclean_reboots(host) if end.boot.channel == RECORD_CHANNEL and not end.is_certain
     ]
