@@ -342,11 +342,6 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         return [*_order_ring_problems(state, now_ns, ring_problems, warnings, losses), *disarmed]
     recovered = [*guests.report_recovered_guests(state, now_ns)]
     is_fence_reported = any(isinstance(warning, watchdog.NodesFenced) for warning in warnings)
-    inquorate = [*quorum.report_nodes_without_quorum(state, now_ns)] or [*quorum.report_half_of_nodes(state, now_ns)]
-    # These statements already say which nodes have no quorum, unless they warn only about nodes without corosync.
-    is_unrelated = {state.nodes[nodeid].state for nodeid in threatened} == {"DOWN"}
-    if (warnings and not is_unrelated) or any(each.quorate_partitions is not None for each in partitions):
-        inquorate = [statement for statement in inquorate if isinstance(statement, quorum.NodesToStart)]
     offline = [] if is_fence_reported else [*_omit_reported_causes(nodes.report_offline_nodes(state, now_ns), warnings)]
     qdevice = [*quorum.report_unreachable_qdevice(state, now_ns)]
     broken = [*watchdog.report_broken_watchdogs(state)]
@@ -354,8 +349,6 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     at_risk = [*watchdog.report_watchdogs_at_risk(state, now_ns)]
     # A clock that was set back can keep such a node from being fenced, so it matters as much as a broken watchdog.
     is_fence_delayed = any({*clock.nodes} & {*risk.nodes} for clock in clocks for risk in at_risk)
-    if inquorate and state.is_simulated and not warnings:
-        inquorate[1:1] = at_risk  # The risk of fencing matters more than the reason for the missing votes.
     is_disk_named = any(getattr(statement, "obstacle", None) is RecoveryObstacle.DISK for statement in down)
     return [
         *warnings,
@@ -371,7 +364,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *_add_logged_lock_losses(partitions, at_risk),
         *ring.report_stalled_sync(state, now_ns),
         *quorum.report_awaited_qdevice_vote(state, now_ns),
-        *_put_outages_before_advice(inquorate, offline, qdevice),
+        *_put_outages_before_advice(_report_missing_quorum(state, now_ns, warnings, partitions), offline, qdevice),
         *_omit_reported_causes(nodes.report_blocked_pmxcfs(state, now_ns), warnings),
         *nodes.report_shutdowns(state, now_ns),
         *(() if warnings else _report_pmxcfs_outages(state, now_ns, down)),
@@ -395,6 +388,22 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),
         *watchdog.explain_watchdog_timing(state, warnings),
     ]
+
+
+def _report_missing_quorum(
+    state: ClusterState, now_ns: int, warnings: list[Statement], partitions: list[quorum.ClusterPartitioned]
+) -> list[Statement]:
+    """Return the statements about a lack of quorum that add something to the `warnings` and the `partitions`."""
+    inquorate = [*quorum.report_nodes_without_quorum(state, now_ns)] or [*quorum.report_half_of_nodes(state, now_ns)]
+    threatened = (node for each in warnings if isinstance(each, watchdog.FencingPredicted) for node in each.nodes)
+    # A warning already says which nodes have no quorum, unless it is only about nodes without corosync.
+    is_unrelated = {state.nodes[nodeid].state for nodeid in threatened} == {"DOWN"}
+    if (warnings and not is_unrelated) or any(each.quorate_partitions is not None for each in partitions):
+        return [statement for statement in inquorate if isinstance(statement, quorum.NodesToStart)]
+    if inquorate and state.is_simulated and not warnings:
+        # The risk of fencing matters more than the reason for the missing votes.
+        inquorate[1:1] = watchdog.report_watchdogs_at_risk(state, now_ns)
+    return inquorate
 
 
 def _list_relevant_network_faults(state: ClusterState, now_ns: int, warnings: list[Statement]) -> list[Statement]:

@@ -120,9 +120,7 @@ def _make_partition_finding(
     if is_in_minority(history, host, ring, gone):
         members = (ring.members or history.ids - gone) - ring.joined
         alone = sorted(members) if len(members) > 1 else [host.name]
-        # Without logs from the other nodes, it is unknown whether they kept running.
-        case = "all_isolated" if _are_all_isolated(history, ring) else "smaller" if alive else "lost_all_peers"
-        case = "" if case == "smaller" and _have_split_too(history, ring, gone) else case
+        case = _classify_minority(history, ring, gone, alive)
         if case == "smaller" and any(
             each.values[0] == "cut off" and gone < {*each.values[1].split()} for each in stalls
         ):
@@ -141,6 +139,15 @@ def _make_partition_finding(
         return make_finding([], ring.entries, case, {**values, **undated}, earlier_ms=since_ms, others=gone)
     values["isolated_node"] = alive if len(gone) == 1 and ring.size not in (None, 1) else None
     return make_finding(sorted(alive), ring.entries, "majority_continued", values, earlier_ms=since_ms)
+
+
+def _classify_minority(history: LogHistory, ring: RingChange, gone: frozenset[str], alive: frozenset[str]) -> str:
+    """Return the case of a partition that a node in a minority has logged."""
+    if _are_all_isolated(history, ring):
+        return "all_isolated"
+    if not alive:  # Without logs from the other nodes, it is unknown whether they kept running.
+        return "lost_all_peers"
+    return "" if _have_split_too(history, ring, gone) else "smaller"
 
 
 def _have_both_halves_lost_quorum(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
