@@ -118,7 +118,7 @@ def _count(items: int | Sized) -> int:
     return items if isinstance(items, int) else len(items)
 
 
-def _bind_cluster(function: Callable[..., str]) -> Callable[..., str]:
+def _bind_cluster(function: Callable[..., object]) -> Callable[..., object]:
     """Turn a function whose first parameter is the cluster state into a context filter."""
     return lambda variables, *arguments: function(variables["cluster"], *arguments)
 
