@@ -38,7 +38,7 @@ def test_compare_runs_reports_differences_between_branches(session: Simulation) 
     assert isinstance(comparison.first_difference[1].body, ev.Intervened)  # type: ignore[union-attr]
     rows = {row.label: row for row in comparison.rows}
     assert (rows["your writes"].first, rows["your writes"].second) == ("1 of 1 done", "1 of 2 done, 1 failed")
-    rings = rows["memberships since startup"]
+    rings = rows["new memberships"]
     assert (rings.first, rings.second) == ("0", "1"), "one ring, on however many nodes"
     assert rows["C"].differs and rows["C"].second == "offline"
     assert rows["A"].first.endswith("of A, B and C, quorum")

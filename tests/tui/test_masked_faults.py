@@ -26,7 +26,7 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import resolve_scenario
 from totemviz.state.cluster_facts import QDEVICE_KEY
 from totemviz.state.facts import Component, Status
-from totemviz.state.order_table import Absence, find_unapplied_packets
+from totemviz.state.order_table import Absence, find_unapplied_packets, list_order_blocks
 from totemviz.trace import events as ev
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.controllers.origin_and_link_dialogs import show_value_origins
@@ -645,3 +645,21 @@ def test_a_node_without_quorum_is_warned_before_older_outages_are_described() ->
     run = make_varied_run(95014)
     headline = read_headline(play(run._replace(actions=run.actions[:1]), 140))
     assert headline.index("might be fenced") < headline.index("B was fenced")
+
+
+def test_a_reconnection_of_pmxcfs_is_traced_to_the_restart_of_corosync() -> None:
+    run = make_varied_run(96050)
+    text = explain_last(play(run._replace(actions=run.actions[:1]), 70), "lrm_state_changed")
+    assert "restart corosync" in text
+    assert "routine work" not in text
+
+
+def test_a_name_conflict_is_not_read_as_a_long_wait() -> None:
+    session = simulate(9, "write node=1 at=5s", "write node=2 at=8s", ha=False)
+    assert "a second write finds the name or VMID in use" in explain_last(session, "write_finished")
+
+
+def test_a_node_that_never_installs_a_membership_is_not_shown_as_its_member() -> None:
+    session = play(make_random_run(96016), 39.7)
+    assert [block.nodeids for block in list_order_blocks(session.cursor.state)] == [(1,), (2, 3), (4,)]
+    assert any(arrow.endswith("A starts to rejoin") for arrow in list_arrows(index_world(session.world)))

@@ -32,6 +32,7 @@ from totemviz.narration.formatting import (
 from totemviz.narration.statements.guests import GuestsWaiting, report_guests_down
 from totemviz.pmxcfs.corosync_conf import HOST_PATH
 from totemviz.pmxcfs.effects import ChangeCommitted, LockExpired
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.cluster import ClusterState
 from totemviz.state.watchdog import FenceCause, explain_late_update
 from totemviz.totem import effects as totem
@@ -427,6 +428,8 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
         is_cut_off = not is_own_silence or getattr(before.body, "silence_kind", "") == "cut off"
         reason = " without the missing nodes" if is_cut_off else ""
         return f"{format_node(state, event.node)} couldn't renew its HA lock{reason}, so "
+    if isinstance(event.body, ev.WriteFinished) and event.body.result == -Errno.EEXIST:
+        return "a second write finds the name or VMID in use, so "
     if isinstance(before.body, ev.DiskFaulted):
         return _describe_effect_of_disk_fault(before, event, state)
     if getattr(event.body, "new", "") == "lost_agent_lock" and state.is_simulated:

@@ -166,7 +166,7 @@ def _format_write_latency(state: ClusterState, timeline: Timeline, now_ns: int) 
 
 _RUN_ROWS: dict[str, Callable[[ClusterState, Timeline, int], str]] = {
     "fenced so far": _format_fenced_nodes,
-    "memberships since startup": _format_membership_count,
+    "new memberships": _format_membership_count,
     "longest time in which no node received a token": _format_longest_token_gap,
     "your writes": _format_write_counts,
     "median write latency": _format_write_latency,

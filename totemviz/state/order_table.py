@@ -70,7 +70,9 @@ def list_order_blocks(state: ClusterData) -> list[OrderBlock]:
     memberships = {membership.event_id: membership for membership in current.values() if membership is not None}
     blocks = []
     for _, membership in sorted(memberships.items(), reverse=True):
-        if nodeids := [each for each in unassigned if each in membership.members or current[each] is membership]:
+        members = unassigned.intersection(membership.members)
+        expected = {each for each in members if not _has_skipped(state, each, membership.ring_id)}
+        if nodeids := [each for each in unassigned if each in expected or current[each] is membership]:
             blocks.append(OrderBlock(membership, tuple(nodeids)))
             unassigned -= set(nodeids)
     blocks.sort(key=lambda block: (-len(block.nodeids), min(block.nodeids)))
@@ -84,6 +86,12 @@ def list_order_blocks(state: ClusterData) -> list[OrderBlock]:
     return sorted((OrderBlock(each, tuple(sorted(ids))) for each, ids in blocks), key=lambda block: block.nodeids)
 
 
+def _has_skipped(state: ClusterData, nodeid: int, ring_id: RingId) -> bool:
+    """Return whether a simulated node has moved on to a later ring without installing the membership of this one."""
+    own, installed = state.nodes[nodeid].ring_id, state.nodes[nodeid].members_ring_id
+    return state.is_simulated and own is not None and installed is not None and installed.seq < ring_id.seq < own.seq
+
+
 def summarize_order_inputs(state: ClusterData) -> object:
     """Return a value that is equal for two states only if their order tables are equal. It is cheap to compare."""
     deliveries, multicasts = state.deliveries, state.multicasts
@@ -92,6 +100,7 @@ def summarize_order_inputs(state: ClusterData) -> object:
         [(deliveries.get_latest(nodeid), deliveries.get_membership(nodeid)) for nodeid in state.nodes],
         [astuple(message) for message in multicasts.messages.values()],
         [(nodeid, received.ring_id, received.aru) for nodeid, received in multicasts.receive_states.items()],
+        [node.ring_id for node in state.nodes.values()],
         dict(multicasts.safe),
         find_rejected_packets(state),
         find_unapplied_packets(state),

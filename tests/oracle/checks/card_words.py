@@ -532,7 +532,7 @@ REPORTS: dict[str, Reporter] = {
     "cluster splits": list_splits,
     "NODES left(?: cleanly)?": list_membership_changes(lambda body: set(body.left) - set(body.unannounced)),
     "NODES joined": list_first_memberships,
-    "NODES (?:(?:had )?rejoined|back in a majority)": list_rejoins,
+    "NODES (?:(?:had )?rejoined|starts? to rejoin|back in a majority)": list_rejoins,
     "NODES (?:no quorum|no quorum at start|quorate|was quorate)": list_quorum_changes,
     "NODES still no quorum": lambda sample, words: [*list_startups_without_quorum(sample, words)],
     "QDevice rejects NODES": reported(ev.QdeviceVoted, lambda body, _: body.vote == "withheld"),

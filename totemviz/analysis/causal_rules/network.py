@@ -13,6 +13,7 @@ from totemviz.analysis.causal_index import (
 )
 from totemviz.analysis.causal_rules.cause import Cause
 from totemviz.corosync import effects as corosync
+from totemviz.pmxcfs.corosync_connections import RETRY_DELAY_S, SERVICE_TIMER
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.totem import effects as totem
 from totemviz.totem.effects import RETRANSMIT_TIMEOUT
@@ -20,6 +21,9 @@ from totemviz.totem.wire import Mcast, Token
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.units import SECOND
+
+_RECONNECT_NS = (RETRY_DELAY_S + 2) * SECOND
+"""The time within which pmxcfs notices that corosync is running again."""
 
 _RECONFIGURATIONS = (ev.TimeoutsChanged, ev.NodeAdded, corosync.ConfigReloaded)
 _HARMLESS_TO_LINKS = (ev.ProcessStarted, ev.ProcessResumed, *_RECONFIGURATIONS)
@@ -197,6 +201,8 @@ class NetworkRules(CausalIndex):
 
     def _why_timer_expired(self, event: Event, body: ev.TimerExpired) -> Cause | None:
         """Find why a timer expired. If a token was lost at random, prefer a fault that made its retransmits fail."""
+        if body.timer == SERVICE_TIMER:
+            return self._find_reason_to_reconnect(event)
         cause = self._find_cause_of_expiry(event, body)
         lost = cause.event_id if cause else event.cause
         if body.timer == _TOKEN_LOSS_TIMER and lost >= 0 and is_random_loss(self.timeline[lost]):
@@ -211,6 +217,14 @@ class NetworkRules(CausalIndex):
             if len(copies) == 1 and (failure := max(*blocks, killed if killed > lost else -1)) >= 0:
                 return Cause(failure, "a retransmit can't replace the lost token")
         return cause
+
+    def _find_reason_to_reconnect(self, event: Event) -> Cause | None:
+        """Find a restart of corosync that pmxcfs has waited for. The recorded cause can be any failed request."""
+        key = "corosync", event.node
+        started = self._find_latest(ev.ProcessStarted, [key], event, _RECONNECT_NS)
+        exited = self._find_previous((corosync.DaemonExited, ev.ProcessKilled), key, event)
+        has_waited = self._find_previous(ev.ProcessStarted, ("pmxcfs", event.node), event) < exited < started
+        return Cause(started, "pmxcfs tries to connect again") if has_waited else None
 
     def _find_cause_of_expiry(self, event: Event, body: ev.TimerExpired) -> Cause | None:
         """Attribute a token retransmit or timeout to the loss of the token, or an early timeout to a lower setting."""

@@ -27,6 +27,9 @@ _REFORMING_KINDS = ("removed", "capture_gap", "finding:no_stable_ring")
 """The steps that already explain a new membership with the same members."""
 _UNSEEN_REMOVAL = msgspec.structs.replace(STEP_TYPES["rejoined"], verb="removed and rejoined")
 _MAJORITY_REGAINED = msgspec.structs.replace(STEP_TYPES["rejoined"], verb="back in a majority")
+_UNFINISHED_REJOIN = msgspec.structs.replace(
+    STEP_TYPES["rejoined"], verb="starts to rejoin", plural_verb="start to rejoin", undone_verb=""
+)
 _UNKNOWN_CHANGE = msgspec.structs.replace(STEP_TYPES["formed_again"], verb="might have lost nodes")
 _RING_RESTORED = msgspec.structs.replace(STEP_TYPES["formed_again"], role=StepRole.SUCCESS)
 _TOKEN_STOPS = ("node_stalled", "node_isolated", "node_silent", "token_stopped", "finding:node_unreachable")
@@ -63,6 +66,16 @@ class MembershipSteps:
             self._note_captured_members(event, body)
         elif self._data.source is TimelineSource.LOG:
             self._note_logged_members(event, body, previous)
+
+    def add_state(self, event: ev.Event, body: totem.StateEntered) -> None:
+        """Reword the latest rejoin if a simulated node returns to gather before it has installed that membership."""
+        if self._rejoin is None or body.state != "GATHER" or not self._data.is_simulation:
+            return
+        ring_id, step = self._rejoin
+        installed = self._data.facts.state.nodes[event.node].members_ring_id
+        is_own = step.kind == "rejoined" and event.node in step.nodes and not step.repeats_ns
+        if is_own and installed is not None and installed.seq < ring_id.seq:
+            step.custom_type = _UNFINISHED_REJOIN
 
     def note_process(self, node: int) -> None:
         """Note that a node's corosync process was already running when the recording began."""

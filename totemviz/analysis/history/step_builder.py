@@ -128,6 +128,7 @@ class StepBuilder:
             ev.CaptureEnded: self._on_capture_ended,
             ev.NodeSilent: self._on_node_silent,
             totem.MembershipInstalled: self._memberships.add_membership,
+            totem.StateEntered: self._memberships.add_state,
             QuorumChanged: self._on_quorum_changed,
             ev.QdeviceVoted: self._on_qdevice_voted,
             **HaSteps(data).handlers,
