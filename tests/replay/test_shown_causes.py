@@ -455,3 +455,15 @@ def test_debug_log_states_the_timeouts_at_the_start_of_corosync(tmp_path: Path) 
     )
     state = fold(inputs.timeline)
     assert (state.get_timeout_ms(1, "token"), state.get_timeout_ms(1, "consensus")) == (10650, 15000)
+
+
+def test_warning_about_a_newer_wait_ends_the_previous_wait(tmp_path: Path) -> None:
+    warnings = (("03", 2737), ("08", 7503), ("12", 2737), ("21", 12008))
+    lines = (
+        "10:00:00+00:00 pve1 corosync[8]: [TOTEM ] A new membership (1.9) was formed. Members joined: 2 3",
+        *(f"10:01:{s}+00:00 pve1 corosync[8]: [TOTEM ] Token has not been received in {ms} ms" for s, ms in warnings),
+        "10:01:22+00:00 pve1 corosync[8]: [TOTEM ] A new membership (1.d) was formed. Members left: 3",
+    )
+    history = History(open_log(tmp_path, *lines).timeline)
+    history.update()
+    assert history.data.token_waits.get_peak(0, seconds(100)) == 12_008 * MS

@@ -88,3 +88,42 @@ def test_node_that_loses_quorum_again_is_named_with_the_other_nodes() -> None:
         *(f"01:10 pve{node} {lost}" for node in (1, 2)),
     )
     assert "At 10:01:10, pve1 and pve2 lost quorum" in summarize_incident(diagnosis)
+
+
+@pytest.mark.parametrize("is_clean", [True, False])
+def test_stop_of_corosync_does_not_hide_an_earlier_exit_of_pmxcfs(is_clean: bool) -> None:
+    diagnosis = diagnose(
+        *RETURN_AS_LEADER[:4],
+        "00:06 pve2 pmxcfs[12]: [dcdb] notice: members: 1/11, 2/12, 3/13",
+        *["00:30 pve2 pmxcfs[12]: [main] notice: teardown filesystem"] * is_clean,
+        "00:30 pve1 pmxcfs[11]: [dcdb] notice: members: 1/11, 3/13",
+        "00:55 pve2 corosync[6]: [MAIN  ] Node was shut down by a signal",
+        "00:55 pve1 corosync[5]: [TOTEM ] A new membership (1.16) was formed. Members left: 2",
+    )
+    assert any(each.case == "left_group" for each in diagnosis.events) != is_clean
+
+
+@pytest.mark.parametrize(("low", "final", "count"), [(1445, 1446, 0), (1440, 1442, 2), (1200, 1446, 2)])
+def test_small_temporary_decrease_of_the_mtu_is_not_a_failure(low: int, final: int, count: int) -> None:
+    prefix = "pve1 corosync[5]: [KNET  ] pmtud:"
+    diagnosis = diagnose(
+        f"00:10 {prefix} possible MTU misconfiguration detected. kernel is reporting MTU: 1500 bytes for host 2 link 0",
+        f"00:10 {prefix} PMTUD link change for host: 2 link: 0 from 1446 to {low}",
+        f"00:40 {prefix} PMTUD link change for host: 2 link: 0 from {low} to {final}",
+    )
+    assert sum(each.kind.startswith("mtu_") for each in diagnosis.events) == count
+
+
+def test_summary_reports_a_token_timeout_after_the_last_rejoin() -> None:
+    lines = (
+        ("00:30", "[TOTEM ] A new membership (1.16) was formed. Members left: 2"),
+        ("00:30", "[TOTEM ] Failed to receive the leave message. failed: 2"),
+        ("00:30", "[QUORUM] Members[2]: 1 3"),
+        ("00:45", "[TOTEM ] A new membership (1.1a) was formed. Members joined: 2"),
+        ("00:45", "[QUORUM] Members[3]: 1 2 3"),
+        ("00:55", "[TOTEM ] A processor failed, forming new configuration."),
+        ("00:56", "[TOTEM ] A new membership (1.1e) was formed. Members"),
+        ("00:56", "[QUORUM] Members[3]: 1 2 3"),
+    )
+    diagnosis = diagnose(*RETURN_AS_LEADER[:3], *(f"{time} pve1 corosync[5]: {text}" for time, text in lines))
+    assert "00:55, the token timed out" in summarize_incident(diagnosis)

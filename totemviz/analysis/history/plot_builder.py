@@ -178,6 +178,8 @@ class PlotBuilder:
             return
         is_repeated = self._warned_ns.get(event.node, -1) > event.time_ns - waited_ns
         self._warned_ns[event.node] = event.time_ns
+        if not is_repeated and self._timed_out_ns.get(event.node, -1) < event.time_ns - waited_ns:
+            self._data.token_waits.open_waits.pop(event.node, None)  # A token has arrived since the last report.
         timeout_ns = self._data.get_timeout_ns("token", event.time_ns)
         if waited_ns <= timeout_ns or not timeout_ns or is_repeated:
             self._data.token_waits.add_wait(event.time_ns - waited_ns, event.time_ns)

@@ -152,6 +152,13 @@ def find_separate_failure(diagnosis: Diagnosis, incident: IncidentChain, reporte
     return min(others, key=lambda finding: (finding.type.rank, finding.time_ns), default=None)
 
 
+def find_final_timeouts(diagnosis: Diagnosis, reported: Iterable[Finding]) -> list[Finding]:
+    """Return the token timeouts that follow the `reported` findings, if those end with a rejoin."""
+    last = max(reported, key=lambda finding: finding.time_ns, default=None)
+    timeouts = (each for each in diagnosis.events if each.kind == "token_lost")
+    return [each for each in timeouts if each.time_ns > last.time_ns] if last and last.kind == "node_joined" else []
+
+
 def find_recoveries(
     diagnosis: Diagnosis, steps: Sequence[Sequence[Finding]], final: RingChange | None, others: Iterable[Finding] = ()
 ) -> list[list[Finding]]:

@@ -18,6 +18,7 @@ from totemviz.diagnosis.incident.failure_chain import (
     IncidentChain,
     build_incident_chain,
     count_quorum_losses_before_fencing,
+    find_final_timeouts,
     find_omitted_losses,
     find_possible_aliases,
     find_recoveries,
@@ -641,10 +642,11 @@ def _describe_full_ring(diagnosis: Diagnosis, ring: RingChange) -> str:
 
 
 def _describe_lasting_losses(diagnosis: Diagnosis, reported: _Reported) -> str:
-    """Describe what left nodes without quorum or outside the membership, unless the summary already reports it."""
+    """Describe the unreported, lasting losses of quorum or members, or else the timeouts after the last rejoin."""
     dated = [(step, _find_last_onset(diagnosis.history, step).began_ns) for step in reported]
     omitted = find_omitted_losses(diagnosis, dated)
-    text = _describe_in_sequence(diagnosis, omitted)
+    timeouts = find_final_timeouts(diagnosis, (each for step in reported for each in step))
+    text = _describe_in_sequence(diagnosis, omitted or [*split_at_gaps(timeouts, SECOND)][-_MAX_CLAUSES:])
     if absent := find_unreported_missing_nodes(diagnosis, (each for step in (*reported, *omitted) for each in step)):
         text += f" The last membership in these logs doesn't include {format_nodes(diagnosis.history, absent)}."
     return text.strip()

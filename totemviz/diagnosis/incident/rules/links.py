@@ -16,6 +16,7 @@ from totemviz.diagnosis.incident.finding import (
 from totemviz.diagnosis.incident.rules.membership.departures import find_clean_leavers, find_unclean_leavers
 from totemviz.diagnosis.incident.rules.nics import check_own_addresses, find_nic_failures, find_outlier_address
 from totemviz.diagnosis.incident.time_windows import (
+    INCIDENT_S,
     REACTION_S,
     RESTART_S,
     SAME_MOMENT_S,
@@ -36,6 +37,7 @@ STARTUP_MESSAGES = (*catalog.LINK_SET_UP, *catalog.WATCHDOG_OFF)
 """Messages that indicate a corosync start. The last one remains even if a log has only warnings."""
 INITIAL_MTU = 469
 """The packet size at which knet starts path MTU discovery."""
+_MAX_MTU_DIP_BYTES = 16
 
 
 class LinkHistory:
@@ -477,6 +479,18 @@ def detect_healthy_links(history: LogHistory, output: LinkStatus) -> Iterator[Fi
 # MTU
 
 
+def _is_mtu_dip(history: LogHistory, line: LogEntry) -> bool:
+    """Return whether a line accompanies only tiny MTU decreases that were soon reversed, as after lost probes."""
+    if (host := history.find_host(line.node)) is None:
+        return False
+    changes = host.select(*catalog.LINK_MTU)
+    current, later = ([each.values for each in changes.find_within(line.time_ns, 1, s)] for s in (1, INCIDENT_S))
+    return bool(current) and all(
+        0 < parse_number(before) - parse_number(now) <= _MAX_MTU_DIP_BYTES and (peer, link, now, before) in later
+        for peer, link, before, now in current
+    )
+
+
 @register_rule("mtu_shrank")
 def detect_mtu_decrease(history: LogHistory) -> Iterator[Finding]:
     """Detect that a link's MTU decreased. Normal discovery only raises it.
@@ -485,7 +499,7 @@ def detect_mtu_decrease(history: LogHistory) -> Iterator[Finding]:
     """
     for entry in history.iter_entries(*catalog.LINK_MTU):
         peer, link, before, now = entry.values
-        if INITIAL_MTU < parse_number(now) < parse_number(before):
+        if INITIAL_MTU < parse_number(now) < parse_number(before) and not _is_mtu_dip(history, entry):
             yield make_finding([peer], [entry], link=link, observer=[entry.node], bytes=now, before=before)
 
 
@@ -496,6 +510,7 @@ def detect_mtu_discovery_failure(history: LogHistory) -> Iterator[Finding]:
     The rule yields one finding for each node whose log shows this.
     """
     failed = {host.name: list(host.iter_entries(*catalog.MTU_DISCOVERY_FAILED)) for host in history.hosts}
+    failed = {name: [line for line in lines if not _is_mtu_dip(history, line)] for name, lines in failed.items()}
     mtu_errors = {
         name: match
         for name, lines in failed.items()

@@ -87,10 +87,11 @@ def detect_pmxcfs_missing_from_peers(history: LogHistory) -> Iterator[Finding]:
     """
     if history.logs.captured_ns is not None:
         return
-    found = [(host, each) for host in history.hosts for each in iter_group_absences(host) if _is_member(host, each)]
+    found = [(host, each) for host in history.hosts for each in iter_group_absences(host)]
     node_ids = assign_node_ids(history) if found else {}
     logs = {node_ids.get(log.name): log for log in history.hosts if any(line.process == PMXCFS for line in log.entries)}
     witnesses: dict[int, HostLog] = {}
+    found = [(host, each) for host, each in found if _is_member(host, each, logs.get(each.node))]
     for host, (node, departures, end) in found:
         left_ns = departures[0].time_ns
         is_lasting = end is None or end.time_ns - left_ns > SETTLING_S * SECOND
@@ -112,8 +113,8 @@ def _has_left_silently(history: LogHistory, own: HostLog, left_ns: int) -> bool:
     return not any(abs(error.time_ns - left_ns) <= INCIDENT_S * SECOND for error in errors)
 
 
-def _is_member(host: HostLog, absence: GroupAbsence) -> bool:
-    """Return whether the host's log shows that corosync kept a node whose pmxcfs was absent."""
+def _is_member(host: HostLog, absence: GroupAbsence, own: HostLog | None) -> bool:
+    """Return whether `host` shows that corosync kept a node whose pmxcfs was absent. `own` is that node's log."""
     node, left_ns = str(absence.node), absence.departures[0].time_ns
     is_brief = absence.end is not None and absence.end.time_ns - left_ns <= SETTLING_S * SECOND
     nearby = host.rings.find_within(left_ns, REACTION_S, REACTION_S)
@@ -122,8 +123,10 @@ def _is_member(host: HostLog, absence: GroupAbsence) -> bool:
     changes = (ring for ring in host.rings.iter_since(left_ns - REACTION_S * SECOND) if node in ring.gone | ring.joined)
     change = next(changes, None)
     if change is not None and node in change.gone and (absence.end is None or change.time_ns < absence.end.time_ns):
-        # In a shutdown, corosync can stop well after pmxcfs.
-        return change.time_ns - left_ns > (HA_ROUND_S + REACTION_S if change.unannounced else BOOT_S) * SECOND
+        # In a shutdown, corosync can stop well after pmxcfs. The node's own log would show such a shutdown.
+        is_covered = own is not None and own.entries[0].time_ns < left_ns < own.entries[-1].time_ns
+        limit_s = HA_ROUND_S + REACTION_S if change.unannounced or is_covered else BOOT_S
+        return change.time_ns - left_ns > limit_s * SECOND
     ring = host.rings.find_last_before(left_ns + REACTION_S * SECOND)
     # A membership change delays the line about a pmxcfs that has exited during that change.
     limit_ns = left_ns - SECOND if is_brief or absence.end is None else left_ns + SECOND
