@@ -656,10 +656,15 @@ def test_a_reconnection_of_pmxcfs_is_traced_to_the_restart_of_corosync() -> None
 
 def test_a_name_conflict_is_not_read_as_a_long_wait() -> None:
     session = simulate(9, "write node=1 at=5s", "write node=2 at=8s", ha=False)
-    assert "a second write finds the name or VMID in use" in explain_last(session, "write_finished")
+    assert "the name or VMID is already in use" in explain_last(session, "write_finished")
 
 
 def test_a_node_that_never_installs_a_membership_is_not_shown_as_its_member() -> None:
     session = play(make_random_run(96016), 39.7)
     assert [block.nodeids for block in list_order_blocks(session.cursor.state)] == [(1,), (2, 3), (4,)]
     assert any(arrow.endswith("A starts to rejoin") for arrow in list_arrows(index_world(session.world)))
+
+
+def test_a_hung_disk_blocks_corosync_only_together_with_a_clean_departure() -> None:
+    session = simulate(9, "disk_fault node=2 fault=stuck at=5s", "stop_services node=1 at=7s", ha=False)
+    assert "A's services stop requested > B corosync blocked" in list_arrows(index_world(session.world))

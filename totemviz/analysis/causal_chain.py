@@ -429,7 +429,7 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
         reason = " without the missing nodes" if is_cut_off else ""
         return f"{format_node(state, event.node)} couldn't renew its HA lock{reason}, so "
     if isinstance(event.body, ev.WriteFinished) and event.body.result == -Errno.EEXIST:
-        return "a second write finds the name or VMID in use, so "
+        return "the name or VMID is already in use, so "
     if isinstance(before.body, ev.DiskFaulted):
         return _describe_effect_of_disk_fault(before, event, state)
     if getattr(event.body, "new", "") == "lost_agent_lock" and state.is_simulated:

@@ -382,6 +382,14 @@ class MembershipRules(NetworkRules, ProcessRules):
         failure = self._find_latest(kinds, keys, repair, repair.time_ns)
         return repair.cause if self._find_previous(ev.DiskRepaired, node, repair) < fault < failure else -1
 
+    def _also_process_blocked(self, event: Event, body: ev.ProcessBlocked) -> Iterator[int]:
+        """Find the clean stop of a peer that made corosync store a new ring ID (`main.c: corosync_ring_id_store`)."""
+        if event.cause >= 0 and type(self.timeline[event.cause].body) is ev.RingIdStored:
+            installed = self._find_previous(totem.MembershipInstalled, event.node, event)
+            members = self.timeline[installed].body.members if installed >= 0 else ()
+            exits = {peer: self._find_previous(corosync.DaemonExited, ("clean", peer), event) for peer in members}
+            yield self._find_stop({peer for peer in members if exits[peer] > installed}, event)
+
     def _find_stop(self, nodes: set[int], before: Event) -> int:
         """Return the ID of the event that began a recent stop of corosync on one of the nodes, or -1."""
         kinds = ev.Intervened, ev.ProblemReported, corosync.DaemonExited

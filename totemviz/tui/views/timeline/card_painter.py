@@ -142,7 +142,7 @@ def _leads_to_reset(surface: RunCanvas, previous: StepCard, card: StepCard) -> b
     """
     step = (previous.folded or [previous])[-1].step
     is_related = not step.nodes or not set(step.nodes).isdisjoint(card.step.nodes)
-    is_related &= step.kind not in ("command_failed", "name_in_use", "write_failed")
+    is_related &= step.kind not in ("command_failed", "name_in_use", "write_failed", "guest_migrated")
     is_related &= step.type.role is not StepRole.ACTION or step in surface.data.chain.steps[:1]
     return (
         card.step.kind == "watchdog_due" and is_related and not step.is_recovery and step.type.role is not StepRole.DATA
