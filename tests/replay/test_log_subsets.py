@@ -693,3 +693,11 @@ def test_comparison_notices_a_false_arrow() -> None:
     steps = {step.kind: step for step in part.history.steps}
     steps["removed"].causes = [steps["corosync_restarted"]]
     assert find_contradictions(part, whole) == ["arrow from corosync_restarted to removed at 18:53:22"]
+
+
+def test_unfinished_sync_does_not_hide_that_pmxcfs_lost_a_peer() -> None:
+    texts = "members: 2/5, 3/6", "starting data syncronisation", "received all states", "leader is 2/5"
+    first = "00:00 pve3 pmxcfs[6]: [dcdb] notice: synced members: 1/4, 2/5, 3/6"
+    summary = summarize_incident(diagnose(first, *(f"00:45 pve3 pmxcfs[6]: [dcdb] notice: {text}" for text in texts)))
+    assert "stopped listing node 1" in summary
+    assert "None of these lines" not in summary

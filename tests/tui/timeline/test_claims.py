@@ -545,3 +545,9 @@ def test_an_unneeded_repair_does_not_hide_the_recovery_before_it():
 def test_the_time_of_a_repeated_step_is_marked_as_the_first():
     flap = do.FlapLink(at=START, node=2, duration=seconds(6), interval=seconds(2), downtime=seconds(0.1))
     assert "from 5.0 s" in draw(simulate(10, flap))
+
+
+def test_a_forecast_gives_no_time_to_act_before_its_fault():
+    history = simulate(22, do.CutLinks(at=START, nodes=(2,)), ha=HA)
+    assert "within" in show(history).steps[0][-1].detail
+    assert "within" not in show(history, at_s=4).steps[0][-1].detail

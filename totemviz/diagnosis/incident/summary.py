@@ -394,7 +394,7 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
         has_lines = any(entry.channel != CAPTURE_CHANNEL for entry in history.logs.entries)
         reassurance = "None of these lines indicates a failure." if is_calm and has_lines else ""
         gap = finish_sentence(history, render_finding(get_finding_templates(gaps[0]).template, gaps[0], history))
-        return " ".join(filter(None, [text, reassurance, gap]))
+        return " ".join(filter(None, [text, _describe_group_departures(history) or reassurance, gap]))
     if diagnosis.verdict == NOTHING_BROKE:
         return _describe_quiet_logs(diagnosis, text, is_routine=all(finding.type.is_routine for finding in minor))
     return text

@@ -60,7 +60,9 @@ class DisplayedRun:
             subject, _, verb = self.note.partition(" ")
             steps.append(IncidentStep("note", self.note_ns, self.note_event_id, process=subject, detail=verb))
             steps.sort(key=lambda step: step.order)
-        deadline = history.find_deadline(axis_ns + self.origin_ns)
+        cursor_ns = axis_ns + self.origin_ns
+        # Before the fault, HA still renews its locks, which doesn't prevent the reset.
+        deadline = history.find_deadline(None if steps and cursor_ns < steps[0].time_ns else cursor_ns)
         if deadline is not None and not predict_early:
             watchdogs = (history.data.get_state(node, Component.WATCHDOG) for node in deadline.nodes)
             deadline = deadline if any(state.is_problem for state in watchdogs) else None
