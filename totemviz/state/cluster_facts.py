@@ -392,6 +392,10 @@ class _Network:
             fact = Fact(Status.OTHER_LINKS_UP, tuple(sorted({*fact.nodes, *down})))
         if _is_absent(node) or not (node.state or state.is_from_logs) or not running - {*fact.nodes}:
             return UNKNOWN_FACT
+        ends = (end for key, end in state.nodes.items() if key not in fact.nodes)
+        is_doubtful = any(end.get_silence(self._now_ns) or end.is_suspected(self._now_ns) for end in ends)
+        if not state.is_from_logs and (is_doubtful or node.members == (nodeid,)):
+            return UNKNOWN_FACT  # A capture shows a failed link late, or never if its own port is down.
         return fact if is_shown else self._read_reachability(node)
 
     def _has_late_pongs(self, nodeid: int) -> bool:

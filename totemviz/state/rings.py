@@ -320,11 +320,13 @@ def _locate_token(state: ClusterState, group: RingGroup, now_ns: int) -> RingGro
     is_moving = position.status in ("at", "flying", "lost") and now_ns - seen_ns < STALL_NS
     holder = state.nodes[position.node]
     is_moving |= position.status == "held" and holder.corosync_alive and "corosync" not in holder.waits
+    suspects = nodes if now_ns - position.since_ns > STALL_NS else [holder]  # A capture can lack a pass to a dead node.
+    is_stuck = not state.is_simulated and any(node.is_silent(now_ns) for node in suspects)
     if state.is_simulated and is_moving:  # The token is back, although it hasn't reached every member yet.
         stalled_ns = 0
     elif state.is_simulated:  # A resent token can reach the next node, and then be lost again.
         stalled_ns = min(stalled_ns, max(1, now_ns - seen_ns))
-    elif position.status == "at" and holder.is_silent(now_ns) and holder.ring_id == witness.ring_id:
+    elif position.status == "at" and is_stuck and holder.ring_id == witness.ring_id:
         stalled_ns = stalled_ns or now_ns - position.since_ns  # The capture might not show any node that waits.
     elif position.status in ("at", "held") and is_captured_token_lost(state, now_ns):
         stalled_ns = stalled_ns or now_ns - position.since_ns

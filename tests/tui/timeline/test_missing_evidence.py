@@ -153,3 +153,14 @@ def test_capture_of_a_paused_node_shows_its_rejoin_but_no_current_members() -> N
     for at_s, is_current in (4, True), (15, False):
         cursor.move_to(history.timeline.position_at(at_s * SECOND))
         assert cursor.state.is_membership_current(ring_id) == is_current
+
+
+def test_reset_at_the_end_of_a_pause_is_not_attributed_to_a_lost_lock(tmp_path: Path) -> None:
+    lines = (
+        "00+00:00 pve2 pve-ha-lrm[30]: status change active => lost_agent_lock",
+        "46+00:00 pve2 corosync[20]:   [MAIN  ] Corosync main process was not scheduled (@1772445646000) for "
+        "20996.0000 ms (threshold is 2400.0000 ms). Consider token timeout increase.",
+        "46+00:00 pve2 kernel: softdog: Initiating system reboot",
+    )
+    (tmp_path / "journal.txt").write_text("".join(f"2026-03-02T10:00:{line}\n" for line in lines))
+    assert "pve2 stalls > pve2 fenced" in list_arrows(read_files([tmp_path / "journal.txt"]))

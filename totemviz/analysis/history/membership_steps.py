@@ -193,7 +193,7 @@ class MembershipSteps:
     def _add_unchanged_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         """Add a step if no node joined or left a recorded membership, and no other step explains that membership."""
         is_unchanged = not (body.left or body.joined)
-        if is_unchanged and not self._chain.find_recent(_REFORMING_KINDS, event.time_ns - RECURRENCE_WINDOW_NS):
+        if is_unchanged and not self._is_change_explained(event):
             causes = self._chain.find_causes(event, can_add=False)
             causes = [cause for cause in causes if cause.kind == "token_timeout"]
             since_ns = event.time_ns - 3 * self._data.get_timeout_ns("token", event.time_ns)  # This covers consensus.
@@ -201,6 +201,14 @@ class MembershipSteps:
                 causes = causes or self._chain.find_recent(kinds, since_ns)
             step = self._chain.add("formed_again", event, causes=causes)
             step.custom_type = _RING_RESTORED if step.causes and not step.repeats_ns else None
+
+    def _is_change_explained(self, event: ev.Event) -> bool:
+        """Return whether a recent step explains a membership. A token timeout after a rejoin begins a new change."""
+        find_recent, since_ns = self._chain.find_recent, event.time_ns - RECURRENCE_WINDOW_NS
+        rejoins = find_recent(["rejoined"], since_ns)
+        if rejoins and find_recent(["token_timeout"], rejoins[0].last_ns + SECOND):
+            since_ns = rejoins[0].last_ns + SECOND
+        return bool(find_recent(_REFORMING_KINDS, since_ns))
 
     def _note_logged_members(self, event: ev.Event, body: totem.MembershipInstalled, previous: tuple[int, ...]) -> None:
         if body.members[1:]:

@@ -116,7 +116,7 @@ class FindingGraph:
         if isinstance(update, TimeRelativeToEntry):
             if absence.began_ns - update.time_ns > 2 * HA_ROUND_S * SECOND:
                 # Otherwise, the watchdog had already missed two updates for another reason.
-                return not _is_reset_by_pause(finding, absence)
+                return not is_reset_by_pause(finding, absence)
             return sign.time_ns < update.time_ns and bool(self._history.find_full_ring(update.time_ns, sign.time_ns))
         return self._history.find_full_ring(finding.time_ns, sign.time_ns) is not None
 
@@ -173,6 +173,8 @@ class FindingGraph:
     def _select_causes(self, effect: Finding) -> list[_Sign]:
         """Return the candidates whose start and end fit the timeouts of the watchdog and the HA lock."""
         signs = [*self._iter_candidates(effect)]
+        if pauses := [sign for sign in signs if is_reset_by_pause(effect, sign.finding)]:
+            return pauses
         if (update_ns := _get_countdown_start_ns(effect)) is not None:
             return self._select_causes_of_countdown(signs, effect, update_ns)
         if effect.kind == "node_fenced" and effect.time_ns != NO_TIME and not effect.is_current:
@@ -309,7 +311,7 @@ class FindingGraph:
         reach_s = max(get_window_s(name, self._history) for name in names if name is not None)
         if isinstance(update := effect.values.get("last_update"), TimeRelativeToEntry):
             simultaneous = signs.find_within(effect.time_ns, SAME_MOMENT_S, SAME_MOMENT_S)
-            yield from (sign for sign in simultaneous if _is_reset_by_pause(effect, sign.finding))
+            yield from (sign for sign in simultaneous if is_reset_by_pause(effect, sign.finding))
             # If there were several outages, the first one stopped the updates of the watchdog.
             period_s = min(update.ms / 1000, HA_ROUND_S + get_membership_change_s(self._history))
             yield from signs.find_within(update.time_ns, 0, period_s)[:1]
@@ -347,7 +349,7 @@ def _is_dated(finding: Finding) -> bool:
     return is_prompt and finding.kind in (*_ABSENCES, "quorum_lost")
 
 
-def _is_reset_by_pause(reset: Finding, pause: Finding) -> bool:
+def is_reset_by_pause(reset: Finding, pause: Finding) -> bool:
     """Return whether the watchdog device fired, without an expiry in watchdog-mux, as a long enough pause ended."""
     is_long = pause.kind == "process_not_scheduled" and pause.earlier_ms >= 1000 * DEVICE_TIMEOUT_S
     has_fired = reset.kind == "fenced_by_watchdog" and not reset.values.get("has_expired")

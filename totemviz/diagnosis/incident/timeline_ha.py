@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from totemviz.diagnosis.incident.finding import Finding
+from totemviz.diagnosis.incident.finding_graph import is_reset_by_pause
 from totemviz.diagnosis.incident.rules.ha import (
     find_blocked_pmxcfs_evidence,
     was_shutdown_planned,
@@ -111,6 +112,10 @@ def _add_countdown(
     update = TimeRelativeToEntry(line, 1000.0 * getattr(first.body, "silent_s", HA_OVERDUE_S))
     kind = "watchdog_warning" if isinstance(first.body, ev.WatchdogWarned) else "fenced_by_watchdog"
     stand_in = Finding((host.name,), [line], values={"last_update": update}, kind=kind)
+    resets = [each for each in findings if any(is_reset_by_pause(each, cause) for cause in graph.find_causes(each))]
+    if resets and steps[1:]:  # A pause reset the node before the countdown could end.
+        episodes.add_episode(resets[0], steps[-1:])
+        steps, findings = steps[:-1], [each for each in findings if each not in resets]
     if findings and _is_lock_lost_late(steps) and findings[0].case != "clock_jumped":
         missed_ns = _get_missed_update_ns(steps[1])
         if host.select(*catalog.HA_STATUS).find_last_before(missed_ns):
