@@ -433,7 +433,7 @@ def test_a_shutdown_that_will_cost_quorum_says_so(nodes: int, *, costs_quorum: b
 
 
 def test_the_wait_for_a_new_ha_master_has_a_reason() -> None:
-    assert "the master's lock is still taken" in read_headline(simulate(40, "power_loss node=1 at=6s"))
+    assert "the manager lock hasn't expired yet" in read_headline(simulate(40, "power_loss node=1 at=6s"))
 
 
 def test_a_link_that_keeps_the_membership_from_settling_is_a_cause_of_the_fencing() -> None:

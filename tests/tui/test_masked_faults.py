@@ -593,7 +593,7 @@ def test_an_exit_in_a_minority_is_not_blamed_for_its_loss_of_quorum() -> None:
 def test_a_node_without_an_armed_watchdog_is_not_shown_as_about_to_be_fenced() -> None:
     run = make_varied_run(89274)
     session = play(run._replace(actions=run.actions[:1]), 128)
-    assert "A reboot requested > A too late to keep guests" in list_arrows(index_world(session.world))
+    assert "A reboot requested > A back too late to keep guests" in list_arrows(index_world(session.world))
 
 
 @pytest.mark.parametrize(("nodes", "has_ha"), [(1, False), (3, True)])

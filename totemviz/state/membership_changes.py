@@ -123,7 +123,7 @@ class MembershipChanges:
             missing = self._former_members - {*body.members} - self.departed
             self.departed |= missing
             if missing and 2 * len(body.joined) <= len(state.nodes) and state.qdevice is None and not body.left:
-                return {*rejoined, *body.joined}  # The peers don't come from a majority either.
+                return {*rejoined, *body.joined}  # The joining peers had no majority either.
         if body.joined[1:] and any(node.unseen_absence for key, node in state.nodes.items() if key in rejoined):
             return {*(rejoined if body.left else body.members)} - {*body.joined}  # Peers might have rejoined earlier.
         return rejoined

@@ -320,7 +320,8 @@ def _locate_token(state: ClusterState, group: RingGroup, now_ns: int) -> RingGro
     is_moving = position.status in ("at", "flying", "lost") and now_ns - seen_ns < STALL_NS
     holder = state.nodes[position.node]
     is_moving |= position.status == "held" and holder.corosync_alive and "corosync" not in holder.waits
-    suspects = nodes if now_ns - position.since_ns > STALL_NS else [holder]  # A capture can lack a pass to a dead node.
+    # A capture might not show that the token was sent to a failed node.
+    suspects = nodes if now_ns - position.since_ns > STALL_NS else [holder]
     is_stuck = not state.is_simulated and any(node.is_silent(now_ns) for node in suspects)
     if state.is_simulated and is_moving:  # The token is back, although it hasn't reached every member yet.
         stalled_ns = 0

@@ -562,7 +562,7 @@ REPORTS: dict[str, Reporter] = {
         if line.body.text.startswith("node needs to be fenced")
     ],
     "NODES HA lock renewal delayed": list_lock_delays,
-    "NODES (?:marked for fencing|too late to keep guests)": lambda sample, _: [
+    "NODES (?:marked for fencing|back too late to keep guests)": lambda sample, _: [
         Report(event.time_ns, (int(event.body.name.removeprefix("pve")),))
         for event in sample.list_events(ev.HaStateChanged)
         if (event.body.subject, event.body.new) == ("node", "fence")

@@ -608,7 +608,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA tries to start <guests> only a limited number of times": has_last_start_failed,
     "(?:To start <guests>, )?<nodes> must wait until (?:its|their) HA locks? expires?"
     r"(?: \((?:(?P<low>\d+) to )?<seconds> of 120 s elapsed\))?": waits_for_own_lock,
-    "(?:To start <guests>, )?HA needs a master, but the master's lock is still taken": (
+    "(?:To start <guests>, )?HA needs a master, but the manager lock hasn't expired yet": (
         lambda claim: is_master_missing(claim) and claim.is_manager_lock_fresh
     ),
     "(?:To start <guests>, )?HA is waiting for a node to take over as master": is_master_missing,

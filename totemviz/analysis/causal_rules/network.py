@@ -219,7 +219,7 @@ class NetworkRules(CausalIndex):
         return cause
 
     def _find_reason_to_reconnect(self, event: Event) -> Cause | None:
-        """Find a restart of corosync that pmxcfs has waited for. The recorded cause can be any failed request."""
+        """Find the corosync restart that pmxcfs waited for, because the recorded cause might be unrelated."""
         key = "corosync", event.node
         started = self._find_latest(ev.ProcessStarted, [key], event, _RECONNECT_NS)
         exited = self._find_previous((corosync.DaemonExited, ev.ProcessKilled), key, event)

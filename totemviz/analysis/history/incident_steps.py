@@ -482,6 +482,10 @@ class StepChain:
         """Return the steps of a kind into which an event can still be merged."""
         return self._open.get(kind, [])
 
+    def list_kinds(self) -> list[str]:
+        """Return the kinds of the steps that have been added so far."""
+        return list(self._latest)
+
     def get_latest(self, kind: str) -> IncidentStep | None:
         """Return the last added step of an incident of a kind such as `fenced`, or None if there is none."""
         return self._latest.get(kind)

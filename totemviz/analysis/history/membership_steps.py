@@ -67,7 +67,7 @@ class MembershipSteps:
         elif self._data.source is TimelineSource.LOG:
             self._note_logged_members(event, body, previous)
 
-    def add_state(self, event: ev.Event, body: totem.StateEntered) -> None:
+    def mark_unfinished_rejoin(self, event: ev.Event, body: totem.StateEntered) -> None:
         """Reword the latest rejoin if a simulated node returns to gather before it has installed that membership."""
         if self._rejoin is None or body.state != "GATHER" or not self._data.is_simulation:
             return

@@ -27,6 +27,9 @@ from totemviz.units import MS, SECOND
 JOIN_SETTLING_NS = 2 * SECOND
 """For this long after a node joins, retransmits are normal, because some of its links are still coming up."""
 
+_DROPS = ("drop_token", "drop_packet")
+"""The actions that can drop a single token."""
+
 
 class PlotBuilder:
     """Records token waits, token timeouts, retransmits, queue lengths, and the times that fsyncs and writes take.
@@ -211,7 +214,8 @@ class PlotBuilder:
             return
         self._data.tokens_resent.add(event.time_ns)
         # Nodes resend the token during every stall. That is a step of the story only if it replaces a lost packet.
-        if not (was_dropped or self._was_token_lost_before(event)):
+        can_replace = was_dropped and (body.reason != RETRANSMIT_TIMEOUT or self._data.chain.find_recent(_DROPS, 0))
+        if not (can_replace or self._was_token_lost_before(event)):
             return  # This saves the search for causes, which is slow.
         shown = self._data.chain.get_latest("token_resent")
         is_repeat = shown and shown.root.kind == "loss" and event.time_ns - shown.last_ns < REPEAT_WINDOW_NS
@@ -220,7 +224,7 @@ class PlotBuilder:
             return
         causes = self._data.chain.find_causes(event, can_add=False, max_steps=3)
         kind = causes[0].kind if causes else ""
-        if kind == "packets_lost" or (kind in ("drop_token", "drop_packet") and was_dropped):
+        if kind == "packets_lost" or (kind in _DROPS and was_dropped):
             self._data.chain.count("token_resent", event, causes)
 
     def _was_token_lost_before(self, resend: ev.Event) -> bool:

@@ -128,7 +128,7 @@ class StepBuilder:
             ev.CaptureEnded: self._on_capture_ended,
             ev.NodeSilent: self._on_node_silent,
             totem.MembershipInstalled: self._memberships.add_membership,
-            totem.StateEntered: self._memberships.add_state,
+            totem.StateEntered: self._memberships.mark_unfinished_rejoin,
             QuorumChanged: self._on_quorum_changed,
             ev.QdeviceVoted: self._on_qdevice_voted,
             **HaSteps(data).handlers,
@@ -396,7 +396,7 @@ class StepBuilder:
     def _on_booted(self, event: ev.Event, body: ev.NodeBooted) -> None:
         """Add the boot of a node that wasn't known to be offline, unless it is one of the routine boots in a log."""
         self._memberships.forget_process(event.node)
-        kinds = {step.kind for step in self._chain.steps} - {"booted"}
+        kinds = (kind for kind in self._chain.list_kinds() if kind != "booted")
         recent = self._chain.find_recent(kinds, event.time_ns - MAX_REBOOT_NS, [event.node])
         if not self._data.is_simulation and (event.inferred or recent) and event.id not in self._chain.by_event:
             self._chain.add_on_node("booted", event)

@@ -344,7 +344,7 @@ def _group_by_kind(findings: Iterable[Finding]) -> list[list[Finding]]:
 
 
 def find_restarts(diagnosis: Diagnosis, incident: IncidentChain) -> tuple[list[Finding], list[Finding]]:
-    """Return the unexplained restarts in logs, and those that a capture shows on the nodes that lost quorum.
+    """Return the unexplained restarts in logs or, if there are none, captured restarts after a loss of quorum.
 
     If the input doesn't show a fencing, such a start is the only sign that the node didn't simply reconnect.
     The first list has the restarts before the incident began, and the second has the others.
@@ -353,6 +353,7 @@ def find_restarts(diagnosis: Diagnosis, incident: IncidentChain) -> tuple[list[F
     exits = (each for group in incident.groups for each in group if each.kind in ("corosync_gave_up", "power_lost"))
     covered = {node for each in exits for node in each.nodes}
     logged = (each for each in diagnosis.events if "lacks_stop" in each.values and each.writer not in covered)
+    logged = (each for each in logged if any(is_same_incident(each, end) for end in (incident.first, incident.worst)))
     found = [each for each in logged if diagnosis.graph.find_superseding(each) is None] or [
         finding
         for finding in diagnosis.events
@@ -361,7 +362,7 @@ def find_restarts(diagnosis: Diagnosis, incident: IncidentChain) -> tuple[list[F
         and any(loss.nodes == finding.nodes and loss.time_ns < finding.time_ns for loss in losses)
     ]
     before = [each for each in found if each.time_ns < incident.first.began_ns]
-    return before, [each for each in found if each not in before]
+    return before, [each for each in found if each.time_ns >= incident.first.began_ns]
 
 
 def is_restart_of_member(diagnosis: Diagnosis, finding: Finding) -> bool:

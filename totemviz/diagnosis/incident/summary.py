@@ -584,7 +584,8 @@ def _describe_guest_downtime(diagnosis: Diagnosis, chain: IncidentChain | None) 
     groups = [[finding for finding in outages if finding.case == case] for case in open_cases]
     groups += [[_merge_outages(diagnosis, ended)]] if ended else []
     if chain and not groups:  # An excerpt can show a recovery without the start of the outage.
-        groups = [[each] for each in diagnosis.events if each.kind == "guest_recovered" and each.time_ns >= last_ns]
+        recoveries = (each for each in diagnosis.events if each.kind == "guest_recovered" and each.time_ns >= last_ns)
+        groups = [[each] for each in recoveries if is_same_incident(each, chain.worst)]
     return " ".join(finish_sentence(diagnosis.history, describe_briefly(diagnosis, group)) for group in groups)
 
 
@@ -642,7 +643,7 @@ def _describe_full_ring(diagnosis: Diagnosis, ring: RingChange) -> str:
 
 
 def _describe_lasting_losses(diagnosis: Diagnosis, reported: _Reported) -> str:
-    """Describe the unreported, lasting losses of quorum or members, or else the timeouts after the last rejoin."""
+    """Describe lasting losses that the summary omits. If there are none, describe the final token timeouts."""
     dated = [(step, _find_last_onset(diagnosis.history, step).began_ns) for step in reported]
     omitted = find_omitted_losses(diagnosis, dated)
     timeouts = find_final_timeouts(diagnosis, (each for step in reported for each in step))

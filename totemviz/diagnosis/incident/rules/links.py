@@ -480,7 +480,7 @@ def detect_healthy_links(history: LogHistory, output: LinkStatus) -> Iterator[Fi
 
 
 def _is_mtu_dip(history: LogHistory, line: LogEntry) -> bool:
-    """Return whether a line accompanies only tiny MTU decreases that were soon reversed, as after lost probes."""
+    """Return whether all MTU changes near a line are small, temporary decreases. Lost probes can cause these."""
     if (host := history.find_host(line.node)) is None:
         return False
     changes = host.select(*catalog.LINK_MTU)

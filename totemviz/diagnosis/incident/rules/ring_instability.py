@@ -91,6 +91,7 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
             if find_captured_pause(host, entry) is not None:
                 continue
             pause_ms, threshold_ms = parse_number(entry.values[-2]), parse_number(entry.values[-1])
+            following = find_next_ring(host, entry, get_failure_detection_s(history))
             nearby_timeouts = (each.has_any_within(entry.time_ns, RESUME_S, threshold_ms / 1000) for each in timeouts)
             yield make_finding(
                 [host.name],
@@ -103,7 +104,7 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
                 until=entry,
                 has_dropped_out=_shows_own_removal(history, host, entry) or None,
                 has_timed_out=any(nearby_timeouts) or None,
-                has_new_ring=find_next_ring(host, entry, get_failure_detection_s(history)) is not None or None,
+                has_new_ring=(following is not None and bool(following.left or not following.joined)) or None,
             )
         pauses = host.select(*PAUSE_MESSAGES, *catalog.FAILED_TO_RECEIVE)  # A node that gives up sees the same pattern.
         for ring in host.rings:

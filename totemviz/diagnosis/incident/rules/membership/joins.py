@@ -57,9 +57,9 @@ def detect_node_restart(history: LogHistory, host: HostLog) -> Iterator[Finding]
         booted = any(entry.process == "kernel" for entry in lines)
         # Otherwise, the finding for the shutdown covers the restart.
         if booted or not host.stops.has_any_within(lines[0].time_ns, RESTART_S, 0):
-            case, is_late = "booted" if booted else "", host.is_start_omitted(lines[0]) or None
+            case, undated = "booted" if booted else "", host.is_start_omitted(lines[0]) or None
             lacks_stop = lines[0].channel != CAPTURE_CHANNEL and lines[0] in host.starts_without_stop
-            yield make_finding([host.name], lines, case, might_be_earlier=is_late, lacks_stop=lacks_stop or None)
+            yield make_finding([host.name], lines, case, might_be_earlier=undated, lacks_stop=lacks_stop or None)
     # Without corosync's lines, only a new pmxcfs process shows that the node might have been down.
     if not (host.starts or host.rings or host.select(*catalog.LOCK_HELD)):
         lines = [*host.select(*catalog.PMXCFS_MEMBERS, *catalog.PMXCFS_STOPS, *catalog.PMXCFS_STARTS)]
