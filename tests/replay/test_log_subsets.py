@@ -701,3 +701,7 @@ def test_unfinished_sync_does_not_hide_that_pmxcfs_lost_a_peer() -> None:
     summary = summarize_incident(diagnose(first, *(f"00:45 pve3 pmxcfs[6]: [dcdb] notice: {text}" for text in texts)))
     assert "stopped listing node 1" in summary
     assert "None of these lines" not in summary
+
+
+def test_excerpt_that_begins_with_a_startup_shows_no_isolation() -> None:
+    assert "isolated" not in draw_cluster(replay(*FORMED), 0.5)

@@ -30,6 +30,9 @@ from totemviz.state.order_table import Absence, find_unapplied_packets, list_ord
 from totemviz.trace import events as ev
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.controllers.origin_and_link_dialogs import show_value_origins
+from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.views.cluster.scene_builder import build_scene
+from totemviz.tui.views.cluster.scene_renderer import draw_scene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.tui.widgets.scrubber import TickIndex
 from totemviz.units import SECOND
@@ -668,3 +671,23 @@ def test_a_node_that_never_installs_a_membership_is_not_shown_as_its_member() ->
 def test_a_hung_disk_blocks_corosync_only_together_with_a_clean_departure() -> None:
     session = simulate(9, "disk_fault node=2 fault=stuck at=5s", "stop_services node=1 at=7s", ha=False)
     assert "A's services stop requested > B corosync blocked" in list_arrows(index_world(session.world))
+
+
+def test_an_lrm_takes_time_to_stop_before_its_downtime_begins() -> None:
+    session = simulate(12, "restart_service node=2 process=pve-ha-lrm downtime=2s at=8s")
+    assert "pve-ha-lrm on B is stopping." in read_headline(session)
+    session.advance(25 * SECOND)
+    assert "after the service's shutdown and its downtime" in explain_last(session, "process_started")
+
+
+def test_a_write_that_a_failed_pmxcfs_never_sent_is_not_pending_elsewhere() -> None:
+    session = play(make_varied_run(99090), 45)
+    text = get_text(draw_scene(build_scene(RenderContext(session, 45 * SECOND)), 120, 22))
+    assert " write " in text.splitlines()[0] + text.splitlines()[1]
+    assert "pending" not in text
+
+
+def test_a_cut_to_an_offline_peer_is_not_why_a_starting_node_lacks_quorum() -> None:
+    faults = "power_loss node=1 at=5s", "power_loss node=2 at=6s", "partition nodes=1 at=7s", "restart node=1 at=9s"
+    arrows = list_arrows(index_world(simulate(25, *faults, nodes=2, ha=False).world))
+    assert [arrow.partition(" > ")[0] for arrow in arrows if "no quorum" in arrow] == ["B loses power"]

@@ -428,8 +428,6 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
         is_cut_off = not is_own_silence or getattr(before.body, "silence_kind", "") == "cut off"
         reason = " without the missing nodes" if is_cut_off else ""
         return f"{format_node(state, event.node)} couldn't renew its HA lock{reason}, so "
-    if isinstance(event.body, ev.WriteFinished) and event.body.result == -Errno.EEXIST:
-        return "the name or VMID is already in use, so "
     if isinstance(before.body, ev.DiskFaulted):
         return _describe_effect_of_disk_fault(before, event, state)
     if getattr(event.body, "new", "") == "lost_agent_lock" and state.is_simulated:
@@ -444,7 +442,15 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
         return f"another node has a newer corosync.conf than {format_node(state, event.node)}, so "
     if isinstance(event.body, QuorumChanged) and not event.body.quorate:
         return _describe_missing_votes(before.body, event.node, event.body, state)
-    return _describe_implicit_wait(before, event, state)
+    return _describe_result_of_request(before.body, event.body) or _describe_implicit_wait(before, event, state)
+
+
+def _describe_result_of_request(before: ev.Body, result: ev.Body) -> str:
+    """Describe why a write has a conflict or why a restart ends only now, or return an empty string."""
+    if isinstance(result, ev.WriteFinished) and result.result == -Errno.EEXIST:
+        return "the name or VMID is already in use, so "
+    is_restart = isinstance(result, ev.ProcessStarted) and getattr(before, "action", "") == "restart_service"
+    return "after the service's shutdown and its downtime, " if is_restart else ""
 
 
 def _describe_effect_of_disk_fault(fault: ev.Event, event: ev.Event, state: ClusterState) -> str:

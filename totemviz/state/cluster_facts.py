@@ -394,7 +394,7 @@ class _Network:
             return UNKNOWN_FACT
         ends = (end for key, end in state.nodes.items() if key not in fact.nodes)
         is_doubtful = any(end.get_silence(self._now_ns) or end.is_suspected(self._now_ns) for end in ends)
-        if not state.is_from_logs and (is_doubtful or node.members == (nodeid,)):
+        if not state.is_from_logs and (is_doubtful or node.members == (nodeid,) or node.state == "GATHER"):
             return UNKNOWN_FACT  # A capture shows a failed link late, or never if its own port is down.
         return fact if is_shown else self._read_reachability(node)
 

@@ -256,10 +256,10 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     elif body.action == "restart":
         node = state.get_or_add_node(event)
         node.is_booting = not node.corosync_alive and not node.is_powered_off
-    elif body.action == "restart_service" and body.arguments.get("process") in ("corosync", "pmxcfs"):
+    elif body.action == "restart_service" and "process" in body.arguments:
         node, process = state.get_or_add_node(event), body.arguments["process"]
         node.restarting = node.restarting | ({} if node.is_powered_off else {process: body.arguments["downtime"]})
-        if not (node.corosync_alive if process == "corosync" else node.pmxcfs_alive):
+        if not {"corosync": node.corosync_alive, "pmxcfs": node.pmxcfs_alive}.get(process, True):
             node.schedule_start(process, event.time_ns)
     elif body.action == "pause" and body.arguments.get("process") == "host":  # A freeze extends all current pauses.
         node = state.get_or_add_node(event)

@@ -275,6 +275,13 @@ def list_paused_ha_daemons(node: NodeSnapshot, now_ns: int) -> tuple[str, ...]:
     return () if node.is_frozen else tuple(sorted(paused & HA_DAEMONS - {*node.killed_ha_daemons}))
 
 
+def list_stopping_ha_daemons(node: NodeSnapshot) -> tuple[str, ...]:
+    """Return the HA daemons that are being restarted, but haven't exited yet."""
+    states = {"pve-ha-crm": node.crm_state, "pve-ha-lrm": node.lrm_state}
+    running = (name for name in states if states[name] not in ("", "stopped") and name not in node.killed_ha_daemons)
+    return () if node.is_powered_off else tuple(name for name in running if name in node.restarting)
+
+
 def list_stopped_ha_daemons(node: NodeSnapshot) -> tuple[str, ...]:
     """Return the HA daemons that have exited cleanly, unless the node is shutting down or is off."""
     states = {"pve-ha-crm": node.crm_state, "pve-ha-lrm": node.lrm_state}

@@ -414,6 +414,10 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     f"{_DAEMONS} on <nodes> <is> stopped{_NO_LRM}": lambda claim: claim.node.host.ha._daemons.keys().isdisjoint(
         claim.daemons
     ),
+    f"{_DAEMONS} on <nodes> <is> stopping": lambda claim: (
+        claim.node.host.ha._daemons.keys() >= {*claim.daemons}
+        and any(isinstance(each.intervention, RestartService) for each in claim.sample.world.applied)
+    ),
     "HA can't recover or move guests until it has a working master": lambda claim: all(
         is_paused(node, CRM) for node in claim.quorate if node.is_ha_master
     ),

@@ -448,7 +448,8 @@ class MembershipRules(NetworkRules, ProcessRules):
         useful = (one for one in dead if self._find_downtime("corosync", self.timeline[one].body.target, event) < 0)
         qdevice = self._find_outage((event.node, ev.WORLD), event)
         is_vote_enough = qdevice >= 0 and body.votes + 1 >= body.quorum
-        return max(useful, default=qdevice if is_vote_enough else max(dead))
+        downtime = max(self._find_downtime("corosync", self.timeline[one].body.target, event) for one in dead)
+        return max(useful, default=qdevice if is_vote_enough else downtime)
 
     def _also_quorum_changed(self, event: Event, body: corosync.QuorumChanged) -> Iterator[int]:
         """Find the other missing votes behind a loss of quorum: the QDevice's, and those of nodes that left earlier.

@@ -169,9 +169,8 @@ def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> It
         resent = state.multicasts.list_recovery_resends(nodeid, node.ring_id) if node.state == "RECOVERY" else ()
         sender = state.nodes.get(state.token.node) if state.token.status == "lost" else None
         is_lost = sender is not None and sender.ring_id == node.ring_id
-        yield MembershipForming(
-            nodeid, node.state, node.ring_id, node.ring_members, resent, is_late and state.is_simulated, is_lost
-        )
+        is_late &= state.is_simulated or (node.state == "COMMIT" and not state.is_from_logs)
+        yield MembershipForming(nodeid, node.state, node.ring_id, node.ring_members, resent, is_late, is_lost)
     elif node.state == "OPERATIONAL" and node.members:
         received = state.multicasts.receive_states.get(nodeid)
         has_restarted = state.is_simulated and received is not None and received.previous is not None

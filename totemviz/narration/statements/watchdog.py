@@ -24,6 +24,7 @@ from totemviz.state.watchdog import (
     list_fatal_kills,
     list_paused_ha_daemons,
     list_stopped_ha_daemons,
+    list_stopping_ha_daemons,
     read_watchdog,
 )
 from totemviz.units import SECOND
@@ -158,7 +159,7 @@ class WatchdogsBroken(Statement, frozen=True):
 
 
 class HaDaemonsHalted(Statement, frozen=True):
-    """A statement that the HA `daemons` on the node with the ID `node` have the `status` killed, paused, or stopped."""
+    """A statement that the HA `daemons` on the node with the ID `node` have a `status` such as killed or paused."""
 
     node: int
     daemons: tuple[str, ...]
@@ -276,7 +277,11 @@ def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[Watch
     """
     warned = {forecast.node for forecast in forecast_fencing(state, now_ns)}
     at_risk = {nodeid: risk for nodeid, node in state.nodes.items() if (risk := read_watchdog(node, now_ns).risk)}
-    restarting = {nodeid for nodeid, node in state.nodes.items() if node.restarting or node.is_starting(now_ns)}
+    restarting = {
+        nodeid
+        for nodeid, node in state.nodes.items()
+        if node.restarting.keys() & {"corosync", "pmxcfs"} or node.is_starting(now_ns)
+    }
     reconnecting = (nodeid for nodeid, risk in at_risk.items() if risk is FenceCause.DISCONNECTED)
     restarting.update(nodeid for nodeid in reconnecting if state.nodes[nodeid].lrm_state != "lost_agent_lock")
     if nodeids := tuple(sorted(at_risk.keys() - warned - (restarting if state.is_simulated else set()))):
@@ -312,6 +317,7 @@ def report_halted_ha_daemons(state: ClusterState, now_ns: int) -> Iterator[HaDae
     for nodeid, node in (item for item in state.nodes.items() if item[0] not in warned):
         stopped = list_stopped_ha_daemons(node) if state.is_simulated else ()
         halted = {"killed": node.killed_ha_daemons, "paused": list_paused_ha_daemons(node, now_ns), "stopped": stopped}
+        halted["stopping"] = list_stopping_ha_daemons(node)
         has_master = any(peer.crm_state == "master" for peer in state.nodes.values() if peer is not node)
         yield from (HaDaemonsHalted(nodeid, names, status, has_master) for status, names in halted.items() if names)
 

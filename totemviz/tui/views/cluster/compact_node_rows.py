@@ -72,6 +72,8 @@ def _label_write(scene: ClusterScene, node: NodeScene) -> Label:
     if checklist.has_failed:
         return create_label("progress", Tone.DIM, "✕ failed")
     marks = {stage: getattr(last, stage) for last in checklist.messages[-1:] for stage in CHECKLIST_COLUMNS}
+    if {*marks.values()} == {Mark.ABSENT}:
+        return create_label("progress", Tone.DIM, "– not received", "–")
     done = [stage for stage, mark in marks.items() if mark in (Mark.DONE, Mark.COPIED)]
     return create_label("progress", Tone.SUCCESS if done else Tone.FAINT, f"✓ {done[-1]}" if done else "○ pending")
 

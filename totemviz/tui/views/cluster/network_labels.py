@@ -258,6 +258,8 @@ class NetworkLabels:
         if state.is_from_logs and (is_incomplete or is_one_sided):
             peers = format_nodes(state, sources)
             wordings = [f"✕ {peers} logged link down", f"✕ link down ({peers})", f"✕ to {peers}", "✕ link down"]
+        elif is_isolated and node.is_silent(self._now_ns):  # Its links also go down if corosync has exited.
+            wordings = ["✕ no reply to any node", "✕ no reply"]
         elif is_isolated and not state.is_simulated:
             wordings = [f"✕ no link to {peers}", "✕ no links"]
         elif not state.is_simulated:

@@ -260,8 +260,9 @@ class _SceneBuilder:
     def _label_lack_of_quorum(self, node: NodeSnapshot) -> Label:
         no_quorum = ["≈ no quorum", "≈no quorum"] if node.is_quorum_inferred else ["no quorum"]
         if not node.quorate and is_isolated(self._state, node, self._now_ns):
-            # A capture doesn't show whether the peers are down instead.
-            word = "isolated" if self._state.is_simulated or self._state.is_from_logs else "no peers"
+            # A capture doesn't show whether the peers are down instead, and a log can begin with a normal startup.
+            is_logged = self._state.is_from_logs and (node.quorate is False or bool(self._state.cut_links))
+            word = "isolated" if self._state.is_simulated or is_logged else "no peers"
             wordings = [f"{word}, {no_quorum[0]}", *no_quorum] if node.quorate is False else [word]
             return create_label("isolated", Tone.PROBLEM, *wordings)
         # corosync has no quorum until its first notification.
