@@ -352,7 +352,8 @@ def _is_dated(finding: Finding) -> bool:
 def is_reset_by_pause(reset: Finding, pause: Finding) -> bool:
     """Return whether the watchdog device fired, without an expiry in watchdog-mux, as a long enough pause ended."""
     is_long = pause.kind == "process_not_scheduled" and pause.earlier_ms >= 1000 * DEVICE_TIMEOUT_S
-    has_fired = reset.kind == "fenced_by_watchdog" and not reset.values.get("has_expired")
+    is_reset = reset.kind == "fenced_by_watchdog" and not reset.values.get("is_lost_lock")
+    has_fired = is_reset and not reset.values.get("has_expired")
     return is_long and has_fired and abs(reset.time_ns - pause.time_ns) <= SECOND
 
 

@@ -484,7 +484,8 @@ def _is_mtu_dip(history: LogHistory, line: LogEntry) -> bool:
     if (host := history.find_host(line.node)) is None:
         return False
     changes = host.select(*catalog.LINK_MTU)
-    current, later = ([each.values for each in changes.find_within(line.time_ns, 1, s)] for s in (1, INCIDENT_S))
+    current = [each.values for each in changes.find_within(line.time_ns, SAME_MOMENT_S / 2, SAME_MOMENT_S / 2)]
+    later = [each.values for each in changes.find_within(line.time_ns, 0, INCIDENT_S)]
     return bool(current) and all(
         0 < parse_number(before) - parse_number(now) <= _MAX_MTU_DIP_BYTES and (peer, link, now, before) in later
         for peer, link, before, now in current
