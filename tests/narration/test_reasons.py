@@ -50,7 +50,7 @@ def test_age_of_lock_is_given_if_it_differs_from_the_downtime() -> None:
 def test_frozen_guest_of_a_node_that_is_back_waits_for_a_master() -> None:
     headline = read(simulate(200, do.ShutDownNode(at=seconds(20), node=2, reboot=True), nodes=2), 200)
     assert "To start VM 110, A must wait" in headline
-    assert "To start VM 120, HA needs a master" in headline and "expired. To start VM 110" in headline
+    assert "To start VM 120, HA needs a master" in headline and "expired yet. To start VM 110" in headline
 
 
 def test_disconnected_pmxcfs_is_not_said_to_synchronize() -> None:

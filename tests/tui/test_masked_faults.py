@@ -572,7 +572,7 @@ def test_a_pending_reset_outranks_a_random_packet_loss() -> None:
 def test_a_node_that_starts_without_quorum_names_the_missing_nodes() -> None:
     faults = "power_loss node=1 at=5s", "power_loss node=2 at=6s", "restart node=2 at=7s"
     explanation = explain_last(simulate(10, *faults, nodes=2, ha=False), "quorum_changed")
-    assert "with A missing" in explanation
+    assert "while A can't be reached" in explanation
     assert "cut the power to A" in explanation
 
 

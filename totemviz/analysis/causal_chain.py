@@ -522,7 +522,7 @@ def _describe_missing_votes(before: ev.Body, nodeid: int, verdict: QuorumChanged
     missing = state.nodes.keys() - verdict.members
     if isinstance(before, (*EXIT_EVENTS, ev.ProcessBlocked)):
         names = format_nodes(state, sorted(missing))
-        return f"corosync has started on {format_node(state, nodeid)}, but can't reach {names}, so "
+        return f"corosync has started on {format_node(state, nodeid)} while {names} can't be reached, and "
     already_missing = isinstance(before, totem.MembershipInstalled) and missing.difference(before.left)
     if already_missing and state.qdevice is None:  # With a QDevice, the step itself lists the missing votes.
         return f"with {format_nodes(state, sorted(missing))} missing, "

@@ -237,4 +237,4 @@ def test_the_line_for_hidden_steps_has_the_time_that_the_next_delay_refers_to(pi
 async def test_comparison_says_which_card_the_simulation_lacks():
     async with drive(TotemvizApp(find_recording("recovery").open_session())) as user:
         await user.press("c")
-        assert "It also recovers the write" in user.text
+        assert "The simulation also recovers the write" in user.text
