@@ -156,7 +156,7 @@ MUTATIONS = {
         lambda patch: patch.setattr(guest_recovery, "find_master", lambda _: None),
         make_run(20, (5, "Cut the power to {node}", 3)),
         ha_sentences.check_ha_sentences_are_true,
-        "lock hasn't expired” is false",
+        "lock hasn't expired yet” is false",
     ),
     "a label is unknown": (
         lambda patch: change_result(patch, HostLabels, "label_cpg", lambda label: label._replace(kind="new")),
