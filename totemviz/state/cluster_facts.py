@@ -250,7 +250,7 @@ def is_unlinked_by_stall(state: ClusterState, node: NodeSnapshot, now_ns: int) -
     return state.is_from_logs and ev.STALLED in (node.get_silence(now_ns), node.get_silence(now_ns - RECONNECT_NS))
 
 
-def has_opposite_link_reports(state: ClusterState, nodeid: int) -> bool:
+def has_one_sided_link_reports(state: ClusterState, nodeid: int) -> bool:
     """Return whether one link failure was logged only by this member, and another only by one of its peers.
 
     Packet loss can cause this. The two reports don't prove an isolation, because one end of each link hasn't reported
@@ -446,7 +446,7 @@ class _Network:
                 named = () if self._affects_all_peers(faults, nodeid) and not spares_qdevice else peers
                 return Fact(status, named, amount=amount, is_maximum=is_maximum)
         if peers := self._find_own_faults(self._reports, nodeid):
-            if has_opposite_link_reports(self._state, nodeid):
+            if has_one_sided_link_reports(self._state, nodeid):
                 peers = tuple(peer for peer in peers if (nodeid, peer) in self._state.cut_links) or peers
             return self._describe_reports(nodeid, peers)
         if peers := tuple(sorted({*self._cuts[nodeid], *self._reports[nodeid]})):
@@ -505,7 +505,7 @@ class _Network:
         if faults is self._reports and self._state.is_simulated and count > 1:
             # Reports about peers that have stopped or are still connecting are left out.
             return all(self._is_connecting(nodeid, peer) for peer in self._find_running_peers(nodeid) - peers.keys())
-        if count > 1 and has_opposite_link_reports(self._state, nodeid):
+        if count > 1 and has_one_sided_link_reports(self._state, nodeid):
             return False
         is_all = nodeid != ev.WORLD and count > 0 and count >= len(nodes) - (nodeid in nodes)
         if self._state.is_from_logs and count > 1:  # Reports about stopped or starting peers are left out.

@@ -52,7 +52,7 @@ from totemviz.diagnosis.incident.timeline_network import (
     add_link_failure,
     add_nic_failures,
     add_packet_loss,
-    add_stop_of_peer,
+    add_peer_shutdown,
     add_unreachable_node,
 )
 from totemviz.diagnosis.incident.timeline_recoveries import add_recoveries
@@ -209,7 +209,7 @@ def _add_hung_tasks(episodes: EpisodeBuilder, finding: Finding) -> None:
 def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
     host = episodes.history.find_host(finding.evidence[0].node)
     if host is None or not any(entry is finding.evidence[0] for entry in host.stops):
-        add_stop_of_peer(episodes, finding)
+        add_peer_shutdown(episodes, finding)
         return
     node, stops = episodes.events.node_ids[host.name], sorted(finding.evidence, key=episodes.events.locate)
     card = episodes.create_cards(replace(finding, nodes=(host.name,)), stops[0])[0]

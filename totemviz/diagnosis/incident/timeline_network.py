@@ -94,7 +94,7 @@ def add_flapping_link(episodes: EpisodeBuilder, finding: Finding) -> None:
         episodes.add_card(finding, replace(finding, evidence=later))
 
 
-def add_stop_of_peer(episodes: EpisodeBuilder, finding: Finding) -> None:
+def add_peer_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
     """Add the clean stop of a node that has no log. If the membership formed late, use the link failure's time."""
     events = episodes.events
     time_ns, position = min(map(events.locate, finding.evidence))

@@ -11,7 +11,7 @@ from operator import attrgetter
 from totemviz.narration.formatting import format_count, format_duration, format_node, format_nodes, format_seqs
 from totemviz.narration.message_text import label_message
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_facts import has_opposite_link_reports, is_unlinked_by_stall
+from totemviz.state.cluster_facts import has_one_sided_link_reports, is_unlinked_by_stall
 from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import MulticastProgress
 from totemviz.state.node import REMOVED, NodeSnapshot
@@ -199,7 +199,7 @@ class NetworkLabels:
         def count_problems(end: int) -> tuple[bool, bool, int]:
             node = nodes[end]
             is_absent = node.state == "SILENT" or node.state_text == REMOVED or bool(node.get_silence(self._now_ns))
-            link_count = 1 if has_opposite_link_reports(self._state, end) else sum(end in pair for pair in pairs)
+            link_count = 1 if has_one_sided_link_reports(self._state, end) else sum(end in pair for pair in pairs)
             return bool(node.failed_nics), is_absent, link_count
 
         # knet has no link to a corosync that isn't running, however good the network is.
@@ -212,8 +212,8 @@ class NetworkLabels:
         ends = [pair for pair in ends if any(nodes[end].state_text != REMOVED for end in pair)] or ends
         own = [pair for pair in ends if max(pair, key=count_problems) == nodeid]
         # If a label omitted a peer, the link to that peer would seem to work.
-        names_all = own and self._state.is_from_logs and not has_opposite_link_reports(self._state, nodeid)
-        return sorted({sum(pair) - nodeid for pair in (ends if names_all else own)})
+        should_list_all_peers = own and self._state.is_from_logs and not has_one_sided_link_reports(self._state, nodeid)
+        return sorted({sum(pair) - nodeid for pair in (ends if should_list_all_peers else own)})
 
     def _find_impaired_links(self, nodeid: int, field: str, minimum: float) -> list[ev.LinkChanged]:
         """Return the links that are labeled at a node, because their `field` is at least `minimum`.
