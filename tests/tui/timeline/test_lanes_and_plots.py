@@ -12,7 +12,7 @@ from tests.analysis.histories import list_arrows, run_demo, simulate
 from tests.interop.qdevice_recorder import build_conf
 from tests.sim.runs import seconds
 from tests.tui.timeline.situations import HA, show
-from tests.tui.timeline.test_pictures import get_text
+from tests.tui.timeline.test_pictures import get_text, get_tints
 from totemviz.analysis.history import History
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.analysis.history.state_lanes import Lane, LaneSeverity
@@ -43,6 +43,13 @@ def test_a_wait_above_the_timeout_without_a_timeout_is_explained():
     history = simulate(20, *merge, do.CutPower(at=seconds(10.5), node=2))
     assert not history.data.token_losses.get_count(seconds(10), seconds(20))
     assert re.search("token wait .*█no token while a membership forms█", draw(history, 200))
+
+
+def test_the_token_is_not_drawn_as_late_before_the_fault():
+    canvas = draw_timeline(show(simulate(9, do.CutLinks(at=START, nodes=(1,)))), 200, 54).canvas
+    fault_x = next(spot.region.x for spot in canvas.hotspots if spot.time_ns == START and spot.region.height == 1)
+    late_xs = [row.index("T") for row in get_tints(canvas).splitlines()[20:] if "T" in row]
+    assert min(late_xs) >= fault_x
 
 
 def test_a_steady_cycle_of_token_timeouts_has_one_card_and_every_timeout_in_the_plot():

@@ -72,8 +72,8 @@ MESSAGES = Plot("messages", "messages", "multicast", Tone.DATA, lambda c: c.mess
 def choose_plots(surface: RunCanvas, steps: Sequence[IncidentStep]) -> list[Plot]:
     """Return the plots that are worth showing for the visible period of a run, with the most important one first.
 
-    For example, the fsync latency is included if it was high. `steps` has the steps of the visible incident. If it
-    is empty, the plots of normal activity are added. The token plot is never in the result.
+    For example, the fsync latency is included if it was high. `steps` has the steps of the visible incident. If no
+    run has any, the plots of normal activity are added. The token plot is never in the result.
     """
 
     def measure(plot: Plot) -> float:
@@ -90,7 +90,7 @@ def choose_plots(surface: RunCanvas, steps: Sequence[IncidentStep]) -> list[Plot
     # In an explanation, a peak would seem to be an effect of the few steps that are shown.
     if measure(QUEUE) >= LONG_QUEUE and surface.scene.explanation is None:
         plots.append(QUEUE)
-    if not steps:
+    if not any(surface.scene.steps):  # In only one of two runs, these plots would look like a difference.
         plots += [plot for plot in (WRITES, MESSAGES) if plot not in plots and measure(plot)]
     return plots
 
@@ -356,29 +356,29 @@ class TokenPlot:
         )
 
     def _judge_waits(self) -> list[_Wait]:
-        data, verdicts, late_since_ns = self._surface.data, [], math.inf
+        data, verdicts = self._surface.data, []
         membership = data.lanes.get(MEMBERSHIP_KEY) or Lane()
+        is_log = data.source is TimelineSource.LOG
         can_time_out = data.is_simulation and "token_timeout" not in data.facts.state.missing_rules
-        # Go backward, so that a wait that turns out to be late is marked from its beginning.
-        for wait_ns, (start_ns, end_ns) in zip(self._waits_ns[::-1], self._columns[::-1], strict=True):
+        for wait_ns, (start_ns, end_ns) in zip(self._waits_ns, self._columns, strict=True):
             # A wait can begin before a reload and end after it.
             times_ns = end_ns - 1, start_ns - wait_ns, end_ns - 1 - wait_ns
-            if wait_ns > max(map(self._get_normal_wait_ns, times_ns)):
-                late_since_ns = min(late_since_ns, end_ns - wait_ns)
+            # A log shows only waits that turn out to be late.
+            is_late = wait_ns > (0 if is_log else max(map(self._get_normal_wait_ns, times_ns)))
             timeouts_ns = [*map(self._get_timeout_ns, times_ns)]
             # A node that has a longer timeout than the others, or had one when its timer started, is only waiting.
             is_overdue = wait_ns >= max(timeouts_ns) and not any(map(data.do_token_timeouts_differ, times_ns))
             # A recording can show that a membership forms without showing whose token timed out.
             can_be_forming = data.source is TimelineSource.CAPTURE or (is_overdue and not data.is_simulation)
             fact = membership.get_state(start_ns).fact if can_be_forming else None
-            is_forming = fact is not None and fact.status is Status.FORMING and wait_ns and end_ns > late_since_ns
+            is_forming = fact is not None and fact.status is Status.FORMING and is_late
             if wait_ns >= min(timeouts_ns) and data.token_timeouts.get_count(start_ns - wait_ns, end_ns):
                 verdicts.append(_Wait.TIMED_OUT)
             elif is_forming or (can_time_out and is_overdue and _has_problem(membership, start_ns, end_ns)):
                 verdicts.append(_Wait.FORMING)  # A node in the gather state has no token and no token timer.
             else:
-                verdicts.append(_Wait.LATE if wait_ns and end_ns > late_since_ns else _Wait.NORMAL)
-        return verdicts[::-1]
+                verdicts.append(_Wait.LATE if is_late else _Wait.NORMAL)
+        return verdicts
 
     def _label_peak(self, verdicts: list[_Wait]) -> range:
         """Write the longest wait if it is abnormal, and return the columns of that text if it is near the bottom."""
