@@ -16,6 +16,7 @@ from tests.tui.timeline.situations import HA, SITUATIONS, get_scene, read_files,
 from tests.tui.timeline.test_pictures import get_text, get_tints
 from totemviz.analysis.causal_chain import explain_event
 from totemviz.analysis.history import History
+from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.session.disk_comparison import DiskTrial
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
@@ -24,6 +25,7 @@ from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.views.timeline.card_layout import StepCard, arrange_key
 from totemviz.tui.views.timeline.scene import EventExplanation, TimedTextLine, TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import SignedDuration
@@ -274,6 +276,32 @@ def test_the_key_has_the_text_of_each_folded_card():
     for number, step in enumerate(scene.steps[0], 1):
         words = " ".join(scene.runs[0].history.describe(step))
         assert str(number) in opened or re.search(f" {number} (node )?{words}", key)
+
+
+@pytest.mark.slow
+def test_a_lane_is_not_shared_if_it_recovers_in_only_one_run():
+    outage = do.StopClusterServices(at=seconds(3), node=2), do.StartNode(at=seconds(10), node=2)
+    text = get_text(draw_timeline(show(run_demo(6, 20), simulate(20, *outage, seed=7)), 120, 34).canvas)
+    assert re.search(r"pmxcfs .*not connected(.*\n)+ +pmxcfs .*stopped.* running ─", text)
+
+
+@pytest.mark.slow
+def test_a_healthy_run_leaves_room_for_the_outage_that_it_is_compared_with():
+    scene = show(run_demo(1, 90), get_scene("healthy").runs[0].history)
+    assert re.search("VM 130 .* down", get_text(draw_timeline(scene, 120, 28).canvas))
+    assert "write time" not in get_text(draw_timeline(scene, 120, 54).canvas)
+
+
+def test_a_short_key_prefers_a_fencing_and_the_end_of_an_open_problem():
+    def make_card(step: IncidentStep) -> StepCard:
+        return StepCard(step, "1", "C", step.kind.ljust(20), "", is_ahead=False, is_selected=False, width=2)
+
+    removal = IncidentStep("removed", 0)
+    others = IncidentStep("heal", 1, is_ineffective=True), IncidentStep("token_timeout", 2)
+    wanted = [IncidentStep("fenced", 3), IncidentStep("rejoined", 4, ends=removal)]
+    folded = [*map(make_card, (*others, *wanted))]
+    (row,) = arrange_key([make_card(removal), replace(folded[0], folded=folded)], 60, 1)
+    assert [entry.step for entry in row] == wanted
 
 
 def test_each_number_in_a_lane_has_its_text_on_the_screen():

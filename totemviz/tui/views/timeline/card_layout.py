@@ -74,6 +74,7 @@ class StepCard:
         is_selected: Whether the cursor is on the step.
         width: The number of columns.
         x: The canvas column of the left edge.
+        rank: The card's position in the order of importance, if not all cards fit. 0 is the most important.
         is_gray: Whether both runs of a comparison share the step, or it is a recovery that didn't last.
         is_uncertain: Whether the step's causes are only likely.
         cause_label: The words in front of the numbers of `named_causes`.
@@ -91,6 +92,7 @@ class StepCard:
     is_selected: bool
     width: int
     x: int = 0
+    rank: int = 0
     is_gray: bool = False
     is_uncertain: bool = False
     cause_label: str = "due to"
@@ -158,7 +160,8 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
         outcomes = (card for card in others if card.step.type.is_outcome)
         opened = set(essential[:1])
         merges = surface.scene.is_compact or not lay_out({*essential, *outcomes}, NARROW_GAP, merges=False)[2]
-        for card in (*essential, *others):
+        for rank, card in enumerate((*essential, *others)):
+            card.rank = rank
             if card in others and card.step.is_recovery and worst and opened.isdisjoint(worst):
                 continue  # The incident would seem to have ended well.
             # Without the card for its recovery, a brief loss of quorum would appear to last.
@@ -185,25 +188,35 @@ def arrange_key(cards: list[StepCard], width: int, max_rows: int) -> list[list[S
     """Return the rows of the key, which lists the texts of the folded `cards` in at most `width` columns.
 
     Each entry has its column in `x`. If the entries need more than `max_rows` rows, the least important are left out.
-    The user's actions are left out last, because they are the causes of the other steps. Next come the causes that a
-    card names by their numbers.
+    The worst outcomes and the user's actions are left out last. Next come the causes that a card names by their
+    numbers, and the steps without which the problem on an open card would seem to last. The rest follow their `rank`.
     """
     entries = [replace(part) for card in cards for part in card.folded]
     needed = {cause.step for card in cards for cause in card.named_causes}
     needed.update(entry.step for entry in entries if entry.step.kind == "command_failed")
-    while True:
-        rows: list[list[StepCard]] = []
-        x = width
-        for entry in entries:
-            entry.width = cell_len(f"{entry.badge} {entry.subject} {entry.verb}")
-            if x + entry.width >= width:
-                rows.append([])
-                x = 1
-            rows[-1].append(entry)
-            entry.x, x = x, x + entry.width + WIDE_GAP
-        if len(rows) <= max_rows:
-            return rows
-        entries.remove(min(entries, key=lambda entry: (entry.is_action, entry.step in needed, entry.step.type.weight)))
+    opened = {card.step for card in cards if not card.folded}
+    needed.update(entry.step for entry in entries if entry.step.ends in opened)
+    actions = (entry for entry in entries if entry.is_action and not entry.step.is_ineffective)
+    vital = {*_list_worst_outcomes(entries), *actions}
+    chosen: list[StepCard] = []
+    for entry in sorted(entries, key=lambda entry: (entry not in vital, entry.step not in needed, entry.rank)):
+        entry.width = cell_len(f"{entry.badge} {entry.subject} {entry.verb}")
+        if len(_wrap_key([*chosen, entry], width)) <= max_rows:
+            chosen.append(entry)
+    return _wrap_key(chosen, width)
+
+
+def _wrap_key(entries: list[StepCard], width: int) -> list[list[StepCard]]:
+    """Put the entries of a key into rows in chronological order, and set their columns."""
+    rows: list[list[StepCard]] = []
+    x = width
+    for entry in sorted(entries, key=lambda entry: entry.step.order):
+        if x + entry.width >= width:
+            rows.append([])
+            x = 1
+        rows[-1].append(entry)
+        entry.x, x = x, x + entry.width + WIDE_GAP
+    return rows
 
 
 def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCard], list[StepCard]]:

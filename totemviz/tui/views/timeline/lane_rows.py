@@ -203,7 +203,7 @@ class LaneRows:
         absences = (step for step in data.chain.steps if step.kind in kinds)
         since_ns = data.added_ns | {node: step.time_ns for step in absences for node in step.nodes}
         self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, since_ns, logged)
-        if logged and (not any(group.shapes for group in self._node_groups) or _has_only_gaps(rows, logged)):
+        if logged and (self.is_calm or _has_only_gaps(rows, logged)):
             # A shared row would hide either that one node has become unknown, or that the other nodes haven't.
             rows = {key: LaneRow([key], sample_lane(data.lanes[key], edges_ns), key.component) for key in rows}
             gaps = {node: _list_gaps(rows.get(FactKey(node, Component.COROSYNC))) for node in data.names}
@@ -212,6 +212,11 @@ class LaneRows:
             cohorts = {node: (joins.get(node), gaps[node], node in logged) for node in data.names}
             self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, cohorts)
         self._guest_groups = _group_owners([*guests], (Component.GUEST,), rows, {})
+
+    @property
+    def is_calm(self) -> bool:
+        """Whether no node has a problem in these columns."""
+        return not any(group.shapes for group in self._node_groups)
 
     def put_threatened_first(self) -> None:
         """Move the nodes that are about to be fenced to the top, where they stay visible if not all rows fit.
@@ -228,7 +233,7 @@ class LaneRows:
         """Return the lanes that have a problem, and whose rows look the same in another run."""
         theirs = {frozenset(row.keys): row for row in other._list_all_rows()}
         pairs = ((row, theirs.get(frozenset(row.keys))) for row in self._list_all_rows() if row.has_problem)
-        return {key for row, twin in pairs if twin is not None and _have_same_problems(row, twin) for key in row.keys}
+        return {key for row, twin in pairs if twin is not None and _can_stand_for(row, twin) for key in row.keys}
 
     def _list_all_rows(self) -> list[LaneRow]:
         rows = [row for group in (*self._node_groups, *self._guest_groups) for row in group.rows.values()]
@@ -244,7 +249,7 @@ class LaneRows:
                 row is always added.
             is_shown: A function that says whether a row belongs in the panel.
         """
-        is_calm = not any(group.shapes for group in self._node_groups)
+        is_calm = self.is_calm
         result: list[LaneRow] = []
         healthy: list[int] = []
         for group in self._node_groups:
@@ -538,8 +543,10 @@ def _get_shape(row: LaneRow, *, is_exact: bool = True) -> _Shape:
     return [_Stretch(problem, first.start, first.since_ns) for problem, first in firsts]
 
 
-def _have_same_problems(row: LaneRow, other: LaneRow) -> bool:
-    return _are_alike(_get_shape(row, is_exact=False), _get_shape(other, is_exact=False))
+def _can_stand_for(row: LaneRow, other: LaneRow) -> bool:
+    """Return whether a row is also true of another run, including the states between and after its problems."""
+    ours, theirs = ([span.state.fact for span in each.spans if span.state.is_line] for each in (row, other))
+    return ours == theirs and _are_alike(_get_shape(row, is_exact=False), _get_shape(other, is_exact=False))
 
 
 def _are_alike(one: _Shape, other: _Shape, countdown_slack_ns: int = 0) -> bool:

@@ -108,8 +108,11 @@ class PanelRenderer:
         """Return the rows above the plots and the rows below them."""
         key = detail.show_context, detail.show_healthy, detail.show_guests, detail.show_cluster
         if key not in self._row_cache:
+            # In a comparison, the lanes of a healthy run must not displace what went wrong in the other run.
+            is_filler = self.rows.is_calm and len(self.surface.scene.runs) > 1 and not detail.show_healthy
+            show_context = detail.show_context and not is_filler
             above = self.rows.list_node_rows(
-                show_context=detail.show_context, show_healthy=detail.show_healthy, is_shown=self._is_shown
+                show_context=show_context, show_healthy=detail.show_healthy, is_shown=self._is_shown
             )
             below = self.rows.list_cluster_rows(show_guests=detail.show_guests, show_healthy=detail.show_cluster)
             self._row_cache[key] = above, list(filter(self._is_shown, below))
