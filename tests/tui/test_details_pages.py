@@ -161,6 +161,7 @@ def test_a_difference_at_the_end_of_a_long_file_is_visible():
     page.selected_path = "long"
     lines = page._draw_content(session.cursor.state.files.get_tree(1), old, 10)
     assert [line[-1][0] for line in lines[1:]] == ["⋮ from line 29", "same", "same", "old", "new"]
+    assert lines[0][0][0].startswith(f"− other node (v{old['long'].version}), + this node")
     session.intervene(do.WriteFile(node=1, path="long", content="same\n" * 30 + "old"))
     session.advance(at(1))
     assert page._draw_content(session.cursor.state.files.get_tree(1), old, 10)[1][-1][0] == "same"

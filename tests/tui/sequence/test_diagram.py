@@ -403,6 +403,11 @@ def test_a_resync_announces_the_watched_value():
     assert "has memory: 2048" in texts[texts.index("▲ start C again") :]
 
 
+def test_a_failed_write_has_its_error():
+    writes = do.WriteFile(at=at(3), node=1), do.WriteFile(at=at(3.5), node=2)
+    assert "✕ write fails: File exists" in list_texts(simulate(4, *writes))
+
+
 def test_a_refused_command_does_not_seem_to_work():
     assert "✕ pvecm expected 1 fails" in list_texts(simulate(4, do.SetExpectedVotes(at=at(3), node=1, votes=1)))
 

@@ -176,7 +176,8 @@ def _draw_diff(local: TreeEntry | None, remote: TreeEntry | None) -> list[Line]:
     """Draw a line diff of two entries, with `+` for lines only in `local` and `−` for those in `remote`."""
     lines: list[Line] = []
     if local is not None and remote is not None:
-        lines.append([(f"version {local.version} on this node, {remote.version} on the other node", Tone.DIM)])
+        sides = f"{ONLY_ON_PEER} other node (v{remote.version}), {ONLY_LOCAL} this node (v{local.version})"
+        lines.append([(sides, Tone.DIM)])
     old, new = _decode_lines(remote), _decode_lines(local)
     if max(len(old), len(new)) > MAX_COMPARED_LINES:
         lines.append([(f"Only the first {MAX_COMPARED_LINES} lines are compared.", Tone.DIM)])

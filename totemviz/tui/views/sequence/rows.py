@@ -23,6 +23,7 @@ from totemviz.narration.formatting import (
 from totemviz.narration.message_text import label_message
 from totemviz.narration.watched_value_text import format_value
 from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.kept_copies import find_message_at_stake
 from totemviz.state.multicasts import NO_ARU
@@ -457,8 +458,10 @@ def _label_pmxcfs_mode(state: ClusterState, event: ev.Event) -> Span | None:
 def _label_finished_write(body: ev.WriteFinished) -> Span | None:
     if body.write <= 0:  # The HA services write all the time.
         return None
-    if body.result is None or body.result < 0:
-        return f"✕ the write {'is aborted' if body.result is None else 'fails'}", Tone.PROBLEM
+    if body.result is None:
+        return "✕ the write is aborted", Tone.PROBLEM
+    if body.result < 0:
+        return f"✕ write fails: {strerror(body.result)}", Tone.PROBLEM
     return f"✓ OK after {format_duration(body.took_ns)}", Tone.SUCCESS
 
 
