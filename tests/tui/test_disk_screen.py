@@ -76,6 +76,7 @@ def judge(comparison: DiskComparison, result: TrialResult) -> tuple[str, str]:
         ("400", HEALTHY, "good enough as a system disk.", "writes to /etc/pve take up to 34 ms."),
         ("400", TrialResult(TrialOutcome.SLOW_WRITES, 4 * SECOND), "usable", "blocked for up to 4 s."),
         ("40.5", TrialResult(TrialOutcome.SLOW_WRITES, 4 * SECOND), "a poor", "doesn't measure the write speed"),
+        ("40.5", TrialResult(TrialOutcome.SLOW_WRITES, 4 * SECOND), "a poor", "Only the fsync rate is used"),
         ("400", TrialResult(TrialOutcome.WATCHDOG_WARNING, 2 * SECOND), "not good", "almost fenced in 1 of 3 runs."),
         ("400", TrialResult(TrialOutcome.NODE_FENCED, 68 * SECOND), "not good", "blocked for more than 60 s,"),
         ("2128.05", HEALTHY, "good enough as a system disk if it really flushes", "flushes are being skipped"),

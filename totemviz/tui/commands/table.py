@@ -213,7 +213,7 @@ COMMANDS = (
             "whatif",
             "What if",
             format_action(SimulatorActions.action_what_if),
-            description="Run again without the fault that caused this event",
+            description="Run again without the action that caused this event",
         ),
         Command(
             "branches",
