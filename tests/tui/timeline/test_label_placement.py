@@ -7,11 +7,13 @@ from dataclasses import replace
 from types import SimpleNamespace
 from typing import cast
 
+import pytest
+
 from tests.analysis.histories import index_world, simulate
 from tests.oracle.checks.lanes import find_misleading_labels
 from tests.sim.runs import seconds
 from tests.tui.test_combined_faults import simulate as simulate_faults
-from tests.tui.timeline.situations import HA, show
+from tests.tui.timeline.situations import HA, get_scene, show
 from tests.tui.timeline.test_lanes_and_plots import get_lane
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
@@ -93,3 +95,8 @@ def test_a_label_beside_several_short_bars_describes_the_widest_one() -> None:
     )
     scene = show(index_world(simulate_faults(170, *faults, nodes=4, seed=77).world), can_grow=True)
     assert "◂ without B, then all 4 nodes" in draw_lane(scene, "membership")
+
+
+@pytest.mark.slow
+def test_the_label_of_a_late_recovery_stays_off_the_outage() -> None:
+    assert "6─now: quorate" in get_text(draw_timeline(get_scene("capture"), 100, 30).canvas)

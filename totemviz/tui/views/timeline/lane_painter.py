@@ -258,7 +258,7 @@ class LanePainter:
         return label.span.state.is_line and any(map(self._surface.data.facts.is_interrupted, keys))
 
     def _label_after_end(self, label: _Label) -> bool:
-        """Draw the label of a lane's last state in the columns after the end of the run, and return whether it fits."""
+        """Draw the label of a lane's last state, using the columns after the run's end. Return whether it fits."""
         surface, span = self._surface, label.span
         if self._is_interrupted(label):
             return False
@@ -268,6 +268,10 @@ class LanePainter:
             room = surface.find_room(label.y, span.end, surface.axis.width)
             width = len(room) if room.start <= span.end + _MAX_ARROW_GAP else 0
             text = choose_label((f"◂ {choice}" for choice in label.choices[-2:]), width)
+        # In a recording, the label would otherwise be drawn on the problem that has ended.
+        if not text and span.state.is_line and not surface.data.is_simulation:
+            room = surface.find_room(label.y, span.start + 1, surface.axis.width)
+            text = choose_label(self._list_latest_labels(label), len(room))
         surface.put(room.start, label.y, text, label.color)
         return bool(text)
 
