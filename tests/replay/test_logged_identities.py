@@ -348,3 +348,21 @@ FORMED = TOTEM + "A new membership ({}) was formed. Members {}"
 )
 def test_short_excerpt_keeps_the_host_and_its_peer_apart(tmp_path: Path, lines: list[str], names: list[str]) -> None:
     assert list_names(open_lines(tmp_path, *(f"00 oak1 {line}" for line in lines))) == names
+
+
+@pytest.mark.parametrize(
+    ("line", "names"),
+    [
+        (f"{KNET}link: host: 3 link: 0 is down", ["oak", "fir", "node 3"]),
+        ("pmxcfs[22]: [dcdb] notice: synced members: 1/11, 2/22", ["oak", "fir", "node 3"]),
+        ("corosync[5]: [SERV  ] Unloading all Corosync service engines.", ["oak", "node 2", "fir"]),
+    ],
+)
+def test_host_without_a_logged_membership_is_drawn_once(tmp_path: Path, line: str, names: list[str]) -> None:
+    timeline = open_lines(
+        tmp_path,
+        f"05 fir {line}",
+        f"05 oak {TOTEM}A new membership (1.9) was formed. Members left: 3",
+        f"05 oak {QUORUM}Members[2]: 1 2",
+    )
+    assert list_names(timeline) == names

@@ -88,10 +88,18 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
     numbers = _find_id_in_status(history, list(hosts)) | numbers
     for name, node in _iter_healthy_pairs(history, candidates):
         assign(name, node)
+    assign_by_elimination([host.name for host in history.hosts if _is_healthy_member(history, host, unnamed)])
     numbers |= {f"node {node}": int(node) for node in unnamed}
     for name in sorted(hosts, key=lambda name: (suffixes.get(name, 0), name)):
         numbers.setdefault(name, max(numbers.values(), default=0) + 1)
     return numbers
+
+
+def _is_healthy_member(history: LogHistory, host: HostLog, unnamed: list[str]) -> bool:
+    """Return whether a host took part in a membership, and can only be a listed member that never failed."""
+    listed = {node for peer in history.hosts for ring in peer.rings for node in ring.members or ()}
+    is_member = host.select(*catalog.TOKEN_LATE, *catalog.TOKEN_LOST, *catalog.LINK_DOWN, *catalog.PMXCFS_MEMBERS)
+    return bool(is_member) and {*_list_possible_ids(host, unnamed)} <= listed - _find_failed_ids(history)
 
 
 def estimate_node_count(history: LogHistory) -> int:
@@ -207,6 +215,9 @@ def _iter_coinciding_failures(history: LogHistory) -> Iterator[tuple[str, str]]:
             others = links.find_within(own.time_ns, _LINK_DETECTION_S, _LINK_DETECTION_S)
             yield from ((host.name, other.values[0]) for other in others if other.node != host.name)
     rings = TimeIndexedList(ring for host in history.hosts for ring in host.rings)
+    for stop in islice(history.iter_entries(*catalog.UNLOADING, *catalog.EXITS_NORMALLY), _MAX_COMPARED_FAILURES):
+        leaves = (ring for ring in rings.find_within(stop.time_ns, 1, _LINK_DETECTION_S) if not ring.unannounced)
+        yield from ((stop.node, node) for ring in leaves for node in sorted(ring.gone))
     # Fencing ends minutes after the failure, when another node might just have left.
     detections = (entry for entry in _iter_ha_failures(history) if entry.values[1] != "fence")
     for entry in islice(detections, _MAX_COMPARED_FAILURES):

@@ -235,7 +235,7 @@ def _infer_local_id(host: HostLog) -> str:
     for stop in (candidate for candidate in host.stops if candidate.text.startswith("Stopping corosync")):
         if requests := host.select(*catalog.SHUT_DOWN_BY_ADMIN).find_within(stop.time_ns, 0, 2):
             return requests[0].values[0]
-    for entry in host.iter_entries(*catalog.PMXCFS_MEMBERS):
+    for entry in host.iter_entries(*catalog.PMXCFS_MEMBERS, *catalog.SYNCED_MEMBERS):
         for member in entry.values[0].split(", "):
             node, _, pid = member.partition("/")
             if entry.process == PMXCFS and pid == str(entry.pid) and entry.pid:
