@@ -419,6 +419,10 @@ class _Network:
         is_doubtful |= isinstance(delay, ev.NodeSilent) and (delay.silence_kind, delay.until_ns) == ("lost", ev.UNKNOWN)
         if not state.is_from_logs and (is_doubtful or node.members == (nodeid,) or node.state in ("GATHER", "DOWN")):
             return UNKNOWN_FACT  # A capture shows a failed link late, or never if its own port is down.
+        if is_shown and state.is_from_logs and (node.are_members_assumed or not node.members):
+            # Without a list of members, the node can have peers that no line mentions.
+            peers = tuple(sorted(reported - {*fact.nodes}))
+            return Fact(Status.REACHABLE, peers) if peers else UNKNOWN_FACT
         return fact if is_shown else self._read_reachability(node)
 
     def _has_late_pongs(self, nodeid: int) -> bool:
