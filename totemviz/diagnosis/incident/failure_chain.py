@@ -142,6 +142,7 @@ def _select_effects(diagnosis: Diagnosis, cause: list[Finding], failures: list[F
     lost = (each for each in lost if each in decisive or not named & resolve(each.nodes))
     splits = (each for each in chain(*groups[2:]) if each.kind == "split" and each.case in _CERTAIN_PARTITIONS)
     separate = _group_by_kind([*lost, *(each for each in splits if not diagnosis.graph.find_causes(each))])
+    separate += _group_by_kind(_find_earlier_qdevice_losses(diagnosis, chain(*groups[2:]), failures))
     kinds = {each.kind for each in cause}  # A second node can be fenced for a fault of its own.
     fencings = (each for each in failures if each.kind == "fenced_by_watchdog")
     roots = dict.fromkeys(diagnosis.graph.trace_causes(each)[0] for each in fencings)
@@ -153,6 +154,15 @@ def _select_effects(diagnosis: Diagnosis, cause: list[Finding], failures: list[F
     if is_unsteady or any(each.kind in (*INTERRUPTIONS, "no_stable_ring") for each in failures):
         separate += _group_by_kind(flaps)  # Otherwise, several brief outages would seem to be one long outage.
     return [*groups[:2], *separate, *(group for group in groups[2:] if group[0].kind == "quorum_lost")]
+
+
+def _find_earlier_qdevice_losses(
+    diagnosis: Diagnosis, omitted: Iterable[Finding], failures: list[Finding]
+) -> list[Finding]:
+    """Return the losses of the QDevice that came well before a loss of quorum, which its vote might have prevented."""
+    lost_ns = min((each.time_ns for each in failures if each.kind == "quorum_lost"), default=NO_TIME)
+    losses = (each for each in omitted if each.kind == "qdevice_unreachable" and not diagnosis.graph.find_causes(each))
+    return [each for each in losses if each.time_ns < lost_ns - REACTION_S * SECOND]
 
 
 def _have_flapped_during(flaps: list[Finding], failures: list[Finding]) -> bool:

@@ -60,7 +60,7 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
     """Add the start and the end of each guest outage if no line states them, at the times that the report uses."""
     events = episodes.events
     boots = sorted((draft for draft in events.drafts if isinstance(draft.body, ev.NodeBooted)), key=BY_ORDER)
-    recoveries = sorted((each for each in events.drafts if getattr(each.body, "new", "") == "recovery"), key=BY_ORDER)
+    recoveries = sorted((each for each in events.drafts if _ends_fencing(each.body)), key=BY_ORDER)
     for outage in find_guest_outages(episodes.history):
         node = events.find_node_id(outage.original_node)
         stops = events.find_stated(outage.evidence, ev.GuestStopped)
@@ -94,6 +94,13 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
             start.cause = _find_cause_of_restart(events, outage, start, boots)
 
 
+def _ends_fencing(body: ev.Body) -> bool:
+    """Return whether HA considers a node fenced, or begins to recover a guest."""
+    return isinstance(body, ev.HaStateChanged) and (
+        body.new == "recovery" or (body.old, body.new) == ("fence", "unknown")
+    )
+
+
 def _add_assignment(events: LogEvents, outage: GuestOutage) -> list[DraftEvent]:
     """End an outage whose end only the HA master has logged. Return the inferred start, if its node is known."""
     if outage.until_ns == NO_TIME:
@@ -123,7 +130,7 @@ def _link_recoveries(
     times_ns = [episodes.events.locate(entry)[0] for entry in outage.evidence]
     path = f"priv/lock/ha_agent_{outage.original_node}_lock"
     for change in select_draft_events_between(recoveries, min(times_ns) - SECOND, max(times_ns)):
-        if isinstance(change.body, ev.HaStateChanged) and change.body.name == outage.guest:
+        if isinstance(change.body, ev.HaStateChanged) and change.body.name in (outage.guest, outage.original_node):
             takeovers = select_draft_events_between(episodes.by_kind["node_fenced"], outage.since_ns, change.time_ns)
             locks = [each for each in takeovers if isinstance(each.body, LockExpired) and each.body.path == path]
             change.cause = locks[-1] if locks else change.cause or onset
