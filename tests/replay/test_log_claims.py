@@ -965,6 +965,84 @@ def test_times_after_a_possible_clock_jump_come_with_a_warning(loop_s: int, migh
     assert ("pve1's clock might have jumped" in draw_lanes(replay(*lines))) is might_have_jumped
 
 
+RETURN = (
+    "pve1 corosync[5]: [TOTEM ] A new membership (1.f4) was formed. Members joined: 3",
+    "pve1 corosync[5]: [QUORUM] Members[3]: 1 2 3",
+    SYNCED,
+)
+RESET_AND_RECOVERY = (
+    EXPIRY,
+    "01:05 pve1 kernel: softdog: Initiating system reboot",
+    "02:10 pve2 pve-ha-crm[7]: recover service 'vm:100' from fenced node 'pve1' to node 'pve2'",
+    "02:15 pve2 pve-ha-lrm[8]: service status vm:100 started",
+)
+
+
+def test_lines_keep_their_order_if_chrony_sets_the_clock_back() -> None:
+    diagnosis = diagnose(
+        *(line.replace("00:36", "05:36") for line in REMOVAL),
+        "04:00 pve1 chronyd[4]: System clock was stepped by -120.1 seconds",
+        *(f"04:20 {line}" for line in RETURN),
+    )
+    assert [entry.line for entry in diagnosis.history.logs.entries] == [1, 2, 3, 4, 5, 6]
+    assert "was set back by 2 min, and its earlier times are converted" in summarize_incident(diagnosis)
+
+
+def test_downtime_is_not_measured_across_an_uncorrected_clock_jump() -> None:
+    lines = (*ISOLATION, "00:54 pve1 watchdog-mux[3]: client watchdog is about to expire", *RESET_AND_RECOVERY)
+    summary = summarize_incident(diagnose(*lines))
+    assert "down for" not in summary
+    assert "the order of events might be wrong" in summary
+    assert "their order might be wrong" in draw_lanes(replay(*lines))
+
+
+def test_downtime_of_a_fenced_guest_says_where_it_is_counted_from() -> None:
+    assert "70 s (counted from the reset)" in summarize_incident(diagnose(*RESET_AND_RECOVERY))
+
+
+def test_advice_finds_a_reset_by_its_time_because_the_node_might_have_booted_again() -> None:
+    assert "-b -1" not in render(diagnose(*QUORATE_PAIR, *RESET_AND_RECOVERY))
+
+
+def test_summary_says_that_a_node_returned_after_a_clean_stop() -> None:
+    stop = "00:36 pve1 corosync[5]: [CFG   ] Node 3 was shut down by sysadmin"
+    diagnosis = diagnose(stop, REMOVAL[0], f"00:36 {SYNCED}", *(f"02:00 {line}" for line in RETURN))
+    assert "in the membership again at 10:02:00" in summarize_incident(diagnosis)
+
+
+def test_recovery_after_a_shutdown_is_traced_to_the_shutdown() -> None:
+    timeline = replay(
+        "00:00 pve2 pve-ha-lrm[8]: got shutdown request with shutdown policy 'conditional'",
+        "00:00 pve2 pve-ha-lrm[8]: shutdown LRM, stop all services",
+        "00:03 pve2 pve-ha-lrm[8]: service status vm:100 stopped",
+        "01:00 pve1 pve-ha-crm[7]: node 'pve2': state changed from 'unknown' => 'fence'",
+        "01:00 pve1 pve-ha-crm[7]: node 'pve2': state changed from 'fence' => 'unknown'",
+        "01:00 pve1 pve-ha-crm[7]: service 'vm:100': state changed from 'fence' to 'recovery'",
+        "01:00 pve1 pve-ha-crm[7]: recover service 'vm:100' from fenced node 'pve2' to node 'pve1'",
+        "01:00 pve1 pve-ha-crm[7]: service 'vm:100': state changed from 'recovery' to 'started'  (node = pve1)",
+        "01:08 pve1 pve-ha-lrm[8]: service status vm:100 started",
+    )
+    assert "shut" in "".join(explain_event(timeline, find_last_event(timeline, "guest_started") or 0))
+
+
+def test_summary_includes_a_qdevice_that_was_lost_before_quorum() -> None:
+    later = (line.replace("00:", "02:", 1) for line in (*ISOLATION, EXPIRY))
+    diagnosis = diagnose("00:30 pve1 corosync-qdevice[6]: Server didn't send echo reply message on time", *later)
+    assert "10:00:30" in summarize_incident(diagnosis)
+
+
+def test_one_link_does_not_show_that_all_links_are_up() -> None:
+    lanes = draw_lanes(
+        replay(
+            "00:00 pve1 corosync[5]: [KNET  ] link: host: 2 link: 1 is down",
+            "00:02 pve1 corosync[5]: [KNET  ] rx: host: 2 link: 1 is up",
+            "00:30 pve1 corosync[5]: [KNET  ] link: host: 2 link: 1 is down",
+        )
+    )
+    assert "links up" not in lanes
+    assert "reachable from node 2" in lanes
+
+
 def test_corrected_clock_jump_accounts_for_a_slow_loop() -> None:
     ring = "{} pve{} corosync[5]: [TOTEM ] A new membership (1.{}) was formed. Members"
     diagnosis = diagnose(

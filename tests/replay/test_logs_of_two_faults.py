@@ -621,7 +621,7 @@ def test_countdown_of_a_silent_node_is_not_attributed_to_a_later_fault() -> None
 
 def test_expiry_without_a_countdown_shows_its_likely_cause() -> None:
     links = list_links(read_run(3, 15, "skew_clock node=2 offset=90s at=20s"))
-    assert ("finding:clock_jumped", "watchdog_expired") in links
+    assert ("finding:uncorrected_clock_jump", "watchdog_expired") in links
 
 
 @pytest.mark.parametrize(

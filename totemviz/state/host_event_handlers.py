@@ -15,6 +15,7 @@ from totemviz.state.cluster_data import (
     RUNNING_COROSYNC_FINDINGS,
     START_FAILED_FINDING,
     SYNC_HANG_FINDING,
+    UNCORRECTED_JUMP_FINDING,
     WRITE_LOST_FINDING,
     ClusterData,
 )
@@ -384,7 +385,7 @@ def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemRep
         state.nodes[event.node].corosync_finding = body.finding
     outdated_facts.apply_missed_reset(state, event, body)
     state.has_stranded_write |= body.finding == WRITE_LOST_FINDING
-    if body.finding == CLOCK_JUMPED_FINDING:
+    if body.finding in (CLOCK_JUMPED_FINDING, UNCORRECTED_JUMP_FINDING):
         state.get_or_add_node(event).clock_jumped_ns = event.time_ns
     if body.finding == SYNC_HANG_FINDING:
         state.sync_hang_ns = event.time_ns

@@ -31,6 +31,7 @@ from totemviz.diagnosis.incident.failure_chain import (
     is_restart_of_member,
 )
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
+from totemviz.diagnosis.incident.rules.ha import find_uncorrected_clock_jumps
 from totemviz.diagnosis.incident.rules.membership.clean_shutdowns import HOST_SHUTDOWN_CASES
 from totemviz.diagnosis.incident.sentences import (
     as_name_set,
@@ -67,6 +68,7 @@ from totemviz.replay.logs import CAPTURE_GAP, NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.group_departures import find_common_group, find_group_departures
 from totemviz.replay.logs.membership_changes import RingChange
+from totemviz.replay.logs.merge_files import read_clock_step_ns
 from totemviz.replay.logs.node_history import LogHistory
 from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
 from totemviz.replay.logs.time_index import split_at_gaps
@@ -237,6 +239,18 @@ def _find_later_stops(diagnosis: Diagnosis, chain: IncidentChain) -> list[Findin
 
 def _describe_possible_clock_jump(diagnosis: Diagnosis) -> str:
     """Return a warning if the times of some findings might be wrong because a clock jumped before them, or ""."""
+    history, times_ns = diagnosis.history, [finding.began_ns for finding in diagnosis.events]
+    for step in history.logs.rewinds[:1]:
+        return (
+            f"At {format_time(step)}, the clock on {format_nodes(history, [step.node])} was set back by "
+            f"{format_duration_ms(-read_clock_step_ns(step) / MS)}, and its earlier times are converted to match."
+        )
+    for jump in find_uncorrected_clock_jumps(history):
+        if times_ns and min(times_ns) < jump.time_ns < max(times_ns):
+            return (
+                f"The times on {format_nodes(history, [jump.node])} from {format_time(jump)} on aren't corrected for "
+                "the jump of its clock, so durations and the order of events might be wrong."
+            )
     loop = next((line for line in diagnosis.unexplained_lines if might_be_clock_jump(diagnosis.history, line)), None)
     if loop is None or all(finding.time_ns <= loop.time_ns for finding in diagnosis.events):
         return ""
@@ -279,6 +293,7 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
         is_pair = len(group) == 2 and group[0].case == "corosync_restart" and not can_share_time(*group)
         shown += [group[:1], group[1:]] if is_pair else [group]
     text = _describe_in_sequence(diagnosis, sorted(shown, key=lambda group: group[0].began_ns))
+    text = f"{text} {_describe_return_after_stop(diagnosis, minor)}".strip()
     gaps = diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)
     if diagnosis.verdict == CANNOT_TELL and gaps:
         gap = finish_sentence(history, render_finding(get_finding_templates(gaps[0]).template, gaps[0], history))
@@ -286,6 +301,15 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
     if diagnosis.verdict == NOTHING_BROKE:
         return _describe_quiet_logs(diagnosis, text)
     return text
+
+
+def _describe_return_after_stop(diagnosis: Diagnosis, events: Sequence[Finding]) -> str:
+    """Say when all nodes were together again after the clean stops among `events`, or return ""."""
+    stops, ring = [each for each in events if each.kind == "node_left_in_order"], diagnosis.history.latest_full_ring
+    if ring is None or not ring.joined or ring.size == 1 or all(each.case == "corosync_restart" for each in stops):
+        return ""
+    is_last = all(NO_TIME < line.time_ns < ring.time_ns for stop in stops for line in stop.evidence)
+    return _describe_full_ring(diagnosis, ring) if is_last else ""
 
 
 def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Finding]], opening: str = "") -> str:

@@ -38,7 +38,7 @@ from totemviz.replay.logs.watchdog_resets import (
     find_watchdog_resets,
     is_reset_confirmed,
 )
-from totemviz.state.cluster_data import CLOCK_JUMPED_FINDING, POSSIBLE_CLOCK_JUMP_FINDING
+from totemviz.state.cluster_data import CLOCK_JUMPED_FINDING, POSSIBLE_CLOCK_JUMP_FINDING, UNCORRECTED_JUMP_FINDING
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
@@ -56,6 +56,7 @@ _CLOCK_JUMPED = ev.ProblemReported(
     "host",
     description="the clock on {node} probably jumps forward",
 )
+_UNCORRECTED_JUMP = replace(_CLOCK_JUMPED, finding=UNCORRECTED_JUMP_FINDING)
 _MUX_EXITED = ev.ProblemReported(
     "mux_exited", "{node} watchdog-mux", "exits", "watchdog", description="watchdog-mux on {node} has exited"
 )
@@ -98,8 +99,9 @@ def add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
             countdown.insert(0, episodes.events.add_at(first.time_ns, first.position - 0.25, node, _HA_DAEMON_DIED))
         during = findings.find_possibly_within(first.time_ns, 0, (countdown[-1].time_ns - first.time_ns) / SECOND)
         if any(each.case == "clock_jumped" and not episodes.diagnosis.graph.find_causes(each) for each in during):
+            jump = _CLOCK_JUMPED if host.name in episodes.history.logs.ahead_ns else _UNCORRECTED_JUMP
             for expiry in (step for step in countdown if isinstance(step.body, ev.WatchdogExpired)):
-                expiry.cause = episodes.events.add_at(expiry.time_ns, expiry.position - 0.25, node, _CLOCK_JUMPED)
+                expiry.cause = episodes.events.add_at(expiry.time_ns, expiry.position - 0.25, node, jump)
         _add_countdown(episodes, host, countdown, during)
 
 
@@ -154,7 +156,11 @@ def mark_late_causes_of_countdowns(episodes: EpisodeBuilder) -> None:
         while root.cause is not None and root.cause.order < root.order:
             root = root.cause
         is_late = root.time_ns > _get_missed_update_ns(stage) + REACTION_S * SECOND
-        is_first = stage.cause is not None and not _is_timed_stage(stage.cause) and root.body is not _CLOCK_JUMPED
+        is_first = (
+            stage.cause is not None
+            and not _is_timed_stage(stage.cause)
+            and root.body not in (_CLOCK_JUMPED, _UNCORRECTED_JUMP)
+        )
         # A resync can prolong an earlier outage, so its late start needs no explanation.
         is_resync = getattr(root.body, "finding", "") in ("pmxcfs_blocked", "resync_delayed")
         if is_late and is_first and not is_resync and isinstance(root.body, ev.ProblemReported | ev.NodeSilent):

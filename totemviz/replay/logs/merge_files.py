@@ -22,7 +22,7 @@ from totemviz.ha.daemon_base import ROUND_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs.false_signs import remove_false_signs
 from totemviz.replay.logs.line_reader import JOURNALCTL_COMMAND, LogError
-from totemviz.replay.logs.parser import OTHER_ERROR, LogEntry, LogFileParser, ParseStats
+from totemviz.replay.logs.parser import BOOT_TEMPLATES, OTHER_ERROR, LogEntry, LogFileParser, ParseStats
 from totemviz.replay.logs.time_zones import TimeZoneSummary, align_time_zones, is_dst_end
 from totemviz.replay.logs.timestamps import NO_TIME
 from totemviz.units import MS, SECOND
@@ -44,6 +44,7 @@ _CLIENTS = (PMXCFS, "pve-ha-crm", "pve-ha-lrm")
 _NEW_RING_TEMPLATES = (*catalog.NEW_RING, *catalog.NEW_RING_BEFORE_22)
 _JUMP_TEMPLATES = (*catalog.CLOCK_STEPPED, *catalog.HA_SLOW_LOOP)
 _WHOLE_SECONDS = re.compile(r"([0-9]{1,9})\b")
+_LARGE_STEP = re.compile(r"-?[1-9][0-9]{1,8}\b")
 _RING_SEQ_PATTERN = re.compile(r"[0-9a-f]{1,16}$")
 
 _ClockSource = tuple[int, str]
@@ -65,6 +66,7 @@ class MergedLogs(msgspec.Struct):
         absent_at_start: The IDs or addresses of the nodes that were outside the membership when a capture began.
         captured_ids: The IDs of the nodes in a capture that accompanies the logs.
         has_captured_reload: Whether a capture shows a reload of corosync.conf, which might have changed the timeouts.
+        rewinds: The lines in which chrony set a clock back, and before which the times were moved back to match.
     """
 
     entries: list[LogEntry]
@@ -78,6 +80,7 @@ class MergedLogs(msgspec.Struct):
     absent_at_start: tuple[str, ...] = ()
     captured_ids: tuple[str, ...] = ()
     has_captured_reload: bool = False
+    rewinds: list[LogEntry] = []
 
     @property
     def known_line_count(self) -> int:
@@ -126,11 +129,14 @@ def read_logs(files: Sequence[Path | InputSource]) -> MergedLogs:
     # This also runs before the clock correction, because it only recognizes timestamps in whole seconds.
     delayed = _delay_reactions(entries)
     ahead_ns, has_majority = _correct_clock_skew(entries, file_stats)
+    rewinds = _undo_backward_steps(entries) if count == 1 else []  # Otherwise, the peers' clocks are the reference.
     delayed |= _delay_reactions(entries)
     merged = remove_false_signs(_remove_duplicates(_sort_entries(entries, delayed)))
     relevant = [entry for entry in merged if entry.template != OTHER_ERROR]
     other_errors = [entry for entry in merged if entry.template == OTHER_ERROR]
-    return MergedLogs(relevant, file_stats, ahead_ns, {}, time_zones, not has_majority, other_errors=other_errors)
+    return MergedLogs(
+        relevant, file_stats, ahead_ns, {}, time_zones, not has_majority, other_errors=other_errors, rewinds=rewinds
+    )
 
 
 def _is_newest_first(entries: list[LogEntry]) -> bool:
@@ -204,6 +210,28 @@ def _fill_dates(entries: list[LogEntry], file_stats: list[ParseStats]) -> None:
             stats.first_ns += ns
         if stats.last_ns < _FIRST_YEAR_NS:
             stats.last_ns += ns
+
+
+def read_clock_step_ns(entry: LogEntry) -> int:
+    """Return how far a line says that chrony moved the clock forward, or 0 if it shows no step of at least 10 s."""
+    is_step = entry.template in catalog.CLOCK_STEPPED and entry.time_ns != NO_TIME
+    return int(seconds[0]) * SECOND if is_step and (seconds := _LARGE_STEP.match(entry.values[0])) else 0
+
+
+def _undo_backward_steps(entries: list[LogEntry]) -> list[LogEntry]:
+    """Move back the lines of a boot that would be sorted after a backward clock step, and return those steps."""
+    earlier: dict[_ClockSource, list[LogEntry]] = defaultdict(list)
+    steps = []
+    for entry in entries:
+        lines = earlier[entry.file, entry.node]
+        if entry.template in BOOT_TEMPLATES:
+            lines.clear()
+        elif (step_ns := read_clock_step_ns(entry)) < 0 and lines and lines[-1].time_ns > entry.time_ns:
+            steps.append(entry)
+            for line in lines:
+                line.shift(step_ns)
+        lines.append(entry)
+    return steps
 
 
 _RingTimes: TypeAlias = dict[str, dict[_ClockSource, int]]

@@ -13,7 +13,7 @@ from totemviz.diagnosis.incident.finding import (
     register_output_rule,
     register_rule,
 )
-from totemviz.diagnosis.incident.rules.ha import was_shutdown_planned
+from totemviz.diagnosis.incident.rules.ha import find_uncorrected_clock_jumps, was_shutdown_planned
 from totemviz.diagnosis.incident.rules.membership.partitions import detect_split_brain
 from totemviz.diagnosis.incident.time_windows import (
     FAILOVER_S,
@@ -331,6 +331,7 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
     is_unbounded = is_fenced and (is_guess or not (_is_start_logged(first) and _is_start_bounded(history, first)))
     are_starts_logged = all(map(_is_start_logged, group))
     is_upper_bound = are_starts_logged and not (first.is_start_certain or is_guess)
+    is_since_reset = _begins_with_reset(history, first)
     is_exact = are_starts_logged and all(map(_is_stop_logged, group))
     return make_finding(
         [],
@@ -340,7 +341,8 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
         guests=sorted({outage.guest for outage in group}),
         original_node=[first.original_node],
         is_start_certain=first.is_start_certain or None,
-        is_reset_assumed=_begins_with_assumed_reset(history, first) or None,
+        is_since_reset=is_since_reset or None,
+        is_reset_assumed=(is_since_reset and not first.is_start_certain) or None,
         target=sorted({outage.node for outage in group if outage.node}),
         has_several_targets=len({outage.node for outage in group if outage.node}) > 1 or None,
         shortest=lengths[0] if lengths[-1] - lengths[0] >= 1000 * SAME_MOMENT_S else None,
@@ -363,10 +365,10 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
     )
 
 
-def _begins_with_assumed_reset(history: LogHistory, outage: GuestOutage) -> bool:
-    """Return whether an outage is dated by a watchdog reset that was due, but that no line confirms."""
+def _begins_with_reset(history: LogHistory, outage: GuestOutage) -> bool:
+    """Return whether an outage is dated by a watchdog reset. HA doesn't notice a crash during the countdown."""
     host = history.find_host(outage.original_node)
-    resets = find_watchdog_resets(host) if host is not None and not outage.is_start_certain else []
+    resets = find_watchdog_resets(host) if host is not None else []
     return any(reset.time_ns == outage.since_ns for reset in resets)
 
 
@@ -401,12 +403,16 @@ def _classify_outage(history: LogHistory, outage: GuestOutage) -> str:
 
 
 def _might_clock_have_jumped(history: LogHistory, outage: GuestOutage) -> bool:
-    """Return whether the master that recovered a guest had just logged what might be a jump of its clock."""
+    """Return whether a clock that dates a recovered guest's outage might have jumped shortly before."""
     masters = (history.find_host(line.node) for line in outage.evidence if line.template in catalog.GUEST_RECOVERED)
     loops = (
         host.select(*catalog.HA_SLOW_LOOP).find_within(outage.recovered_ns, INCIDENT_S, 0) for host in masters if host
     )
-    return any(might_be_clock_jump(history, line) for line in chain(*loops))
+    nodes = {outage.original_node, *(line.node for line in outage.evidence)}
+    return any(might_be_clock_jump(history, line) for line in chain(*loops)) or any(
+        jump.node in nodes and abs(jump.time_ns - outage.recovered_ns) <= INCIDENT_S * SECOND
+        for jump in find_uncorrected_clock_jumps(history)
+    )
 
 
 def _is_start_bounded(history: LogHistory, outage: GuestOutage) -> bool:
@@ -456,11 +462,7 @@ def _is_downtime_normal(history: LogHistory, group: Sequence[GuestOutage]) -> bo
             if outage.duration_ns > limit_ns or outage.until_ns - outage.recovered_ns > RESTART_S * SECOND:
                 return False
         elif not _was_shut_down_cleanly(outage):
-            host = history.find_host(outage.original_node)
-            boot = host.starts.find_last_before(outage.until_ns) if host is not None else None
-            # The node with the lowest ID starts to count the age of its own lock only when it boots.
-            if boot is None or outage.until_ns - boot.time_ns > (HA_LOCK_S + HA_ROUND_S + REACTION_S) * SECOND:
-                return False
+            return False  # No timeout limits how long a failed node stays offline.
     return True
 
 

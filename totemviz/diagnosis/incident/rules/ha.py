@@ -26,6 +26,7 @@ from totemviz.logcatalog.phrases import phrases
 from totemviz.replay.logs import NO_TIME, PMXCFS_SILENT, LogEntry
 from totemviz.replay.logs.command_output import HaManagerStatus, QuorumStatus
 from totemviz.replay.logs.guest_outages import find_last_contact_ns
+from totemviz.replay.logs.merge_files import read_clock_step_ns
 from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeRelativeToEntry
 from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.replay.logs.watchdog_resets import (
@@ -186,6 +187,13 @@ def _follows_warning_immediately(host: HostLog, expired: LogEntry) -> bool:
     warnings = host.select(*catalog.WATCHDOG_ABOUT_TO_EXPIRE).find_within(expired.time_ns, WARNING_TO_RESET_S, 0)
     first = next((warning for warning in warnings if warning.values == expired.values), None)
     return first is not None and expired.time_ns - first.time_ns <= SAME_MOMENT_S * SECOND
+
+
+def find_uncorrected_clock_jumps(history: LogHistory) -> Iterator[LogEntry]:
+    """Yield the lines that show a forward jump of a clock, unless a peer's log was used to correct the times."""
+    for host in (each for each in history.hosts if each.name not in history.logs.ahead_ns):
+        yield from (line for line in host.select(*catalog.CLOCK_STEPPED) if read_clock_step_ns(line) > 0)
+        yield from (line for line in host.select(*catalog.WATCHDOG_EXPIRED) if _follows_warning_immediately(host, line))
 
 
 def _classify_watchdog_expiry(host: HostLog, expired: LogEntry, isolation_lines: TimeIndexedList[LogEntry]) -> str:

@@ -10,7 +10,7 @@ from textual.geometry import Region
 from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.analysis.history.step_graph import list_uncertain_effects
-from totemviz.state.cluster_data import POSSIBLE_CLOCK_JUMP_FINDING
+from totemviz.state.cluster_data import POSSIBLE_CLOCK_JUMP_FINDING, UNCORRECTED_JUMP_FINDING
 from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey
 from totemviz.state.node import HA_DAEMONS
 from totemviz.tui.drawing.host_model_labels import MODEL_EXPLANATIONS
@@ -49,7 +49,7 @@ _OVERLAP_NOTICES = (
 _MIN_WIDTH_FOR_NOTICE = 80
 """From this width, the summary of the outcomes leaves room for such a notice."""
 
-_POSSIBLE_CLOCK_JUMP = f"finding:{POSSIBLE_CLOCK_JUMP_FINDING}"
+_CLOCK_JUMPS = f"finding:{POSSIBLE_CLOCK_JUMP_FINDING}", f"finding:{UNCORRECTED_JUMP_FINDING}"
 _RECORDING_CHIPS = {TimelineSource.CAPTURE: "REAL CAPTURE", TimelineSource.LOG: "REAL LOGS"}
 _EXPECTED_COMPONENTS = (Component.NETWORK, Component.DISK, Component.QUORUM, Component.WATCHDOG)
 """The components that the legend of a recording lists if nothing is known about them.
@@ -289,7 +289,7 @@ class PanelRenderer:
             return self._name_topic(surface.scene.explanation)
         if not surface.data.has_times:
             return ["The log has no times", "No times"]
-        if jump := next((each for each in self._steps[:-1] if each.kind == _POSSIBLE_CLOCK_JUMP), None):
+        if jump := next((each for each in self._steps[:-1] if each.kind in _CLOCK_JUMPS), None):
             warning = f"{surface.data.format_nodes(jump.nodes)}'s clock might have jumped"
             return [f"{warning}, so later times and their order might be wrong", warning, "Times might be wrong"]
         return ["Nothing has gone wrong"] if is_comparison and not self._steps else self._summarize_outcomes()
