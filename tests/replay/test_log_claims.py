@@ -1004,10 +1004,10 @@ def test_advice_finds_a_reset_by_its_time_because_the_node_might_have_booted_aga
     assert "-b -1" not in render(diagnose(*QUORATE_PAIR, *RESET_AND_RECOVERY))
 
 
+@pytest.mark.slow
 def test_summary_says_that_a_node_returned_after_a_clean_stop() -> None:
-    stop = "00:36 pve1 corosync[5]: [CFG   ] Node 3 was shut down by sysadmin"
-    diagnosis = diagnose(stop, REMOVAL[0], f"00:36 {SYNCED}", *(f"02:00 {line}" for line in RETURN))
-    assert "in the membership again at 10:02:00" in summarize_incident(diagnosis)
+    run = export_run(ClusterOptions(nodes=3, ha=False, fault=("shutdown node=3 reboot=true at=40s",)), 70)
+    assert "in the membership again" in summarize_incident(run.open_logs(run.nodes).diagnosis)
 
 
 def test_recovery_after_a_shutdown_is_traced_to_the_shutdown() -> None:

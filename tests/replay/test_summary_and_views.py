@@ -208,7 +208,7 @@ STATEMENTS = {
         "00:00 pve1 systemd-logind[2]: Power key pressed short.",
         "00:10 pve1 kernel: e1000e 0000:00:1f.6 eno1: Detected Hardware Unit Hang:",
     ),
-    "the clock on the HA master might have jumped": sorted(
+    "The downtime is unknown, because a clock might have jumped": sorted(
         (*RECOVERY, "01:40 pve1 pve-ha-crm[7]: loop took too long (95 seconds)")
     ),
     "although pve3 hadn't been fenced yet": (

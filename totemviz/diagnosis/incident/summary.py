@@ -293,7 +293,7 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
         is_pair = len(group) == 2 and group[0].case == "corosync_restart" and not can_share_time(*group)
         shown += [group[:1], group[1:]] if is_pair else [group]
     text = _describe_in_sequence(diagnosis, sorted(shown, key=lambda group: group[0].began_ns))
-    text = f"{text} {_describe_return_after_stop(diagnosis, minor)}".strip()
+    text = f"{text} {_describe_return_after_stop(diagnosis, minor, shown)}".strip()
     gaps = diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)
     if diagnosis.verdict == CANNOT_TELL and gaps:
         gap = finish_sentence(history, render_finding(get_finding_templates(gaps[0]).template, gaps[0], history))
@@ -303,13 +303,14 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
     return text
 
 
-def _describe_return_after_stop(diagnosis: Diagnosis, events: Sequence[Finding]) -> str:
-    """Say when all nodes were together again after the clean stops among `events`, or return ""."""
+def _describe_return_after_stop(diagnosis: Diagnosis, events: Sequence[Finding], shown: _Reported) -> str:
+    """Say when all nodes were back after the clean stops among `events`, unless `shown` ends with a join."""
     stops, ring = [each for each in events if each.kind == "node_left_in_order"], diagnosis.history.latest_full_ring
     if ring is None or not ring.joined or ring.size == 1 or all(each.case == "corosync_restart" for each in stops):
         return ""
     is_last = all(NO_TIME < line.time_ns < ring.time_ns for stop in stops for line in stop.evidence)
-    return _describe_full_ring(diagnosis, ring) if is_last else ""
+    is_stated = max(shown, key=lambda group: group[0].began_ns)[0].kind == "node_joined"
+    return _describe_full_ring(diagnosis, ring) if is_last and not is_stated else ""
 
 
 def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Finding]], opening: str = "") -> str:

@@ -88,18 +88,20 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
     numbers = _find_id_in_status(history, list(hosts)) | numbers
     for name, node in _iter_healthy_pairs(history, candidates):
         assign(name, node)
-    assign_by_elimination([host.name for host in history.hosts if _is_healthy_member(history, host, unnamed)])
+    assign_by_elimination(_list_healthy_members(history, unnamed))
     numbers |= {f"node {node}": int(node) for node in unnamed}
     for name in sorted(hosts, key=lambda name: (suffixes.get(name, 0), name)):
         numbers.setdefault(name, max(numbers.values(), default=0) + 1)
     return numbers
 
 
-def _is_healthy_member(history: LogHistory, host: HostLog, unnamed: list[str]) -> bool:
-    """Return whether a host took part in a membership, and can only be a listed member that never failed."""
-    listed = {node for peer in history.hosts for ring in peer.rings for node in ring.members or ()}
-    is_member = host.select(*catalog.TOKEN_LATE, *catalog.TOKEN_LOST, *catalog.LINK_DOWN, *catalog.PMXCFS_MEMBERS)
-    return bool(is_member) and {*_list_possible_ids(host, unnamed)} <= listed - _find_failed_ids(history)
+def _list_healthy_members(history: LogHistory, unnamed: list[str]) -> list[str]:
+    """Return the hosts that took part in a membership, and that can only be listed members that never failed."""
+    listed = {node for host in history.hosts for ring in host.rings for node in ring.members or ()}
+    healthy = listed - _find_failed_ids(history)
+    signs = (*catalog.TOKEN_LATE, *catalog.TOKEN_LOST, *catalog.LINK_DOWN, *catalog.PMXCFS_MEMBERS)
+    members = (host for host in history.hosts if host.select(*signs))
+    return [host.name for host in members if healthy.issuperset(_list_possible_ids(host, unnamed))]
 
 
 def estimate_node_count(history: LogHistory) -> int:
