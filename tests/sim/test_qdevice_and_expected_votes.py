@@ -113,3 +113,9 @@ def test_pvecm_expected_fails_without_corosync() -> None:
         make_conf(2), 8, do.KillProcess(at=seconds(4), node=2), do.SetExpectedVotes(at=seconds(5), node=2, votes=1)
     )
     assert [body.answer for _, body in find_events(world.timeline, ToolAnswered)] == ["LIBRARY"]
+
+
+def test_pvecm_expected_has_no_effect_if_the_value_is_unchanged() -> None:
+    world = run_conf(make_conf(3), 4)
+    reasons = [do.SetExpectedVotes(node=1, votes=votes).explain_no_effect(world) for votes in (2, 3, 4)]
+    assert reasons == ["", "the expected votes are already set to 3", ""]

@@ -150,6 +150,15 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
             return "votes", f"can't set the expected votes to {self.votes}; use 1 to {MAX_EXPECTED_VOTES}"
         return None
 
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        daemon = world.hosts[self.node].daemon
+        if daemon is not None and (current := daemon.votequorum).quorate:
+            # The command also lowers a quorum that is left over from a higher value.
+            is_lowest = current.quorum <= self.votes // 2 + 1
+            if is_lowest and current.total_votes == current.us.expected_votes == self.votes:
+                return f"the expected votes are already set to {self.votes}"
+        return super().explain_no_effect(world)
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         host = world.hosts[self.node]
 
