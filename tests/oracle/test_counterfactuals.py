@@ -12,11 +12,14 @@ import pytest
 
 from tests.oracle.runner import take_samples
 from tests.oracle.runs import Run, make_run
+from tests.tui.cluster import situations
+from tests.tui.cluster.situations import at
 from totemviz.analysis.causal_chain import build_causal_chain
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.narration.headline import render_headline
+from totemviz.sim import interventions as do
 from totemviz.units import SECOND
 
 RUNS = {
@@ -81,3 +84,16 @@ def test_a_repair_saves_a_node_as_long_as_the_headline_shows_time_to_act(fault: 
     last_s = next(filter(shows_time_to_act, range(80, 40, -1)))
     *_, sample = take_samples(run._replace(actions=run.actions + make_run(0, (last_s, repair, 3)).actions))
     assert not sample.state.nodes[3].is_fenced
+
+
+@pytest.mark.slow
+def test_a_reset_might_be_unavoidable_only_after_the_last_safe_moment_for_a_repair() -> None:
+    stop = do.RestartService(at=at(12), node=3, process="corosync", downtime=at(100))
+    for time_s, is_late in (56, False), (63, True):
+        session = situations.simulate(time_s, stop, ha=True)
+        session.history.update()
+        forecast = session.history.find_deadline(at(time_s))
+        assert forecast is not None and ("might be unavoidable" in forecast.detail) == is_late
+        session.intervene(do.StartNode(node=3))
+        session.advance(at(82 - time_s))
+        assert session.cursor.state.nodes[3].is_fenced == is_late

@@ -483,14 +483,11 @@ def _depends_on_degraded_links(state: ClusterState, nodeid: int) -> bool:
 
 
 def _is_outage_brief(state: ClusterState) -> bool:
-    """Return whether the only fault is an outage of the network that is scheduled to end well before a token timeout.
-
-    knet takes time to use a link again, so only a third of the timeout counts.
-    """
+    """Return whether the only fault is an outage of the network that might end before any node is excluded."""
     lengths_ns = [state.cut_lengths_ns[pair] for pair, link in state.links.items() if link.cut]
-    if not lengths_ns or not all(lengths_ns) or any(node.state != "OPERATIONAL" for node in state.nodes.values()):
+    if not lengths_ns or not all(lengths_ns) or any(node.state == "DOWN" for node in state.nodes.values()):
         return False
-    return all(3 * max(lengths_ns) <= node.token_ms * MS for node in state.nodes.values())
+    return all(max(lengths_ns) < _get_rejoin_ns(state, nodeid) for nodeid in state.nodes)
 
 
 def find_endangered_nodes(state: ClusterState, now_ns: int) -> set[int]:

@@ -171,6 +171,15 @@ def are_all_read_only_nodes(sample: Sample, named: Nodes) -> bool:
     )
 
 
+def is_still_member(sample: Sample, node: Actual) -> bool:
+    """Return whether a running node still lists a node as a member, and so do the other members that it lists."""
+    rings = {nodeid: peer.ring.members for nodeid, peer in sample.actual.items() if peer.ring}
+    return any(
+        node.nodeid in members and all(node.nodeid in rings[peer] for peer in members if peer in rings)
+        for members in rings.values()
+    )
+
+
 def is_quorate_minority(sample: Sample, expected: str) -> bool:
     """Return whether a node expects these votes, and has quorum although it lacks a majority of all votes."""
     quorate = (node for node in sample.actual.values() if node.ring and True in node.quorum_verdicts)
@@ -474,10 +483,13 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "The watchdog on @ isn't armed, so it won't reset the node": each(lambda node: "idle" in node.watchdog_states),
     "pmxcfs isn't running on @(?:, so /etc/pve is unavailable there)?": each(lambda node: node.host.pmxcfs is None),
     # Offline nodes
-    "@ (?:is|are) (?:offline|rebooting)(?:, but no new membership has formed yet|, and the cluster continues.*)?": each(
-        lambda node: not node.is_powered
+    "@ (?:is|are) (?:offline|rebooting)(?:, and the cluster continues.*)?": each(lambda node: not node.is_powered),
+    "@ (?:is|are) offline, but no new membership has formed yet": lambda sample, named: all(
+        not node.is_powered and is_still_member(sample, node) for node in named
     ),
-    "corosync on @ has stopped, but no new membership has formed yet": each(has_only_corosync_stopped),
+    "corosync on @ has stopped, but no new membership has formed yet": lambda sample, named: all(
+        has_only_corosync_stopped(node) and is_still_member(sample, node) for node in named
+    ),
     "corosync isn't running on @(?:, and the cluster continues .*)?": each(has_only_corosync_stopped),
     "@ (?:is|are) starting up": each(lambda node: has_only_corosync_stopped(node) or node.is_about_to_boot),
     "@ sent a leave message that the other nodes haven't processed yet": has_sent_leave,

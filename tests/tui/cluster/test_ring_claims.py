@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from tests.oracle.checks.labels import check_labels_are_true
-from tests.oracle.checks.ring_sentences import check_ring_sentences
-from tests.oracle.runner import find_mismatches
+from tests.oracle.checks.ring_sentences import check_ring_sentences, find_fault
+from tests.oracle.runner import find_mismatches, take_samples
 from tests.oracle.runs import make_run
 from tests.tui.cluster.situations import QDEVICE, at, seek, simulate
 from tests.tui.cluster.test_combined_states import draw
@@ -129,3 +129,21 @@ def test_slow_links_have_a_countdown_only_if_the_token_can_time_out(delay_ms: in
     delay = do.SetLinkDelay(at=at(3), nodes=(3,), delay=at(delay_ms / 1000))
     headlines = [read_narration(simulate(time_s, delay)) for time_s in (4.5, 5, 5.5)]
     assert any("If the token timeout expires" in headline for headline in headlines) == can_time_out
+
+
+@pytest.mark.parametrize(("downtime_s", "loses_quorum"), [(4, False), (9, True)])
+def test_no_quorum_loss_is_forecast_if_the_outage_ends_before_the_timeouts(downtime_s: int, loses_quorum: bool) -> None:
+    session = simulate(6.5, do.FlapLink(at=at(3), node=3, downtime=at(downtime_s)))
+    assert bool(forecast_quorum_loss(session.cursor.state, at(6.5))) == loses_quorum
+    session.advance(4 * SECOND)
+    assert session.cursor.state.nodes[3].quorate != loses_quorum
+
+
+@pytest.mark.parametrize(
+    ("fault", "outage"), [("Kill corosync", "corosync on C has stopped"), ("Cut the power to {node}", "C is offline")]
+)
+def test_oracle_notices_that_a_new_membership_has_formed(fault: str, outage: str) -> None:
+    sentence = f"{outage}, but no new membership has formed yet."
+    samples = take_samples(make_run(15, (5, fault, 3))._replace(step_share=0))
+    faults = [find_fault(sample, sentence) for sample in samples if sample.now_ns > at(5)]
+    assert (faults[0], faults[-1]) == ("", "a sentence is false")
