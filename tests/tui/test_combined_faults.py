@@ -435,7 +435,7 @@ def test_the_write_table_says_why_a_delivered_message_has_no_marks() -> None:
 
 def test_the_guarantee_does_not_seem_to_cover_a_write_that_failed() -> None:
     session = simulate(25, "write node=3 at=10s", "power_loss node=3 at=10.0003s")
-    assert "✓ you lost no confirmed write" in draw(session)
+    assert "✓ no confirmed write lost" in draw(session)
 
 
 def test_headline_says_that_a_new_membership_waits_for_the_qdevice() -> None:

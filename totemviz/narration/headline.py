@@ -41,7 +41,7 @@ from totemviz.trace import events as ev
 MERGE_DETECT = "memb_merge_detect"
 
 _MEMBERSHIP_STATEMENTS = (ring.NodeGathering, ring.MembershipForming, ring.RingFormed)
-_WARNINGS = (watchdog.GuestsRunningTwice, watchdog.FencingPredicted)
+_WARNINGS = (watchdog.GuestsRunningTwice, watchdog.FencingPredicted, watchdog.NodesFenced)
 _PREDICTIONS = (
     watchdog.FencingPredicted,
     watchdog.WatchdogsAtRisk,

@@ -230,7 +230,7 @@ def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWritt
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
     """Record an action of the user or the scenario, such as an injected fault.
 
-    For `power_loss`, also mark the node as powered off. Separate events for each process and guest follow.
+    For `power_loss`, also mark the node, its processes, and its guests as stopped. An event for each one follows.
     """
     previous = state.last_intervention and state.last_intervention.body
     state.is_script_modified |= isinstance(previous, ev.Intervened) and previous.is_scripted != body.is_scripted
@@ -244,7 +244,7 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
         node.is_pmxcfs_stopping = node.pmxcfs_alive
     if body.action == "power_loss":
         node = state.get_or_add_node(event)
-        _mark_powered_off(state, node)
+        _stop_host(state, event)
         node.is_rebooting = False
         if node.is_fenced:  # It no longer reboots.
             node.state_since_ns = max(event.time_ns, node.fenced_ns + 1)

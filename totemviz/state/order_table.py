@@ -113,9 +113,9 @@ def find_rejected_packets(state: ClusterData) -> set[tuple[RingId | None, int]]:
 
     Only errors about a name count, because a disk error can be limited to one node.
     """
-    failed = (change for write in state.writes.values() if write.failed for change in write.changes)
+    writes = (write for write in state.writes.values() if write.failed or write.finished_ns < 0)
     errors, find_changes = (-Errno.EEXIST, -Errno.ENOENT), state.write_tracker.find_changes_in_packet
-    packets = {(change.ring_id, change.seq) for change in failed if change.result in errors}
+    packets = {(each.ring_id, each.seq) for write in writes for each in write.changes if each.result in errors}
     return {packet for packet in packets if all(change.result in errors for _, change in find_changes(*packet))}
 
 

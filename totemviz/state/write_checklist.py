@@ -37,12 +37,16 @@ class Obstacle(Enum):
 
 
 class MessageMarks(NamedTuple):
-    """The progress of one message on one node. `seq` is -1 if the message hasn't been sent."""
+    """The progress of one message on one node.
+
+    `seq` is -1 if the message hasn't been sent. `is_seq_outdated` is true if the numbers have restarted since then.
+    """
 
     seq: int
     delivered: Mark
     applied: Mark
     durable: Mark
+    is_seq_outdated: bool
 
 
 class WriteChecklist(NamedTuple):
@@ -102,7 +106,14 @@ def mark_message(state: ClusterData, write: WriteProgress, change: FileOperation
         _choose_mark(is_delivered, is_coming and not is_applied),
         Mark.COPIED if is_applied and nodeid in change.copied else _choose_mark(is_applied, will_apply),
         _choose_mark(nodeid in change.durable, will_store),
+        is_seq_outdated(state, change),
     )
+
+
+def is_seq_outdated(state: ClusterData, change: FileOperationProgress) -> bool:
+    """Return whether a node that delivered an operation is in a later membership, which reuses its sequence number."""
+    memberships = map(state.deliveries.get_membership, change.delivered)
+    return any(each is not None and each.ring_id != change.ring_id for each in memberships)
 
 
 def _can_arrive(state: ClusterData, write: WriteProgress, change: FileOperationProgress, node: NodeSnapshot) -> bool:

@@ -353,6 +353,9 @@ def shows_votes(shown: Shown) -> bool:
         votes, is_quorate = node.host.daemon.votequorum, "no quorum" not in shown.text
         if not node.is_operational or votes._syncing:
             return True
+        node_votes = sum(shown.sample.actual[member].host.info.votes for member in node.ring.members)
+        if "with QDevice" in shown.text and votes.total_votes <= node_votes:
+            return False
         actual = votes.total_votes, votes.quorum if "needed" in shown.text else votes.us.expected_votes
         return is_quorate in node.quorum_verdicts and (shown.numbers[0], shown.numbers[-1 - len(weights)]) == actual
 

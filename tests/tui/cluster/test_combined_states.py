@@ -711,7 +711,7 @@ def test_node_without_quorum_still_shows_its_extra_vote() -> None:
 
 
 def test_short_guarantee_does_not_say_that_writes_work() -> None:
-    assert "✓ you lost no write" in draw(simulate(15, nodes=1, ha=True), 80, 20)
+    assert "✓ no user write lost" in draw(simulate(15, nodes=1, ha=True), 80, 20)
 
 
 def test_same_files_leave_out_the_offline_node_that_lacks_a_write() -> None:

@@ -8,16 +8,18 @@ from typing import Any
 
 import pytest
 
-from tests.tui.cluster.situations import QDEVICE, at, seek, simulate, with_second_link
+from tests.tui.cluster.situations import QDEVICE, at, reach_multicast, seek, simulate, start_write, with_second_link
 from tests.tui.cluster.test_combined_states import cut_power, draw, get_scene
 from tests.tui.cluster.test_consistency import read_narration
 from totemviz import narration
 from totemviz.narration.statements.guests import GuestsDown, GuestsRecovered
-from totemviz.pmxcfs.effects import DfsmModeChanged
+from totemviz.pmxcfs.effects import ChangeApplied, DfsmModeChanged
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import generate_proxmox_conf
 from totemviz.state.guarantees import Guarantee, Status
 from totemviz.state.write_checklist import Obstacle
+from totemviz.totem.effects import TokenPassed
+from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 FREEZE = do.PauseProcess(at=at(12), node=1, process="host", duration=at(5))
@@ -171,3 +173,49 @@ def test_watchdog_is_at_risk_once_the_headline_forecasts_a_reset() -> None:
     situation = simulate(13, do.CutLinks(at=at(12), nodes=(3,)), ha=True)
     assert "The watchdog will fence C" in read_narration(situation)
     assert [node.watchdog.kind for node in get_scene(situation).nodes.values()].count("watchdog_endangered") == 1
+
+
+def test_the_aru_line_does_not_enclose_a_message_that_a_node_lacks() -> None:
+    session = reach_multicast(start_write())
+    assert re.search(r"aru \d+ [╯╮]", draw(session))
+    text = draw(seek(session, TokenPassed))
+    assert "on its way" in text and not re.search(r"aru \d+ [╯╮]", text)
+
+
+def test_the_checklist_drops_the_message_numbers_of_an_old_membership() -> None:
+    session = simulate(4, do.WriteFile(at=at(3), node=1), do.CutPower(at=at(5), node=3))
+    assert re.search(r"A ✓ \d+", draw(session, 200, 50))
+    session.advance(9 * SECOND)
+    assert re.search(r"A ✓ +✓ +○ *$", draw(session, 200, 50), re.MULTILINE)
+
+
+def test_the_votes_name_the_qdevice_only_if_its_vote_counts() -> None:
+    session = simulate(8, do.SetQdevicePower(at=at(9)), conf=QDEVICE["conf"], nodes=2)
+    assert "3 of 3 votes (with QDevice)" in draw(session)
+    session.advance(40 * SECOND)
+    assert "2 of 3 votes" in draw(session) and "with QDevice" not in draw(session)
+
+
+def test_the_headings_of_compact_rows_do_not_read_as_one_phrase() -> None:
+    session = simulate(8, *cut_power(6), nodes=6)
+    headings = [draw(session, width, 20).splitlines()[0] for width in range(76, 92, 2)]
+    assert all("fail set" in line and "fail set status" not in line for line in headings)
+
+
+def test_nothing_runs_on_a_node_at_the_step_that_cuts_its_power() -> None:
+    session = seek(simulate(11.9, do.CutPower(at=at(12), node=3), ha=True), ev.Intervened)
+    text = draw(session)
+    assert "○ VM 130" in text and text.count("not running") == 2 and text.count("memory: 2048") == 2
+
+
+def test_a_rejected_create_is_marked_before_its_client_gets_the_error() -> None:
+    session = simulate(4, do.WriteFile(at=at(3), node=1), do.WriteFile(at=at(4), node=2))
+    assert "failed create" in draw(seek(session, ChangeApplied))
+
+
+@pytest.mark.slow
+def test_fencing_is_reported_before_the_write_that_it_aborts() -> None:
+    jump = do.SkewClock(at=at(12), node=3, offset=at(300))
+    pause = do.PauseProcess(at=at(11), node=3, process="pmxcfs", duration=at(60))
+    text = read_narration(simulate(24.5, pause, do.WriteFile(at=at(11.5), node=3), jump, ha=True))
+    assert text.index("fenced") < text.index("was aborted")

@@ -192,11 +192,14 @@ class _RowPainter:
             for label, text in notices:
                 x = self._canvas.put(x, y, text, label.tone) + 3
             y += 1
+        end = 0
         for column, x, width, labels in self._columns:
             if not (scene.state.is_simulated or any(labels.values())):
                 continue
             file_name = scene.watched.file_name if scene.watched and column is VALUE.column else ""
-            self._canvas.put(x, y, choose_fitting_wording(width, file_name or column.name), Tone.FAINT)
+            if end == x - 1:
+                self._canvas.put(end, y, "│", Tone.FAINT)  # The two headings would read as one phrase.
+            end = self._canvas.put(x, y, choose_fitting_wording(width, file_name or column.name), Tone.FAINT)
             self._canvas.explain(x, y, width, column.term or column.name)
         # If there are too many rings, a node that is alone gives up its loop, so that every node keeps a row.
         min_size = 2 if 3 * len(scene.rings) > height - y else 1

@@ -26,6 +26,7 @@ from totemviz.state.stall_detection import (
     measure_token_wait_ns,
 )
 from totemviz.state.token import TokenVisit
+from totemviz.state.votes import count_votes
 from totemviz.trace.events import UNKNOWN
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.cluster.revealable_layers import Layer
@@ -396,4 +397,6 @@ def _label_votes(state: ClusterState, node: NodeSnapshot) -> Label:
         wordings = [*(f"{text} on {name}" for text in wordings[:-2]), word]
     elif weights and not node.quorate:  # On the cards, "no quorum" takes the place of the votes.
         wordings.insert(0, f"{wordings[0].removeprefix(dots)} ({', '.join(weights)})")
+    elif state.is_simulated and node.qdevice_vote and node.votes > count_votes(state, node.counted_members):
+        wordings.insert(0, f"{wordings[0]} (with QDevice)")
     return create_label("votes", tone, *wordings, value=(node.quorate, node.votes))

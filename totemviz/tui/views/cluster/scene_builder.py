@@ -25,7 +25,13 @@ from totemviz.state.rings import (
 from totemviz.state.stall_detection import STALL_NS, measure_silence_ns
 from totemviz.state.votes import is_quorum_stale
 from totemviz.state.watched_line import WatchedLine, choose_lost_line, find_watched_line
-from totemviz.state.write_checklist import MAX_CHECKLIST_MESSAGES, WriteChecklist, create_checklist, is_safe_everywhere
+from totemviz.state.write_checklist import (
+    MAX_CHECKLIST_MESSAGES,
+    WriteChecklist,
+    create_checklist,
+    is_safe_everywhere,
+    is_seq_outdated,
+)
 from totemviz.state.writes import WriteProgress
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Tone
@@ -414,7 +420,7 @@ def _label_write(state: ClusterState, write: WriteProgress) -> Label:
         writer = format_node(state, write.node)
         wordings = f"{name} from {writer}", f"write on {writer}"
         return create_label("write_by_node", Tone.TEXT, *wordings, value=write.write)
-    changes = write.changes[-MAX_CHECKLIST_MESSAGES:]
+    changes = [each for each in write.changes[-MAX_CHECKLIST_MESSAGES:] if not is_seq_outdated(state, each)]
     parts = ", ".join(f"{change.operation} {change.seq}" if change.seq >= 0 else change.operation for change in changes)
     return create_label("write", Tone.TEXT, f"{name} ({parts})" if parts else name, name, value=write.write)
 

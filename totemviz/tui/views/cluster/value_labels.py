@@ -67,7 +67,7 @@ class ValueLabels:
         """Return the labels for a node. `is_new` says whether the node has just applied the displayed write."""
         value = self._values[nodeid]
         presence, writer = value.presence, value.writer
-        if presence is Presence.UNKNOWN or self._watched is None:
+        if presence is Presence.UNKNOWN or self._watched is None or self._state.nodes[nodeid].is_powered_off:
             return NodeValue()
         notice = self._label_difference(nodeid) or self._label_loss(nodeid) or self._label_delay(nodeid)
         tone = self._tones.get(writer, Tone.DATA)

@@ -14,7 +14,7 @@ from totemviz.tui.views.cluster.scene import ClusterScene
 _WORDINGS = {
     Guarantee.SAME_ORDER: ("same order", "order"),
     Guarantee.SAME_FILES: ("same files", "files"),
-    Guarantee.NOTHING_LOST: ("none of your writes are lost", "you lost no write"),
+    Guarantee.NOTHING_LOST: ("none of your writes are lost", "no user write lost"),
     Guarantee.ONE_OWNER: ("one owner per VM", "owner"),
 }
 _BROKEN_WORDINGS = {
@@ -28,7 +28,7 @@ _PENDING_WORDINGS = {
     Guarantee.NOTHING_LOST: ("a write is at risk until a resync", "write at risk"),
     Guarantee.ONE_OWNER: ("failover pending", "failover"),
 }
-_WORDINGS_AFTER_FAILURE = _WORDINGS | {Guarantee.NOTHING_LOST: ("you lost no confirmed write", "you lost no write")}
+_WORDINGS_AFTER_FAILURE = _WORDINGS | {Guarantee.NOTHING_LOST: ("no confirmed write lost", "no user write lost")}
 """After a write has failed, "none of your writes" would seem to include it."""
 _WORDINGS_WITH_OFFLINE_NODES = {Guarantee.SAME_FILES: ("same files on online nodes", "online nodes in sync")}
 _MARKS = {

@@ -320,7 +320,10 @@ class _BlockPainter:
         self._canvas.hotspots.append(Hotspot(region, tooltip=f"Message {message.seq}\n{sentence}"))
 
     def _draw_aru(self, columns: list[_Column], line_count: int) -> range:
-        """Draw a line after the last message that the token's aru covers. Return the columns that its label takes."""
+        """Draw a line after the last message that the token's aru covers. Return the columns that its label takes.
+
+        A sender raises aru before the other nodes have its message. The line is omitted until they do.
+        """
         membership, canvas, region = self._block.membership, self._canvas, self._region
         running = [nodeid for nodeid in self._block.nodeids if self._state.deliveries.get_membership(nodeid)]
         aru = self._scene.find_ring(running[0]).aru if running else None
@@ -330,7 +333,9 @@ class _BlockPainter:
             for column, seq in messages
             if column.item.membership == membership and aru in (seq, seq - 1)
         ]
-        if not edges:
+        covered = (each.item for each in columns if edges and each.x < edges[0] and each.item.membership == membership)
+        cells = {self._table.get_cell(nodeid, item) for item in covered for nodeid in running}
+        if not edges or cells & {Absence.ON_ITS_WAY, Absence.MISSING}:
             return range(0)
         x, text = edges[0], f"aru {aru} ╯"
         for y in range(region.y + 1, region.y + 1 + line_count):

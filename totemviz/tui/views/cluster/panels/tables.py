@@ -5,7 +5,7 @@ from __future__ import annotations
 from textual.geometry import Region
 
 from totemviz.state.host_status import count_unapplied_changes
-from totemviz.state.write_checklist import Mark, Obstacle, WriteChecklist
+from totemviz.state.write_checklist import Mark, MessageMarks, Obstacle, WriteChecklist
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_fitting_wording, choose_label
@@ -130,8 +130,8 @@ def _draw_checklist_line(canvas: Canvas, checklist: WriteChecklist, x: int, y: i
         canvas.put(x, y, "✕ lost on this node", Tone.PROBLEM, bold=True)
         return
     messages = checklist.messages
-    has_word = any(marks.applied is Mark.COPIED for marks in messages)
-    if has_word or sum(len(_format_seq(marks.seq)) + 3 for marks in messages) >= pitch - 2:
+    lacks_number = any(marks.applied is Mark.COPIED or marks.is_seq_outdated for marks in messages)
+    if lacks_number or sum(len(_format_seq(marks)) + 3 for marks in messages) >= pitch - 2:
         # Show only the latest message that was sent.
         messages = tuple(marks for marks in messages if marks.seq >= 0)[-1:] or messages[:1]
     if checklist.is_blank or (checklist.obstacle and checklist._replace(messages=messages).is_blank):
@@ -143,15 +143,15 @@ def _draw_checklist_line(canvas: Canvas, checklist: WriteChecklist, x: int, y: i
             mark = getattr(marks, stage)
             is_done = mark in (Mark.DONE, Mark.COPIED)
             tone = Tone.FAINT if not is_done else Tone.DIM if checklist.has_failed else Tone.SUCCESS
-            column = canvas.put(column, y, _format_mark(mark, marks.seq), tone, bold=is_done) + 1
+            column = canvas.put(column, y, _format_mark(mark, marks), tone, bold=is_done) + 1
 
 
-def _format_seq(seq: int) -> str:
-    return str(seq) if seq >= 0 else "…"
+def _format_seq(marks: MessageMarks) -> str:
+    return "" if marks.is_seq_outdated else str(marks.seq) if marks.seq >= 0 else "…"
 
 
-def _format_mark(mark: Mark, seq: int) -> str:
-    number = _format_seq(seq)
+def _format_mark(mark: Mark, marks: MessageMarks) -> str:
+    number = _format_seq(marks)
     words = {Mark.COPIED: "✓ copied", Mark.ABSENT: "–"}
     return words.get(mark) or f"{'✓' if mark is Mark.DONE else '○'} {number}"
 
