@@ -421,7 +421,7 @@ def test_a_node_that_warns_twice_about_one_wait_is_not_shown_as_operational() ->
 @pytest.mark.parametrize(("nodes", "costs_quorum"), [(2, True), (3, False)])
 def test_a_shutdown_that_will_cost_quorum_says_so(nodes: int, *, costs_quorum: bool) -> None:
     headline = read_headline(simulate(11, "shutdown node=2 policy=migrate at=10s", nodes=nodes, ha=True))
-    assert ("Without B, A won't have enough votes for quorum." in headline) == costs_quorum
+    assert ("A won't have enough votes for quorum without B." in headline) == costs_quorum
 
 
 def test_the_wait_for_a_new_ha_master_has_a_reason() -> None:

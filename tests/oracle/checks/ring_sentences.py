@@ -548,7 +548,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "@ might lose quorum too": lambda sample, named: depend_on_votes(
         sample, [node for node in sample.actual.values() if node.is_blocked("corosync")], named
     ),
-    "Without @, @ won't have enough votes for quorum": depend_on_votes,
+    "@ won't have enough votes for quorum without @": lambda sample, rest, gone: depend_on_votes(sample, gone, rest),
     "Without the QDevice, @ will lose quorum if a node fails": each(
         lambda node: (
             not (

@@ -219,3 +219,16 @@ def test_fencing_is_reported_before_the_write_that_it_aborts() -> None:
     pause = do.PauseProcess(at=at(11), node=3, process="pmxcfs", duration=at(60))
     text = read_narration(simulate(24.5, pause, do.WriteFile(at=at(11.5), node=3), jump, ha=True))
     assert text.index("fenced") < text.index("was aborted")
+
+
+def test_a_slow_disk_does_not_hide_a_hung_disk_on_another_node() -> None:
+    faults = do.InjectDiskFault(at=at(3), node=1, fault="slow"), do.InjectDiskFault(at=at(3), node=3, fault="stuck")
+    assert read_narration(simulate(3.5, *faults)).lstrip().startswith("The disk on C hangs")
+
+
+@pytest.mark.slow
+def test_an_earlier_downtime_is_not_reported_as_the_result_of_a_later_fault() -> None:
+    session = simulate(30, FREEZE, do.PauseProcess(at=at(31), node=2, duration=at(1)), ha=True)
+    assert "of downtime" in read_narration(session)
+    session.advance(5 * SECOND)
+    assert "of downtime" not in read_narration(session)

@@ -280,11 +280,13 @@ def report_recovered_guests(state: ClusterState, now_ns: int) -> Iterator[Statem
     down = (guest for guest in state.guests.values() if classify_guest(guest) == "waits")
     if not state.is_simulated and any(find_guest_wait(state, guest, now_ns) is None for guest in down):
         return
+    # A downtime that ended before the latest action would seem to be the result of that action.
+    action_ns = state.last_intervention.time_ns if state.is_simulated and state.last_intervention else 0
     recovered = [
         guest
         for guest in state.guests.values()
         if guest.down_since_ns < 0 <= guest.recovered_ns and now_ns - guest.recovered_ns < SHOW_RECOVERY_NS
-        if not guest.is_start_inferred
+        if guest.recovered_ns >= action_ns and not guest.is_start_inferred
     ]
     recovered = [guest for guest in recovered if guest.last_downtime_ns >= SECOND and len(guest.runs_on) == 1]
     if len(recovered) == 2:  # Two guests are named, so their order must match the range of their downtimes.

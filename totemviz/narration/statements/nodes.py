@@ -403,7 +403,7 @@ class NicsFailed(Statement, frozen=True):
 
 
 def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[LatentDiskProblem]:
-    """Yield a statement about the first operational node whose disk hangs, is faulty, or is busy, if there is one.
+    """Yield a statement about an operational node whose disk hangs, is faulty, or is busy, if there is one.
 
     The statement includes all other nodes with the same problem. Nodes that already have a blocked process are skipped.
     I/O errors in a log also count if the log doesn't show the state of corosync.
@@ -419,7 +419,8 @@ def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[Lat
         elif node.loaded_until_ns > now_ns:
             by_problem.setdefault((node.loaded_by, node.loaded_until_ns - now_ns), []).append(nodeid)
     if by_problem:
-        (problem, left_ns), nodeids = next(iter(by_problem.items()))
+        failures = "hangs", "full", "io_error"  # These matter more than a disk that is only slow or busy.
+        (problem, left_ns), nodeids = min(by_problem.items(), key=lambda item: item[0][0] not in failures)
         blocks_token = state.run is not None and state.run.host_model == "article"
         yield LatentDiskProblem(tuple(nodeids), problem, left_ns, blocks_token)
 
