@@ -334,10 +334,11 @@ def label_ring(
     is_of_interest = is_split or state.qdevice is not None or not witness.quorate or Layer.TOKEN not in layers
     is_of_interest |= state.is_simulated and witness.votes < witness.expected_votes
     running = tuple(nodeid for nodeid in ring.nodeids if state.nodes[nodeid].state != "DOWN")
+    is_recorded_on_change = not state.is_simulated and (is_split or witness.synced_ring_id == witness.ring_id)
     if (
         Layer.QUORUM in layers
         and witness.quorate is not None
-        and (witness.quorum_ring_id == witness.ring_id or (is_split and not state.is_simulated))  # Recorded on change.
+        and (witness.quorum_ring_id == witness.ring_id or is_recorded_on_change)
         and (witness.members == running or not state.is_simulated)  # A member might have failed unnoticed.
         and is_of_interest
         # The QDevice's vote can reach the members of a ring seconds apart.
