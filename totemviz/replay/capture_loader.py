@@ -32,6 +32,7 @@ from totemviz.replay.capture.pcap import Capture, CapturedDatagram, CaptureError
 from totemviz.replay.inference.event_builder import EventBuilder
 from totemviz.replay.inference.node_identity import NodeIdentities
 from totemviz.replay.inference.pending_events import PendingEventBuffer
+from totemviz.replay.inference.ping_loss import LossyPeriod
 from totemviz.replay.inference.pmxcfs_activity import (
     CapturedSync,
     CapturedWrite,
@@ -99,6 +100,7 @@ class Recording(msgspec.Struct, frozen=True):
         retransmit_requests: The tokens that requested retransmissions.
         syncs: The synchronizations in which pmxcfs sent updates.
         unheard_addresses: The IP addresses of the nodes that never sent a packet, and whose IDs are unknown.
+        lossy_periods: The periods in which pings were lost at random.
     """
 
     timeline: Timeline
@@ -110,6 +112,7 @@ class Recording(msgspec.Struct, frozen=True):
     retransmit_requests: Sequence[RetransmitRequests] = ()
     syncs: Sequence[CapturedSync] = ()
     unheard_addresses: Sequence[str] = ()
+    lossy_periods: Sequence[LossyPeriod] = ()
 
 
 def load_recording(
@@ -326,6 +329,7 @@ class CaptureLoader:
             builder.retransmit_requests.series,
             builder.pmxcfs.syncs,
             self._unheard_addresses,
+            builder.lossy_periods,
         )
 
     @property

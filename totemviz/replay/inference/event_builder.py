@@ -141,6 +141,7 @@ class EventBuilder:
         self._flush_delay_ns = MAX_TRANSIT_NS
         self._nodes = nodes
         self._delay_detector = TokenDelayDetector(token_ms, hold_ns, retransmit_ms)
+        self.lossy_periods = self._delay_detector.lossy_periods
         self._anomalies: list[CaptureAnomaly] = []
         self._last_delay: CaptureAnomaly | None = None
         self._capture_ends: list[tuple[int, int]] = []

@@ -15,6 +15,8 @@ from collections.abc import Collection, Sequence
 from itertools import pairwise, product, takewhile
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from totemviz.replay.capture import knet
 from totemviz.replay.inference.capture_gaps import CAPTURE_GAP_NS, GapDetector
 from totemviz.replay.inference.flow_routes import FlowRoute, Viewpoint, find_route_at
@@ -27,6 +29,7 @@ from totemviz.replay.inference.node_silences import (
     SilenceTracker,
     SilentPeriod,
 )
+from totemviz.replay.inference.ping_loss import LossyPeriod, PingLossMeter
 from totemviz.replay.inference.ring_facts import RingFacts
 from totemviz.totem import wire
 from totemviz.totem.config import RING_SEQ_STEP
@@ -108,6 +111,9 @@ class TokenDelayDetector:
         """Silences that begin within this time have the same cause. knet pings four times in each token timeout."""
         self._gaps = GapDetector(self._retransmit_ns, self._token_ns + MAX_PONG_DELAY_NS)
         self.silences = SilenceTracker(self._token_ns, hold_ns, self._gaps)
+        self._ping_loss = PingLossMeter(self._token_ns)
+        self.lossy_periods: list[LossyPeriod] = []
+        """The periods of random packet loss. They are known only when the capture has ended."""
         self._last_hops: dict[bytes, _TokenHop] = {}
         self._waits: list[_TokenWait] = []
         self._losses_ns: list[int] = []
@@ -136,6 +142,7 @@ class TokenDelayDetector:
             self.silences.record_packet(time_ns, route)
             if data[0] == knet.VERSION:
                 self.silences.handle_heartbeat(time_ns, route, data)
+                self._ping_loss.handle_heartbeat(time_ns, route, data)
             elif data[3] == wire.ORF_TOKEN:
                 if route.shows_departure or route.reached:  # A switch floods only some of the hops between other nodes.
                     self._handle_token(time_ns, route, data)
@@ -244,12 +251,35 @@ class TokenDelayDetector:
         if until_ns == FOREVER_NS:  # In a live capture, a late token might still explain them.
             self._add_other_silences(found, facts, epoch_ns)
             self._add_final_stop(found, facts, epoch_ns)
+            self._attribute_to_loss(found)
         self._waits, self._collected_ns = [], self.silences.now_ns
         return sorted(found, key=lambda anomaly: anomaly.time_ns)
 
     def is_lossy_at(self, time_ns: int) -> bool:
-        """Return whether `collect_anomalies` found a lost or stopped token within a token timeout of a Unix time."""
+        """Return whether `collect_anomalies` found lost pings, or a lost or stopped token, near a Unix time."""
+        if any(period.includes(time_ns, self._token_ns) for period in self.lossy_periods):
+            return True
         return any(abs(time_ns - lost_ns) < self._token_ns for lost_ns in (*self._losses_ns, *self._stops_ns))
+
+    def _attribute_to_loss(self, found: list[CaptureAnomaly]) -> None:
+        """Find the lossy periods, and turn their unexplained delays and brief silences in `found` into lost tokens.
+
+        If the token was never late in a period, tcpdump might have dropped the frames, so that period doesn't count.
+        """
+        for period in self._ping_loss.iter_periods(self.silences.now_ns):
+            for index, (time_ns, until_ns, body) in enumerate(found):
+                if isinstance(body, CaptureGap):
+                    continue
+                if not period.includes(time_ns, self._token_ns // 2):
+                    if body.silence_kind == "kept" and period.includes(time_ns, 4 * self._token_ns):
+                        # Light loss can miss many pings in a row, so the period might be longer.
+                        found[index] = CaptureAnomaly(time_ns, until_ns, replace(body, silence_kind="one of them"))
+                    continue
+                is_brief = body.silence_kind in ("silent", "cut off") and 0 < body.lasted_ns < 1.5 * self._token_ns
+                if is_brief or body.silence_kind in ("lost", "one of them", "kept"):
+                    lost = NodeSilent((), "lost", body.since_ns, body.since_ns, body.until_ns)
+                    found[index] = CaptureAnomaly(time_ns, until_ns, lost)
+                    self.lossy_periods += [] if period in self.lossy_periods[-1:] else [period]
 
     def _explain_waits(self, gaps: Sequence[tuple[int, int]], facts: RingFacts, epoch_ns: int) -> list[CaptureAnomaly]:
         """Return the anomalies for the waits that are neither normal holds nor the result of missing packets."""
@@ -308,7 +338,8 @@ class TokenDelayDetector:
             wait = _TokenWait(first._replace(time_ns=quiet.asked_ns), half_ns)
             silent, are_isolated = self._find_silent_nodes(wait, members)
             silent = {other: period for other, period in silent.items() if not is_known(other, period)}
-            if node in members and silent and (blame := self._blame(silent, are_isolated, members, ring_id, facts)):
+            last = next((each.last for each in self._waits if each.last.ring == first.ring and not each.hops), first)
+            if node in members and silent and (blame := self._blame(silent, are_isolated, members, last, facts)):
                 kind, silenced, period = blame
                 if kind == "cut off" and not are_isolated:  # The token got past, so only one link might be down.
                     kind, silenced, period = "silent", (node,), quiet
@@ -359,7 +390,7 @@ class TokenDelayDetector:
             suspects = holders if wait.hops else dict.fromkeys((*holders, *members))
             suspected = {node: silent[node] for node in suspects if node in silent and not are_isolated}
             dated = {node: quiet.date_from(due_ns.get(node, since_ns)) for node, quiet in (suspected or silent).items()}
-            if blame := self._blame(dated, are_isolated, members, ring_id, facts):
+            if blame := self._blame(dated, are_isolated, members, wait.last, facts):
                 kind, nodes, (heard_ns, since_ns, until_ns) = blame
         elif restarted:
             nodes, kind, until_ns = (
@@ -420,13 +451,14 @@ class TokenDelayDetector:
         silent: dict[int, SilentPeriod],
         are_isolated: bool,
         members: Sequence[int],
-        ring_id: RingId,
+        last: _TokenHop,
         facts: RingFacts,
     ) -> tuple[SilenceKind, tuple[int, ...], SilentPeriod] | None:
         """Return the kind, the nodes, and the period of the earliest failure among the `silent` members of a ring.
 
         The result is None if those nodes kept running and some of their links might have worked.
         """
+        ring_id = wire.decode_ring_id(last.ring)
         first_ns = min(quiet.asked_ns for quiet in silent.values())
         nodes = tuple(node for node, quiet in silent.items() if quiet.asked_ns - first_ns < self._same_failure_ns)
         quiet = silent[nodes[0]]
@@ -455,6 +487,7 @@ class TokenDelayDetector:
             return None  # Without a third node, nothing shows which end of the link has failed.
         if kind == "cut off" and len(members) == 2 < len(self._nodes):
             kind = "silent"  # Either member might still be able to reach the absent nodes.
+        has_link |= self._was_heard_by_others(kind, quiet, last)
         if kind == "cut off":
             # If the nodes were isolated, the others would have formed a membership without them. That can happen
             # after the nodes are heard again, because their links take time to come up.
@@ -463,6 +496,15 @@ class TokenDelayDetector:
             minority = others if 0 < len(others) < len(nodes) else nodes
             nodes = tuple(members) if len(members) == 2 else minority  # With only two nodes, both are equally isolated.
         return None if has_link else (kind, nodes, quiet)
+
+    def _was_heard_by_others(self, kind: SilenceKind, quiet: SilentPeriod, last: _TokenHop) -> bool:
+        """Return whether the token or a commit token got past a running node after it had stopped answering pings."""
+        if kind not in ("cut off", "silent") or not self.silences.has_pings:
+            return False
+        # A commit token ends a silence, so the next one begins long after the node was last heard.
+        has_committed = 0 < quiet.heard_ns < quiet.asked_ns - self._token_ns
+        has_committed &= not self.silences.lacks_pings(quiet.heard_ns, quiet.asked_ns)
+        return has_committed or last.time_ns - quiet.asked_ns > self._hold_ns + TIMING_TOLERANCE_NS
 
     def _is_explained_by_lost_pings(self, quiet: SilentPeriod, others: Collection[int], are_isolated: bool) -> bool:
         """Return whether one lost ping explains a silence, or the silence is short and `others` also missed a ping."""

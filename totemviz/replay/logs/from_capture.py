@@ -26,6 +26,7 @@ from totemviz.replay.logs import (
     FILE_DELETED,
     FILE_WRITTEN,
     FILES_SYNCED,
+    PING_LOST,
     PMXCFS_LEFT,
     PMXCFS_RETURNED,
     PMXCFS_SILENT,
@@ -44,6 +45,7 @@ from totemviz.totem.config import Transport
 from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace.events import (
+    UNKNOWN,
     CaptureGap,
     Event,
     HostLinkChanged,
@@ -119,7 +121,7 @@ def convert_capture_to_logs(recording: Recording, history: LogHistory | None = N
         missing = format_count(len(requests.seqs), "message")
         text = f"the token sent to {format_node(state, requests.node)} requests retransmission of {missing}"
         add_entry(requests.time_ns, text, (requests.node, catalog.RETRANSMIT[0], (numbers,)), requests.count)
-    for unix_ns, text, line in _iter_file_lines(recording, state):
+    for unix_ns, text, line in (*_iter_file_lines(recording, state), *_iter_lost_pings(recording, state)):
         add_entry(unix_ns, text, line)
     entries.sort(key=lambda entry: entry.time_ns)
     frames = recording.summary.frames  # The frames are reported in place of lines.
@@ -147,6 +149,14 @@ def _list_absent_nodes(recording: Recording, started: RunStarted) -> tuple[str, 
     absent = [str(info.nodeid) for info in started.nodes if members and info.nodeid not in members]
     # Without knet's pings, the capturing node hears nothing from most members of an idle ring either.
     return (*absent, *(recording.unheard_addresses if members or started.transport == Transport.KNET else ()))
+
+
+def _iter_lost_pings(recording: Recording, state: ClusterState) -> Iterator[tuple[int, str, EquivalentLine]]:
+    """Yield (Unix time, description, line) for each ping that was lost at random."""
+    for pings, suspect in recording.lossy_periods:
+        for time_ns, link, _ in pings:
+            text = f"a ping from {format_node(state, link.source)} to {format_node(state, link.target)} gets no reply"
+            yield time_ns, text, (link.source, PING_LOST, () if suspect == UNKNOWN else (str(suspect),))
 
 
 def _iter_file_lines(recording: Recording, state: ClusterState) -> Iterator[tuple[int, str, EquivalentLine]]:

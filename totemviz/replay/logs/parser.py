@@ -174,7 +174,9 @@ FILES_SYNCED = "(the leader sent updates)"
 """The template of a synchronization in a capture. Its values are the number of updates or "", and the files' names."""
 FILE_TEMPLATES = (FILE_WRITTEN, FILE_DELETED, WRITE_LOST, WRITE_RECOVERED, FILES_SYNCED)
 """The entries of a capture about files in /etc/pve. They belong to no host's log."""
-CAPTURE_ONLY_TEMPLATES = (TOKEN_DELAYED, PMXCFS_SILENT, *FILE_TEMPLATES)
+PING_LOST = "(a ping was lost at random)"
+"""The template of packet loss in a capture. Its value, if any, is the ID of the node whose links lose packets."""
+CAPTURE_ONLY_TEMPLATES = (TOKEN_DELAYED, PING_LOST, PMXCFS_SILENT, *FILE_TEMPLATES)
 """The entries of a capture that add something to the logs, because no daemon logs them."""
 CAPTURE_GAP = "(a part of the capture is missing)"
 """The template of a gap in a capture. Its values are the length in milliseconds, and "1" if the token made laps."""
