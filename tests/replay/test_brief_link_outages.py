@@ -109,6 +109,11 @@ def write(lines: Lines) -> list[str]:
 
 
 SUMMARIES = {
+    r"01:30, the token was late on pve1, and the same nodes then formed": warn(90) + form(92),
+    r"links to node 3 began to fail and recover": start(0, 2) + cut(90, 93) + cut(92.5, 97, node=2) + cut(96, 100),
+    r"node 3 dropped out .* went down repeatedly": (
+        cut(90, 98) + time_out(92) + form(96, "1 2", "left: 3", "3") + cut(101, 104) + cut(108, 112)
+    ),
     r"02:00, pve1 had no .* The token timed out on pve1\. At 10:02:05, all known nodes": remove(90) + interrupt(120),
     r"01:35, all known .* At 10:02:00, pve1 had no .* dropped out": interrupt(90) + interrupt(120) + remove(150),
     r"stable membership.* formed a new membership at 10:01:55": interrupt(90) + interrupt(100) + interrupt(110),
@@ -315,3 +320,12 @@ def test_isolation_does_not_mark_the_peer_whose_link_fails_first() -> None:
     lines = [*cut(89.5)[:1], *cut(89.504)[1:], *cut(90, peers="2"), *isolate(90)[4:]]
     lane = read_history(*write(lines)).data.lanes[FactKey(3, Component.NETWORK)]
     assert not any(state.is_problem for state in lane.states)
+
+
+def test_ring_is_labeled_quorate_if_a_new_membership_keeps_quorum() -> None:
+    assert "quorate" in draw_cluster(replay(*write(interrupt(90))), 100).partition("╰")[2]
+
+
+def test_mtu_that_recovers_within_a_second_has_not_shrunk() -> None:
+    lines = write(interrupt(90) + change_mtu(93, 1446, 1445) + change_mtu(93.2, 1445, 1446))
+    assert "mtu_shrank" not in {finding.kind for finding in diagnose(*lines).events}

@@ -192,8 +192,28 @@ def test_node_is_not_silent_if_the_pings_to_other_nodes_are_lost_too() -> None:
     assert "stopped responding" not in replay("loss-five-nodes").summary
 
 
-def test_links_that_miss_single_pongs_during_gather_suggest_packet_loss() -> None:
-    assert "suggests packet loss" in replay("loss-four-nodes").summary
+def test_single_lost_pings_show_packet_loss() -> None:
+    assert "packet loss affected corosync traffic repeatedly over 21 s" in replay("loss-four-nodes").summary
+    assert replay("loss-four-nodes").arrows[:2] == ["packet_loss", "packet_loss > token_lost"]
+
+
+def test_packet_loss_is_located_only_if_other_links_lose_nothing() -> None:
+    assert "packet loss affected corosync traffic on node 1" in replay("loss-on-one-node", "pve2").summary
+    assert "packet loss affected corosync traffic repeatedly" in replay("loss-on-one-node", "pve1").summary
+
+
+def test_two_outages_that_each_lose_a_token_are_not_packet_loss() -> None:
+    assert "packet loss" not in replay("two-outages").summary
+    assert "nodes 1 and 2 lost their corosync link to each other" in replay("two-outages").summary
+
+
+def test_node_that_loses_one_link_is_not_isolated() -> None:
+    assert "isolated" not in replay("one-way-five-nodes", "pve5").summary
+    assert "some corosync links were failing" in replay("one-way-five-nodes", "pve1").summary
+
+
+def test_failed_link_is_the_cause_of_a_token_that_stopped_before_knet_noticed() -> None:
+    assert replay("one-way-peer").arrows[:2] == ["node_unreachable node 1", "node_unreachable node 1 > token_stopped"]
 
 
 def test_quorum_is_not_lost_before_the_votes_are_counted() -> None:
@@ -286,7 +306,7 @@ def test_brief_split_of_two_nodes_blames_neither() -> None:
     [
         ("restart-before-removal", "came back with a new corosync process"),
         ("quick-restart", "corosync started on node 2"),
-        ("heavy-loss", "went down repeatedly"),
+        ("heavy-loss", "packet loss affected corosync traffic"),
     ],
 )
 def test_summary_includes_restarts_and_unsteady_links(name: str, text: str) -> None:

@@ -638,7 +638,7 @@ def test_brief_outage_of_only_pmxcfs_has_a_card(faults: tuple[str, ...], kinds: 
 
 def test_node_with_failed_links_has_a_card_if_other_nodes_are_removed() -> None:
     first = next(step for step in read_seed(40313, 10).steps if step.is_problem)
-    assert (first.kind, [*first.nodes]) == ("finding:node_unreachable", [3])
+    assert (first.kind, [*first.nodes]) == ("finding:packet_loss", [3])
 
 
 def test_quick_restart_of_one_of_two_nodes_is_not_a_split() -> None:
@@ -784,7 +784,8 @@ def test_shutdown_continues_when_another_node_is_isolated() -> None:
 def test_node_with_packet_loss_does_not_blame_its_peers() -> None:
     run = export_run(choose_options(53333), 5)
     timeline = run.open_logs(run.nodes).timeline
-    assert {event.node for event in timeline if getattr(event.body, "finding", "") == "node_unreachable"} == {3}
+    assert {event.node for event in timeline if getattr(event.body, "finding", "") == "packet_loss"} == {3}
+    assert not any(getattr(event.body, "finding", "") == "node_unreachable" and event.node != 3 for event in timeline)
 
 
 def test_lost_lock_outlasts_the_removal_of_a_node_without_corosync() -> None:

@@ -150,7 +150,7 @@ def _select_effects(diagnosis: Diagnosis, cause: list[Finding], failures: list[F
         each for each in roots if each.type.is_fault and not each.is_current and each.kind not in kinds
     )
     flaps = [each for each in diagnosis.events if each.kind == "link_flapping"]
-    is_unsteady = not any(each.type.is_fault for each in cause) and _have_flapped_during(flaps, failures)
+    is_unsteady = not any(each.type.is_fault for each in cause) and _have_flapped_during(diagnosis, flaps, failures)
     if is_unsteady or any(each.kind in (*INTERRUPTIONS, "no_stable_ring") for each in failures):
         separate += _group_by_kind(flaps)  # Otherwise, several brief outages would seem to be one long outage.
     return [*groups[:2], *separate, *(group for group in groups[2:] if group[0].kind == "quorum_lost")]
@@ -165,14 +165,15 @@ def _find_earlier_qdevice_losses(
     return [each for each in losses if each.time_ns < lost_ns - REACTION_S * SECOND]
 
 
-def _have_flapped_during(flaps: list[Finding], failures: list[Finding]) -> bool:
-    """Return whether a node's links failed repeatedly while that node had no quorum."""
+def _have_flapped_during(diagnosis: Diagnosis, flaps: list[Finding], failures: list[Finding]) -> bool:
+    """Return whether a node's links failed again between a split or a removal and the next complete membership."""
     return any(
-        sum(loss.time_ns < line.time_ns < until.time_ns for line in flap.evidence) > 1
-        for loss in failures
-        if loss.kind == "quorum_lost" and isinstance(until := loss.values.get("until"), LogEntry)
+        not diagnosis.history.find_full_ring(loss.time_ns, line.time_ns)
         for flap in flaps
-        if flap.writer == loss.writer
+        for lines in [TimeIndexedList(flap.evidence)]
+        for loss in failures
+        if loss.kind in ("split", "node_vanished", "quorum_lost") and flap.writer == loss.writer
+        if flap.time_ns < loss.time_ns and (line := lines.find_first_since(loss.time_ns + 1))
     )
 
 

@@ -280,7 +280,7 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
     first_starts = [each for each in starts if "lacks_stop" not in each.values]
     startup = next(iter(split_at_gaps(first_starts, SETTLING_S * SECOND)), ())
     later = [*dropwhile(lambda each: each in startup and not is_restart_of_member(diagnosis, each), minor)]
-    minor = later if any(not finding.type.is_symptom for finding in later) else minor
+    minor = later if any(not each.type.is_symptom or each.kind == "token_late" for each in later) else minor
     groups: dict[tuple[object, ...], list[Finding]] = {}
     notable = [each for each in minor if not each.type.is_symptom or each.kind in ("link_down", "link_flapping")]
     for finding in minor if all(each.type.is_symptom for each in minor) else notable:
@@ -448,7 +448,7 @@ def _describe_quiet_logs(diagnosis: Diagnosis, events: str) -> str:
         end_time = format_time(entries[-1], (entries[-1].time_ns - captured_ns[1]) / MS).partition(".")[0]
         delays = history.iter_entries(TOKEN_DELAYED)
         if stops := [
-            each for each in delays if each.values[0] in ("kept", "one of them") and not float(each.values[2])
+            each for each in delays if each.values[0] in ("kept", "one of them", "lost") and not float(each.values[2])
         ]:
             ring = history.latest_full_ring
             recovery = _describe_full_ring(diagnosis, ring) if ring and ring.time_ns > stops[-1].time_ns else ""

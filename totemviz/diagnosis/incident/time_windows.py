@@ -74,6 +74,11 @@ def get_failure_detection_s(history: LogHistory) -> float:
     return (timeouts_ms["token"] + timeouts_ms["consensus"]) / 1000
 
 
+def get_link_spread_s(history: LogHistory) -> float:
+    """Return how far apart knet can notice the links that one fault took down. Each link has its own ping timer."""
+    return get_failure_detection_s(history) / 3
+
+
 def get_membership_change_s(history: LogHistory) -> float:
     """Return the time from the first to the last line about one membership change.
 

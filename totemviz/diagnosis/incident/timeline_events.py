@@ -50,10 +50,10 @@ from totemviz.diagnosis.incident.timeline_ha import (
 from totemviz.diagnosis.incident.timeline_network import (
     add_flapping_link,
     add_link_failure,
+    add_link_outage,
     add_nic_failures,
     add_packet_loss,
     add_peer_shutdown,
-    add_unreachable_node,
 )
 from totemviz.diagnosis.incident.timeline_recoveries import add_recoveries
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
@@ -128,7 +128,7 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
         "node_vanished": _add_removal,
         "node_fenced": add_lock_takeover,
         "pmxcfs_blocked": _add_blocked_pmxcfs,
-        "node_unreachable": add_unreachable_node,
+        "node_unreachable": add_link_outage,
         "token_lost": partial(_add_stated, body_type=StateEntered),
         "qdevice_unreachable": _add_qdevice_outage,
         "quorum_lost": _add_quorum_loss,
@@ -137,6 +137,7 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
         "pmxcfs_missing": _add_missing_pmxcfs,
         "fenced_by_watchdog": _add_reset_without_countdown,
         "link_flapping": add_flapping_link,
+        "links_interrupted": add_link_outage,
     }
     ranks = {kind: rank for rank, kind in enumerate(handlers)}
     findings = [finding for finding in diagnosis.events if not finding.is_current]

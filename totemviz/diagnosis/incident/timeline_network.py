@@ -8,7 +8,7 @@ from totemviz.corosync.effects import DaemonExited
 from totemviz.diagnosis.incident.finding import Finding
 from totemviz.diagnosis.incident.rules.links import find_token_delayed_by_link
 from totemviz.diagnosis.incident.templates import format_nodes, render_finding
-from totemviz.diagnosis.incident.time_windows import REACTION_S, SAME_MOMENT_S, SETTLING_S, get_failure_detection_s
+from totemviz.diagnosis.incident.time_windows import REACTION_S, SAME_MOMENT_S, SETTLING_S, get_link_spread_s
 from totemviz.diagnosis.incident.timeline_episodes import (
     CardText,
     EpisodeBuilder,
@@ -23,8 +23,9 @@ from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 _SEVERAL_LINKS = CardText(
-    "several links", "go down", "network", description="links between several nodes start to go down", variant="several"
+    "several links", "go down", "", description="links between several nodes start to go down", variant="several"
 )
+"""The card has no lane, because its marker would single out the node that noticed first."""
 
 
 def add_nic_failures(episodes: EpisodeBuilder, finding: Finding) -> None:
@@ -68,8 +69,9 @@ def add_packet_loss(episodes: EpisodeBuilder, finding: Finding) -> None:
 
 
 def _add_lost_token(episodes: EpisodeBuilder, entry: LogEntry) -> DraftEvent:
-    """Add a lost token that a capture shows. In the timeline, the capture's own event takes its place."""
-    lost = ev.NodeSilent((), "lost", ev.UNKNOWN, entry.time_ns, entry.time_ns)
+    """Add a late token that a capture shows. In the timeline, the capture's own event takes its place."""
+    holders = tuple(map(int, entry.values[1].split()))
+    lost = ev.NodeSilent(holders, "one of them" if holders else "lost", ev.UNKNOWN, entry.time_ns, entry.time_ns)
     return episodes.events.add(entry, ev.WORLD, lost, inferred=True)
 
 
@@ -106,7 +108,20 @@ def add_peer_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
         episodes.add_episode(finding, [membership])
 
 
-def add_unreachable_node(episodes: EpisodeBuilder, finding: Finding) -> None:
+def add_link_outage(episodes: EpisodeBuilder, finding: Finding) -> None:
+    """Add the loss of all links to a node. If a capture shows that the token stopped then, the loss is the cause."""
+    if finding.kind == "node_unreachable":
+        _add_unreachable_node(episodes, finding)
+    else:
+        episodes.add_card(finding)
+    if delay := find_token_delayed_by_link(episodes.history, finding.time_ns + SAME_MOMENT_S * SECOND):
+        for card in episodes.by_finding.get(finding, ()):
+            if card.time_ns >= delay.time_ns:  # knet notices a failure late.
+                card.time_ns, card.inferred = delay.time_ns - 1, True
+            _add_lost_token(episodes, delay).cause = card
+
+
+def _add_unreachable_node(episodes: EpisodeBuilder, finding: Finding) -> None:
     """Add an event for a node with no working link, unless the timeline already shows why the node dropped out."""
     time_ns, shown = episodes.events.locate(finding.first_entry)[0], episodes.locate_fault(finding)
     since_ns, until_ns = time_ns - episodes.change_ns, time_ns + episodes.change_ns
@@ -137,6 +152,8 @@ def add_unreachable_node(episodes: EpisodeBuilder, finding: Finding) -> None:
         if _is_writer_at_fault(episodes, finding):
             shown = replace(finding, nodes=(finding.writer,))
         episodes.add_card(finding, shown, _name_both_ends(episodes, shown))
+    elif episodes.history.is_captured(time_ns) and _name_both_ends(episodes, shown) is _SEVERAL_LINKS:
+        episodes.add_card(finding, shown, _SEVERAL_LINKS)  # Each partition has a capture, so no node seems silent.
 
 
 def _is_captured_isolation(episodes: EpisodeBuilder, finding: Finding) -> bool:
@@ -170,9 +187,8 @@ def _name_both_ends(episodes: EpisodeBuilder, finding: Finding) -> CardText | No
         nearby = _list_simultaneous(episodes, finding)
         ends = {other.writer for other in nearby}
         links = [episodes.history.resolve_names((other.writer, *other.nodes)) for other in nearby]
-        # The links of an unreachable node fail within one ping interval.
         spread_s = (nearby[-1].time_ns - nearby[0].time_ns) / SECOND if nearby else 0
-        is_staggered = spread_s > get_failure_detection_s(episodes.history) / 3
+        is_staggered = spread_s > get_link_spread_s(episodes.history)
         if len(ends) > 2 and (is_staggered or not frozenset.intersection(*links)):
             return _SEVERAL_LINKS
         if len(ends) != 2 or episodes.history.resolve_names(node for each in nearby for node in each.nodes) != ends:

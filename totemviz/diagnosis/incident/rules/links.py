@@ -24,6 +24,7 @@ from totemviz.diagnosis.incident.time_windows import (
     SERIES_S,
     SETTLING_S,
     get_failure_detection_s,
+    get_link_spread_s,
     get_membership_change_s,
 )
 from totemviz.logcatalog.matcher import catalog
@@ -274,8 +275,7 @@ def _make_unreachable_finding(history: LogHistory, host: HostLog, lost: dict[str
     """Create the finding for peers that a node couldn't reach."""
     lines = sorted(lost.values(), key=lambda entry: entry.time_ns)
     case = "packets_ignored" if all(entry.template in catalog.NOT_REACHABLE_YET for entry in lines) else ""
-    # The links of an isolated node fail within one ping interval, which grows with the token timeout.
-    is_simultaneous = lines[-1].time_ns - lines[0].time_ns <= get_failure_detection_s(history) / 3 * SECOND
+    is_simultaneous = lines[-1].time_ns - lines[0].time_ns <= get_link_spread_s(history) * SECOND
     return make_finding(
         _select_affected_nodes(history, host, lost, lines[0]) if is_simultaneous else sorted(lost),
         lines,
@@ -353,7 +353,8 @@ def find_token_delayed_by_link(history: LogHistory, down_ns: int) -> LogEntry | 
     """Return the late token that dates the failure of a link, which knet noticed only at `down_ns`, or None."""
     delays = history.iter_entries(TOKEN_DELAYED)
     recent = [entry for entry in delays if 0 <= down_ns - entry.time_ns <= REACTION_S * SECOND]
-    return recent[0] if len(recent) == 1 and recent[0].values[0] in ("lost", "one of them") else None
+    is_only_delay = len({entry.time_ns for entry in recent}) == 1  # Each possible holder has an entry.
+    return recent[0] if is_only_delay and recent[0].values[0] in ("lost", "one of them") else None
 
 
 @register_rule("link_down")
@@ -517,10 +518,15 @@ def _is_mtu_dip(history: LogHistory, line: LogEntry) -> bool:
     is_at_end = host.entries.find_first_since(line.time_ns + SERIES_S * SECOND) is None
     if any(count >= MIN_REPEATS for count in Counter(down.values[:2] for down in downs).values()):
         return True  # Even the small pings keep getting lost.
+    if line.template not in catalog.LINK_MTU and any(
+        abs(each.time_ns - line.time_ns) < REACTION_S * SECOND for each in downs
+    ):
+        return True  # A small ping was lost together with the probe.
+    current = [each for each in current if parse_number(each[3]) < parse_number(each[2])]
     for peer, link, before, now in current:
         decrease = parse_number(before) - parse_number(now)
         signs = decrease <= _MAX_MTU_DIP_BYTES, any(down.values[1] == link for down in downs)
-        if decrease <= 0 or not (any(signs) if (peer, link, now, before) in later else all(signs) and is_at_end):
+        if not (any(signs) if (peer, link, now, before) in later else all(signs) and is_at_end):
             return False
     return bool(current)
 

@@ -19,7 +19,7 @@ from totemviz.diagnosis.incident.time_windows import (
     get_timeouts_ms,
 )
 from totemviz.logcatalog.matcher import catalog
-from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
+from totemviz.replay.logs import NO_TIME, PING_LOST, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.node_history import LogHistory
 from totemviz.replay.logs.time_index import TimeIndexedList, split_at_gaps
 from totemviz.units import MS, SECOND
@@ -40,6 +40,11 @@ class _BriefOutage(NamedTuple):
     @property
     def time_ns(self) -> int:
         return self.entry.time_ns
+
+    @property
+    def link(self) -> tuple[str, str]:
+        """The node that reported the outage, and the ID of its peer. Each end judges a link by its own pings."""
+        return self.entry.node, self.entry.values[0]
 
 
 def _find_brief_outages(history: LogHistory, longest_s: float) -> list[_BriefOutage]:
@@ -70,13 +75,13 @@ def _iter_scattered_outages(history: LogHistory) -> Iterator[_BriefOutage]:
     faults = TimeIndexedList(line for host in history.hosts for line in (*find_nic_failures(host), *host.starts))
 
     def has_failed_with(outage: _BriefOutage, other: _BriefOutage) -> bool:
-        return any(each.ends == outage.ends for each in outages.find_within(other.time_ns, timeout_s, timeout_s))
+        return any(each.link == outage.link for each in outages.find_within(other.time_ns, timeout_s, timeout_s))
 
     def are_independent(first: _BriefOutage, second: _BriefOutage, *, is_series: bool) -> bool:
         if second.time_ns > first.recovery.time_ns + timeout_s / 2 * SECOND:  # These might be two separate faults.
             return is_series and not (has_failed_with(first, second) or has_failed_with(second, first))
         spread_ns = max(second.time_ns - first.time_ns, abs(second.recovery.time_ns - first.recovery.time_ns))
-        return first.ends != second.ends and spread_ns > max(timeout_s, SAME_MOMENT_S) * SECOND
+        return first.link != second.link and spread_ns > max(timeout_s, SAME_MOMENT_S) * SECOND
 
     for period in split_at_gaps(outages, round(2 * detection_s * SECOND)):
         first_ns, last_ns = period[0].time_ns, period[-1].time_ns
@@ -84,7 +89,7 @@ def _iter_scattered_outages(history: LogHistory) -> Iterator[_BriefOutage]:
             continue
         is_series = any(min(each.time_ns - first_ns, last_ns - each.time_ns) > timeout_s * SECOND for each in period)
         pairs = ((first, second) for first in period for second in outages.find_within(first.time_ns, 0, SETTLING_S))
-        if not _find_suspect(period) and any(are_independent(*pair, is_series=is_series) for pair in pairs):
+        if any(are_independent(*pair, is_series=is_series) for pair in pairs):
             yield from period
 
 
@@ -127,17 +132,34 @@ def detect_brief_link_outages(history: LogHistory) -> Iterator[Finding]:
         )
 
 
-def _proves_loss(period: Sequence[LogEntry], failed: Sequence[_BriefOutage], tokens: int, requests: int) -> bool:
-    """Return whether the numbers of lost tokens and retransmit requests in a period rule out a single outage."""
+def _proves_loss(history: LogHistory, period: Sequence[LogEntry], requests: int, *, has_outage: bool) -> bool:
+    """Return whether the lost tokens and the retransmit requests in a period are more than outages can explain."""
+    downs = [host.select(*catalog.NO_ACTIVE_LINKS) for host in history.hosts]
+    lost_ns = (entry.time_ns for entry in period if entry.template == TOKEN_DELAYED)
+    tokens = sum(not any(each.has_any_within(ns, SAME_MOMENT_S, REACTION_S) for each in downs) for ns in lost_ns)
     moments = len({(entry.time_ns - period[0].time_ns) // (SAME_MOMENT_S * SECOND) for entry in period})
-    # Retransmissions alone can also mean that a node is slow.
-    is_loss = moments >= 2 if tokens else moments >= 3 and failed and requests
-    # A single outage also loses a token, and it takes each link down once.
-    has_recurred = len({(outage.entry.node, outage.ends) for outage in failed}) < len(failed)
-    is_unsteady = has_recurred and failed[0].time_ns - period[0].time_ns <= REACTION_S * SECOND
-    first_burst, *_ = split_at_gaps(period, 2 * REACTION_S * SECOND)
-    is_unsteady &= any(entry.template == TOKEN_DELAYED for entry in first_burst)
-    return bool(is_loss and (tokens != 1 or requests or is_unsteady))
+    if tokens:
+        return moments >= 2 and tokens + requests > 1
+    return moments >= 3 and has_outage and requests > 0  # Retransmissions alone can also mean that a node is slow.
+
+
+def _find_retransmits_from_loss(history: LogHistory) -> list[LogEntry]:
+    joins = TimeIndexedList(
+        ring for host in history.hosts for ring in host.rings if ring.joined or (ring.ring_id and not ring.left)
+    )
+    # A message that never arrives has a finding of its own, because its path is blocked and not lossy.
+    stuck = [lines for host in history.hosts if (lines := find_stuck_retransmit(host))]
+    stuck_numbers = {
+        number for first, last in stuck for number in _get_requested_seqs(first) & _get_requested_seqs(last)
+    }
+    # Retransmissions are normal during a join or after an outage, because some links are still coming up.
+    return [
+        entry
+        for entry in history.iter_entries(*catalog.RETRANSMIT)
+        if entry.time_ns != NO_TIME
+        and not joins.has_any_within(entry.time_ns, SAME_MOMENT_S, SAME_MOMENT_S)
+        and stuck_numbers.isdisjoint(_get_requested_seqs(entry))
+    ]
 
 
 @register_rule("packet_loss")
@@ -149,29 +171,15 @@ def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
     delays = list(history.iter_entries(TOKEN_DELAYED))
     lost_tokens = [entry for entry in delays if entry.values[0] == "lost"]
     isolations = TimeIndexedList(entry for entry in delays if entry.values[0] in ("cut off", "silent"))
-    joins = TimeIndexedList(
-        ring for host in history.hosts for ring in host.rings if ring.joined or (ring.ring_id and not ring.left)
-    )
-    # A message that never arrives has a finding of its own, because its path is blocked and not lossy.
-    stuck = [lines for host in history.hosts if (lines := find_stuck_retransmit(host))]
-    stuck_numbers = {
-        number for first, last in stuck for number in _get_requested_seqs(first) & _get_requested_seqs(last)
-    }
-    # Retransmissions are normal during a join or after an outage, because some links are still coming up.
-    retransmits = [
-        entry
-        for entry in history.iter_entries(*catalog.RETRANSMIT)
-        if entry.time_ns != NO_TIME
-        and not joins.has_any_within(entry.time_ns, SAME_MOMENT_S, SAME_MOMENT_S)
-        and stuck_numbers.isdisjoint(_get_requested_seqs(entry))
-    ]
+    retransmits, lost_pings = _find_retransmits_from_loss(history), history.iter_entries(PING_LOST)
     scattered = TimeIndexedList(_iter_scattered_outages(history))
     if not (lost_tokens or retransmits or scattered):
         return
-    brief = _iter_outages_from_loss(history, TimeIndexedList([*lost_tokens, *retransmits]))
+    losses = TimeIndexedList([*lost_tokens, *retransmits, *lost_pings])
+    brief = _iter_outages_from_loss(history, losses)
     outages = TimeIndexedList({id(outage.entry): outage for outage in (*brief, *scattered)}.values())
     pauses = TimeIndexedList(history.iter_entries(*PAUSE_MESSAGES))
-    signs = sorted((*lost_tokens, *retransmits, *(outage.entry for outage in outages)), key=lambda entry: entry.time_ns)
+    signs = sorted((*losses, *(outage.entry for outage in outages)), key=lambda entry: entry.time_ns)
     gap_s = 2 * get_failure_detection_s(history) if scattered else get_membership_change_s(history)
     for period in split_at_gaps(signs, round(gap_s * SECOND)):
         duration_s = (period[-1].time_ns - period[0].time_ns) / SECOND
@@ -179,16 +187,18 @@ def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
         tokens = sum(entry.template == TOKEN_DELAYED for entry in period)
         requests = sum(entry.count for entry in period if entry.template in catalog.RETRANSMIT)
         unexplained = [each for each in failed if not isolations.has_any_within(each.time_ns, REACTION_S, 0)]
-        is_proven = _proves_loss(period, unexplained, tokens, requests)
+        pings = [entry for entry in period if entry.template == PING_LOST]
+        is_proven = bool(pings) or _proves_loss(history, period, requests, has_outage=bool(unexplained))
         own = scattered.find_within(period[0].time_ns, 0, duration_s) if unexplained else ()
-        harmful = [each for each in unexplained if not each.has_survived]
         if (is_proven or own) and not pauses.has_any_within(period[0].time_ns, REACTION_S, duration_s + REACTION_S):
             yield make_finding(
-                sorted(_find_suspect(failed)),
+                sorted(set.intersection(*({*ping.values} for ping in pings)) if pings else _find_suspect(failed)),
                 sorted((*period, *(outage.recovery for outage in own)), key=lambda entry: entry.time_ns),
                 "" if is_proven else "only_links",
-                is_scattered=bool(own or (tokens and harmful[1:] and not _find_suspect(failed))) or None,
+                is_scattered=bool(pings or own) or None,
                 duration=1000.0 * duration_s,
+                is_one_link=len({outage.ends for outage in failed}) == 1 or None,
+                pings=len(pings) or None,
                 tokens=tokens or None,
                 requests=requests or None,
                 link_failures=len(failed) or None,
@@ -220,17 +230,25 @@ def _is_during_loss(history: LogHistory, finding: Finding, losses: TimeIndexedLi
     ):
         return False
     lines = finding.evidence if finding.kind in _SYMPTOMS else finding.evidence[:1]
-    if finding.kind == "link_flapping":  # One earlier outage doesn't make a series.
-        lines = [line for line in lines if line.time_ns > finding.time_ns + REACTION_S * SECOND] or lines
     tail_ns = (get_failure_detection_s(history) + SAME_MOMENT_S) * SECOND
     latest = ((line, losses.find_last_before(line.time_ns + REACTION_S * SECOND)) for line in lines)
-    return all(loss and line.time_ns <= loss.evidence[-1].time_ns + tail_ns for line, loss in latest)
+    others_ns = [
+        line.time_ns for line, loss in latest if not loss or line.time_ns > loss.evidence[-1].time_ns + tail_ns
+    ]
+    if finding.kind == "link_flapping" and 0 < len(others_ns) < len(lines):  # One other outage doesn't make a series.
+        return others_ns[-1] - others_ns[0] <= REACTION_S * SECOND
+    return not others_ns
 
 
 def _has_stayed_unreachable(history: LogHistory, finding: Finding) -> bool:
     """Return whether links to a finding's nodes failed at about its time, and none of their links recovered."""
     window_s, changes = get_failure_detection_s(history), set[bool]()
     nodes = history.resolve_names(finding.nodes)
+    if any(host.select(PING_LOST).has_any_within(finding.time_ns, window_s, window_s) for host in history.hosts):
+        # Heavy loss keeps links down too, but a capture shows whether a node fell silent.
+        delays = (host.select(TOKEN_DELAYED).find_within(finding.time_ns, 2 * window_s, 0) for host in history.hosts)
+        if all(delay.values[0] == "lost" for each in delays for delay in each):
+            return False
     for host in history.hosts:
         for line in host.select(*catalog.LINK_DOWN, *catalog.LINK_UP).find_within(finding.time_ns, window_s, window_s):
             if nodes & history.resolve_names((host.name, line.values[0])):

@@ -78,6 +78,18 @@ def detect_late_token(history: LogHistory, host: HostLog) -> Iterator[Finding]:
         yield make_finding([host.name], late, "at_end_of_log" if is_last else "", times=len(late), waited_ms=waited_ms)
 
 
+@register_host_rule("token_late")
+def _detect_late_token_before_same_members(history: LogHistory, host: HostLog) -> Iterator[Finding]:
+    """Detect a late token that ended with an unchanged membership, if no log has the timeout or a fault behind it."""
+    window_s = get_failure_detection_s(history) + SAME_MOMENT_S
+    reasons = [log.select(*TOKEN_LOSS_MESSAGES, *PAUSE_MESSAGES, *catalog.NO_ACTIVE_LINKS) for log in history.hosts]
+    for entry in host.iter_entries(*catalog.TOKEN_LATE):
+        ring = find_next_ring(host, entry, window_s)
+        is_unchanged = ring is not None and ring.completed and not ring.left | ring.joined
+        if is_unchanged and not any(lines.has_any_within(entry.time_ns, REACTION_S, window_s) for lines in reasons):
+            yield make_finding([host.name], [entry], "new_membership")
+
+
 def summarize_retransmits(host: HostLog, entry: LogEntry) -> dict[str, FindingValue]:
     """Summarize the retransmit requests that a node logged within `INCIDENT_S` before `entry`, as values for a finding.
 

@@ -273,16 +273,36 @@ def has_working_links(history: LogHistory, host: HostLog, ring: RingChange, gone
     return bool(host.select(*catalog.LINK_UP, *catalog.LINK_DOWN)) and not gone <= _list_lost_peers(history, host, ring)
 
 
+def _shows_all_links(host: HostLog, ring: RingChange) -> bool:
+    """Return False for an excerpt, in which a link that is never mentioned might have failed too."""
+    return ring.entries[0].channel == CAPTURE_CHANNEL or host.starts.find_last_before(ring.time_ns) is not None
+
+
+def find_only_failed_link(history: LogHistory, host: HostLog, ring: RingChange) -> list[LogEntry]:
+    """Return a line from each of two nodes that lost only each other before a change removed one of them, or []."""
+    since_ns = _find_start_of_change_ns(history, host, ring)
+    members = ((ring.members or frozenset()) - ring.joined) | ring.gone
+    first: dict[tuple[str, str], LogEntry] = {}
+    for log in history.hosts if len(members) > 2 and ring.time_ns != NO_TIME else ():
+        for line in log.select(*catalog.NO_ACTIVE_LINKS).find_within(since_ns, 0, (ring.time_ns - since_ns) / SECOND):
+            if not _shows_all_links(log, ring):
+                return []
+            first.setdefault((log.local_id, line.values[0]), line)
+    ends = {node for pair in first for node in pair}
+    return [*first.values()] if len(first) == len(ends) == 2 and ends <= members and len(ends & ring.gone) == 1 else []
+
+
 def is_split_unlike_links(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
     """Return whether the links that failed aren't those between the two sides of a membership change.
 
     If links fail briefly or in one direction, the node that corosync removes needn't be the one with the fault.
     """
+    if find_only_failed_link(history, host, ring):
+        return True
     gone, lost = find_unclean_leavers(history, host, ring), _list_lost_peers(history, host, ring)
     if ring.time_ns == NO_TIME or gone <= _list_lost_peers(history, host, ring, lasting=True):
         return False
-    # In an excerpt, a link that is never mentioned might have failed too.
-    has_kept_links = gone - lost and host.starts.find_last_before(ring.time_ns) is not None
+    has_kept_links = gone - lost and _shows_all_links(host, ring)
     is_running = is_in_minority(history, host, ring, gone) or any(
         did_node_keep_running(history, node, ring) for node in gone - lost
     )

@@ -18,6 +18,7 @@ from totemviz.diagnosis.incident.rules.captured_silences import (
 from totemviz.diagnosis.incident.rules.membership.departures import (
     did_node_keep_running,
     estimate_detection_delay_ms,
+    find_only_failed_link,
     find_unclean_leavers,
     has_working_links,
     is_in_minority,
@@ -63,20 +64,32 @@ def detect_partition(history: LogHistory) -> Iterator[Finding]:
                 (log, change) for log in far_side for change in log.rings.find_within(ring.time_ns, 0, REACTION_S)
             )
             if any(is_split_unlike_links(history, *view) for view in ((host, ring), *changes)):
-                values: dict[str, FindingValue | None] = {"observer": [host.name], "others": gone}
-                since_ms = estimate_detection_delay_ms(history, host, ring, gone)
-                values["might_be_earlier"] = is_onset_unknown(ring, since_ms) or None
-                since_ns = ring.time_ns - get_membership_change_s(history) * SECOND
-                is_open = not alive or any(log.has_restarted_between(since_ns, ring.time_ns) for log in history.hosts)
-                yield make_finding(
-                    [], ring.entries, "other_links", values, earlier_ms=since_ms, might_be_down=is_open or None
-                )
+                yield _make_link_finding(history, host, ring, gone, alive)
             elif alive or (
                 len(gone) > 1
                 and (_might_be_even_split(history, ring, gone) or is_in_minority(history, host, ring, gone))
             ):
                 yield _make_partition_finding(history, host, ring, gone, alive)
     yield from _detect_node_stuck_outside_ring(history)
+
+
+def _make_link_finding(
+    history: LogHistory, host: HostLog, ring: RingChange, gone: frozenset[str], alive: frozenset[str]
+) -> Finding:
+    """Create the finding for a split that followed the failure of only some links. It blames no node."""
+    values: dict[str, FindingValue | None] = {"observer": [host.name], "others": gone}
+    since_ms = estimate_detection_delay_ms(history, host, ring, gone)
+    if downs := find_only_failed_link(history, host, ring):
+        values["ends"] = sorted(down.node for down in downs)
+        since_ms = max(since_ms, *((ring.time_ns - down.time_ns) / MS for down in downs))
+    else:
+        since_ns = ring.time_ns - get_membership_change_s(history) * SECOND
+        has_restart = any(log.has_restarted_between(since_ns, ring.time_ns) for log in history.hosts)
+        values["might_be_down"] = (
+            has_restart or not (alive or have_returned_without_restart(history, ring, gone)) or None
+        )
+    values["might_be_earlier"] = not since_ms or None
+    return make_finding([], ring.entries, "other_links", values, earlier_ms=since_ms)
 
 
 def _has_dropped_out(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
