@@ -110,7 +110,10 @@ def write(lines: Lines) -> list[str]:
 
 SUMMARIES = {
     r"01:30, the token was late on pve1, and the same nodes then formed": warn(90) + form(92),
-    r"links to node 3 began to fail and recover": start(0, 2) + cut(90, 93) + cut(92.5, 97, node=2) + cut(96, 100),
+    r"several corosync links began to fail and recover": start(0, 2)
+    + cut(90, 93)
+    + cut(92.5, 97, node=2)
+    + cut(96, 100),
     r"node 3 dropped out .* went down repeatedly": (
         cut(90, 98) + time_out(92) + form(96, "1 2", "left: 3", "3") + cut(101, 104) + cut(108, 112)
     ),

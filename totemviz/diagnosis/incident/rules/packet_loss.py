@@ -26,6 +26,8 @@ from totemviz.units import MS, SECOND
 
 _SYMPTOMS = ("node_unreachable", "link_flapping", "links_interrupted", "mtu_shrank", "mtu_discovery_failed")
 """A lost probe looks like a smaller MTU to knet (`threads_pmtud.c: _handle_check_link_pmtud`)."""
+_MIN_LINKS_TO_BLAME = 3
+"""Even if all links lose packets, fewer ones often have a node in common. Each end of a link counts separately."""
 _RESTART_CASES = ("crashed", "new_process", "restarted_in_capture")
 
 
@@ -104,6 +106,8 @@ def _find_suspect(outages: Sequence[_BriefOutage]) -> frozenset[str]:
 
     A node's log or capture shows only that node's links, so the node is part of every outage that it reports.
     """
+    if len({outage.link for outage in outages}) < _MIN_LINKS_TO_BLAME:
+        return frozenset()
     witnesses = {outage.entry.node for outage in outages}
     return _find_common_node(outages).difference(witnesses if len(witnesses) == 1 else ())
 
