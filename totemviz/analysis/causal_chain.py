@@ -460,7 +460,7 @@ def _describe_implicit_wait(before: ev.Event, event: ev.Event, state: ClusterSta
     """Describe what a write, a reset, knet, or HA has waited for between two steps, or return an empty string."""
     uses_clock = isinstance(event.body, ev.HaStateChanged | ev.GuestStarted)
     if isinstance(event.body, LockExpired):
-        uses_clock = was_clock_set_during_timeout(state.nodes[event.node], event.body.path.split("/")[-1])
+        uses_clock = was_clock_set_during_timeout(state.nodes[event.node], event.body.lock_name)
     if uses_clock and before.time_ns + HA_DELAY_NS < min(event.time_ns, state.nodes[event.node].clock_catches_up_ns):
         return f"after the clock on {format_node(state, event.node)} was set back, "
     is_late = state.is_simulated and before.time_ns + HA_DELAY_NS < event.time_ns

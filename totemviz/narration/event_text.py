@@ -400,17 +400,17 @@ def _describe_watchdog_expired(body: ev.WatchdogExpired, node: str, state: Clust
 
 
 def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterState) -> str:
-    owner = re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path)
-    other = "the HA master's lock" if body.path.endswith("/ha_manager_lock") else f"the lock {body.path}"
-    lock = f"{format_host(state, owner[1])}'s HA lock" if owner else other
+    owner = body.agent_host
+    other = "the HA master's lock" if body.lock_name == "ha_manager_lock" else f"the lock {body.path}"
+    lock = f"{format_host(state, owner)}'s HA lock" if owner else other
     if body.age_s == ev.UNKNOWN:
         return f"{lock} has expired, so {node} can take it"
     expired, event = f"{node} finds that {lock} has expired", state.last_event
     timer = state.nodes[event.node] if event and event.body == body else None
     is_late = owner and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS
-    if is_late and timer and not was_clock_set_during_timeout(timer, body.path.split("/")[-1]):
+    if is_late and timer and not was_clock_set_during_timeout(timer, body.lock_name):
         return f"{node} finds that {lock} had already expired {body.age_s - LOCK_EXPIRY_NS // SECOND} s earlier"
-    if timer and is_lock_timeout_restarted(timer, body.path.split("/")[-1]):
+    if timer and is_lock_timeout_restarted(timer, body.lock_name):
         return f"{expired}, {body.age_s} s after pmxcfs restarted the timeout during a start or resync"
     return f"{expired}, because it has seen no renewal for {body.age_s} s by its own clock"
 

@@ -5,6 +5,7 @@ Timers and log messages use the structs in `totemviz.totem.effects`.
 
 from __future__ import annotations
 
+import re
 from typing import TypeAlias
 
 import msgspec
@@ -157,6 +158,16 @@ class LockExpired(Observation, frozen=True, gc=False, tag="lock_expired"):
 
     path: str
     age_s: int
+
+    @property
+    def lock_name(self) -> str:
+        return self.path.rpartition("/")[2]
+
+    @property
+    def agent_host(self) -> str:
+        """The name of the node whose HA agent lock this is, or "" for any other lock."""
+        match = re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", self.path)
+        return match[1] if match else ""
 
 
 class CorosyncConfWritten(Observation, frozen=True, gc=False, tag="corosync_conf_written"):

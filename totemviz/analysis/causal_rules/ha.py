@@ -78,8 +78,7 @@ class HaRules(WatchdogRules):
 
     def _get_lock_owner(self, body: pmxcfs.LockExpired) -> int:
         """Return the ID of the node whose HA agent lock has expired, or 0 for any other lock."""
-        node = re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path)
-        return self._node_ids.get(node[1], 0) if node else 0
+        return self._node_ids.get(body.agent_host, 0)
 
     def _find_reset_of_owner(self, event: Event) -> int:
         """Return the ID of the owner's reset since an expired, simulated HA agent lock was last renewed, or -1."""
@@ -235,7 +234,7 @@ class HaRules(WatchdogRules):
         """
         if not self._is_found_late(event, body):
             return []
-        name = next(name for name, nodeid in self._node_ids.items() if nodeid == self._get_lock_owner(body))
+        name = body.agent_host
         if self._is_requested_by_owner(event, body):
             return [self._find_latest(ev.NodeBooted, [self._node_ids[name]], event, body.age_s * SECOND)]
         master = self.timeline[self._find_previous(ev.HaStateChanged, _MASTER_KEY, event)].node

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+from enum import Enum
 
 from totemviz.analysis.causal_index import AVAILABILITY_STATES
 from totemviz.analysis.causal_rules.cause import BECAUSE
@@ -19,6 +19,14 @@ from totemviz.state.guest_recovery import MAX_LOCK_EXPIRY_NS
 from totemviz.trace import events as ev
 
 
+class _LockExpiry(Enum):
+    """The ways in which an HA lock expires. Each value is the detail for the card."""
+
+    NORMAL = ""
+    OTHER_SIDE = "expired on other side"
+    CLOCK_JUMP = "expires after clock jump"
+
+
 class HaSteps:
     """Adds the steps for the events of the HA daemons and the watchdog. `StepBuilder` includes its `handlers`."""
 
@@ -28,6 +36,7 @@ class HaSteps:
         """The node that most recently became the HA master."""
         self._failed_renewals: dict[int, ev.Event] = {}
         """For each node whose LRM is still retrying, the event in which it lost its lock."""
+        self._latest_expiry = _LockExpiry.NORMAL
         self.handlers: Handlers = {
             ev.HaLockChanged: self._on_ha_lock_changed,
             ev.LrmStateChanged: self._on_lrm_state_changed,
@@ -108,14 +117,13 @@ class HaSteps:
         self._chain.add_on_node("watchdog_expired", event).set_detail(event, "" if body.silent_s else "updates stop")
 
     def _on_lock_expired(self, event: ev.Event, body: pmxcfs.LockExpired) -> None:
-        if match := re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path):
+        if body.agent_host:
             state = self._data.facts.state
-            nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == match[1]]
-            detail = self._describe_lock_expiry(event, nodes)
-            if (latest := self._chain.get_latest("lock_expired")) is not None and latest.detail != detail:
+            nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == body.agent_host]
+            if (expiry := self._classify_lock_expiry(event, nodes)) is not self._latest_expiry:
                 self._chain.close("lock_expired")  # A shared card's text must apply to every lock.
             step = self._chain.add("lock_expired", event, nodes)
-            step.detail = detail
+            step.detail, self._latest_expiry = expiry.value, expiry
             waiting = (
                 guest
                 for guest in state.guests.values()
@@ -123,13 +131,12 @@ class HaSteps:
             )
             step.guests = sorted(guest.name for guest in waiting if guest.home in (0, *step.nodes))
 
-    def _describe_lock_expiry(self, event: ev.Event, nodes: list[int]) -> str:
-        """Describe an unusual expiry of the HA lock of `nodes`, or return "" for a normal one."""
+    def _classify_lock_expiry(self, event: ev.Event, nodes: list[int]) -> _LockExpiry:
         if any(self._data.facts.state.nodes[nodeid].has_quorum_without(event.node) for nodeid in nodes):
-            return "expired on other side"  # In a split brain, each partition has its own copy of the lock.
+            return _LockExpiry.OTHER_SIDE  # In a split brain, each partition has its own copy of the lock.
         if event.cause >= 0 and isinstance(self._data.graph.timeline[event.cause].body, ev.ClockSet):
-            return "expires after clock jump"
-        return ""
+            return _LockExpiry.CLOCK_JUMP
+        return _LockExpiry.NORMAL
 
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
         if body.subject == "stack":
