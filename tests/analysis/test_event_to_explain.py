@@ -300,3 +300,10 @@ def test_a_pending_reset_on_a_lossy_network_is_explained_by_the_token_timeout():
     state = read_state(history, len(history.timeline) - 1)
     (note,) = describe_wait(find_topic(history, find_event_to_explain(history, state), state, state.time_ns), state)
     assert "HA on A, B and C is waiting for a stable membership" in note
+
+
+def test_a_lasting_problem_outranks_a_name_conflict_after_a_second():
+    writes = do.WriteFile(at=seconds(3), node=1), do.WriteFile(at=seconds(13), node=2)
+    history = simulate(16, do.CutLinks(at=START, nodes=(3,)), *writes)
+    assert history.steps[-1].kind == "name_in_use"
+    assert ask_why(history, 16).first.time_ns == START

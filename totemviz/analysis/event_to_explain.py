@@ -86,6 +86,7 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
     topic: ev.Event = timeline[_find_outcome(history, current, latest, earlier)]
     step, age_ns = history.data.chain.by_event.get(topic.id), current.time_ns - topic.time_ns
     is_harmless_write = step is None and latest_id not in steps and isinstance(topic.body, ev.WriteFinished)
+    is_harmless_write |= step is not None and step.kind == "name_in_use"
     is_news = age_ns < (DIRECT_EFFECT_NS if is_harmless_write else NEWS_NS) and not (step and step.is_recovery)
     if is_news or not history.data.is_simulation:  # A recording might not show the end of a problem.
         return topic.id
