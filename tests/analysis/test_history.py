@@ -49,7 +49,7 @@ STORIES = {
         C services killed > C HA lock renewal fails
         token lost > token timeout
         token timeout > C removed
-        C removed > write on A takes 5.58 s""",
+        token timeout > write on A takes 5.58 s""",
     4: """links from C ≤ 10 ms delay
         links from C 50% loss
         links from C 50% loss > packets lost
@@ -274,7 +274,7 @@ def test_a_node_that_boots_behind_a_cut_link_lacks_quorum_because_of_the_cut():
         do.CutLinks(at=seconds(4), nodes=(3,)),
         do.StartNode(at=seconds(11), node=3),
     )
-    assert "C isolated > C no quorum at start" in list_arrows(simulate(18, *faults))
+    assert "C isolated > C started without quorum" in list_arrows(simulate(18, *faults))
 
 
 def test_every_intervention_has_a_card():

@@ -79,7 +79,7 @@ def test_a_node_that_starts_without_quorum_does_not_seem_to_lose_it_only_then():
     )
     history = simulate(65, *faults)
     verbs = [history.describe(step)[1] for step in history.steps if step.kind == "quorum_lost"]
-    assert verbs == ["no quorum", "no quorum at start"]
+    assert verbs == ["no quorum", "started without quorum"]
     assert "corosync has started on C while the link is still down" in explain(history, 65)[-1]
 
 
@@ -158,7 +158,7 @@ def test_a_card_for_several_nodes_that_start_without_quorum_says_so():
     )
     history = simulate(65, *faults, cluster=ClusterSpec(nodes=5))
     cards = [history.describe(step)[:2] for step in history.steps if step.kind == "quorum_lost"]
-    assert cards == [("C D", "no quorum"), ("C D", "no quorum at start")]
+    assert cards == [("C D", "no quorum"), ("C D", "started without quorum")]
     assert explain(history, 65)[-1].count(", so ") == 1
 
 

@@ -206,3 +206,53 @@ def find_root_of_lone_membership(history: History, node: int) -> ev.Body:
     memberships = find_events(history.timeline, MembershipInstalled, node)
     event = next(event for event, body in memberships if body.left and body.members == (node,))
     return history.graph.trace_back(event.id)[-1][0].body
+
+
+def list_arrows_to(effect: str, history: History) -> list[str]:
+    return [arrow.partition(" > ")[0] for arrow in list_arrows(history) if effect in arrow.partition(" > ")[2]]
+
+
+def test_a_slow_write_is_not_due_to_the_removal_that_ends_its_wait():
+    history = simulate(11, do.CutPower(at=START, node=3), do.WriteFile(at=LATER, node=1))
+    assert list_arrows_to("write on A takes", history) == ["token timeout"]
+
+
+def test_a_write_after_a_restart_of_corosync_fails_because_of_the_stop():
+    restart = do.RestartService(at=START, node=3, process="corosync", downtime=seconds(2))
+    history = simulate(9, restart, do.WriteFile(at=seconds(6.5), node=3))
+    assert list_arrows_to("write on C fails", history) == ["C corosync asked to stop for 2 s"]
+
+
+def test_a_restart_of_corosync_explains_a_clean_departure_during_another_removal():
+    restart = do.RestartService(at=seconds(7), node=2, process="corosync", downtime=seconds(80))
+    history = simulate(12, do.CutPower(at=START, node=1), restart)
+    assert list_arrows_to("B left", history) == ["B corosync asked to stop for 80 s"]
+
+
+def test_a_write_that_pmxcfs_refuses_without_corosync_says_why():
+    faults = do.KillProcess(at=START, node=1, process="corosync"), do.WriteFile(at=seconds(5), node=1)
+    history = simulate(6, *faults, cluster=ClusterSpec(nodes=1))
+    assert (
+        "pmxcfs isn't connected to the cluster, so" in explain_event(history.timeline, history.steps[-1].event_id)[-1]
+    )
+
+
+def test_a_link_comes_up_because_the_outage_is_over_and_not_because_the_switch_failed():
+    history = simulate(5, do.FailSwitch(at=START, duration=seconds(1)))
+    assert "the outage is over, so" in explain_event(history.timeline, history.steps[-1].event_id)[-1]
+
+
+@pytest.mark.slow
+def test_a_shutdown_during_the_countdown_does_not_cause_the_warning():
+    faults = do.CutLinks(at=seconds(6), nodes=(2,)), do.ShutDownNode(at=seconds(35), node=2)
+    assert list_arrows_to("B watchdog warns", simulate(60, *faults, ha=HaSpec(nodes=(1, 2, 3)))) == [
+        "B HA lock renewal fails"
+    ]
+
+
+@pytest.mark.slow
+def test_a_clock_jump_after_the_warning_is_a_cause_of_the_expiry():
+    faults = do.CutLinks(at=seconds(6), nodes=(2,)), do.SkewClock(at=seconds(58), node=2, offset=seconds(90))
+    assert "clock on B 90 s ahead" in list_arrows_to(
+        "B watchdog expires", simulate(60, *faults, ha=HaSpec(nodes=(1, 2, 3)))
+    )

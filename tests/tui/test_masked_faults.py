@@ -597,7 +597,7 @@ def test_the_effects_of_a_reboot_are_not_attributed_to_a_restart_that_it_overtoo
 def test_the_reset_of_the_master_explains_its_replacement() -> None:
     session = simulate(215, "stop_services node=1 at=5s", "restart node=1 at=80s", nodes=2)
     assert list_known_causes(session, "master_changed")[-2] == "A fenced"
-    start = next(step for step in index_world(session.world).steps if step.detail == "no quorum at start")
+    start = next(step for step in index_world(session.world).steps if step.detail == "started without quorum")
     assert re.findall("resets (.)", "".join(explain_event(session.timeline, start.event_id))) == ["B"]
 
 
@@ -785,8 +785,8 @@ def test_a_late_repair_of_a_guest_does_not_fold_the_card_of_its_start() -> None:
 def test_a_peer_that_has_already_booted_is_not_blamed_for_a_start_without_quorum() -> None:
     faults = "power_loss node=1 at=5s", "power_loss node=2 at=13s", "set_timeout key=token value=40000 at=14s"
     session = simulate(40, *faults, "restart node=1 at=15s", "restart node=2 at=15.5s", nodes=2, ha=False)
-    arrows = [one for one in list_arrows(index_world(session.world)) if one.endswith("> A no quorum at start")]
-    assert arrows == ["A started > A no quorum at start"]
+    arrows = [one for one in list_arrows(index_world(session.world)) if one.endswith("> A started without quorum")]
+    assert arrows == ["A started > A started without quorum"]
 
 
 def test_a_removal_on_slow_and_lossy_links_is_not_blamed_on_the_delay_alone() -> None:

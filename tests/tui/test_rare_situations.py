@@ -104,7 +104,7 @@ def test_no_rerun_is_compared_with_a_time_at_which_a_started_node_had_quorum() -
     faults = "fail_switch node=3 duration=46s at=10s", "power_loss node=3 at=40s", "restart node=3 at=50s"
     session = simulate(90, *faults, "partition nodes=3 at=75s", ha=False)
     session.history.update(session.now_ns)
-    (step,) = (step for step in session.history.steps if step.detail == "no quorum at start")
+    (step,) = (step for step in session.history.steps if step.detail == "started without quorum")
     assert find_topic(session.history, step.event_id, session.cursor.state, session.cursor_time_ns) is None
 
 

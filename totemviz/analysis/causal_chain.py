@@ -16,6 +16,7 @@ from totemviz.analysis.causal_rules.network import is_random_loss
 from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS
 from totemviz.analysis.causal_rules.writes import is_prompt_write
 from totemviz.analysis.counterfactuals import ActionEffect, Outage, Problem, Topic, find_ruled_out_actions
+from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS
 from totemviz.analysis.history.recoveries import REPAIR_ACTIONS
 from totemviz.corosync.effects import DaemonExited, QuorumChanged, SyncCompleted
@@ -59,6 +60,14 @@ _OTHER_OBSTACLES: dict[FenceCause | None, str] = {
     FenceCause.SYNCING: "its pmxcfs is still synchronizing",
 }
 """What can keep a node with quorum from regaining its HA lock."""
+
+_REBOOT_STAGES = {
+    "watchdog_expired": "the watchdog expires on {nodes}",
+    "fenced": "the watchdog resets {nodes}",
+    "booted": "{nodes} boot{s}",
+    "rejoined": "{nodes} rejoin{s} the cluster",
+}
+"""The kinds of cards that the text mentions even if its chain takes another path."""
 
 
 class ChainStep(msgspec.Struct, frozen=True):
@@ -201,6 +210,7 @@ def narrate_chain(
     cursor: Cursor,
     cause_ids: Collection[int] = (),
     effects: Mapping[int, ActionEffect] | None = None,
+    asides: Mapping[int, str] = {},
 ) -> Iterator[tuple[ev.Event | None, str]]:
     """Yield (event, text) for each line of a causal chain, starting with the root cause.
 
@@ -208,7 +218,7 @@ def narrate_chain(
     events. Each event is described with the state of the cluster at its own time. `cursor` is any cursor on the chain's
     timeline, and doesn't move. `cause_ids` contains the IDs of the events that the cards show as causes.
     The remaining actions are only mentioned. `effects` has the results of reruns by the ID of the omitted action. An
-    action that matters gets a line with its effect.
+    action that matters gets a line with its effect. `asides` is the result of `describe_omitted_cards`.
     """
     past = cursor.fork(cursor.timeline, chain.first.id)
     effects = effects or {}
@@ -223,28 +233,27 @@ def narrate_chain(
     cause_ids = _collect_other_causes(chain, cause_ids)
     others = _sort_events((*chain.other_actions, *chain.preconditions, *needed))
     for index, step in enumerate(chain.steps):
-        actions = [action for action in others if past.position < action.id < step.event.id]
+        gap = range(past.position + 1, step.event.id)
+        actions = [action for action in others if action.id in gap]
         past.move_to(step.event.id)
         state, before = past.state, chain.steps[max(0, index - 1)].event
-        other_ids = {action.id for action in actions if action.id not in cause_ids and action.id not in remarks}
-        is_too_long = len(other_ids) > MAX_LISTED_ACTIONS
-        for action in actions:
+        causes = {action.id: action for action in actions if action.id in cause_ids or action.id in remarks}
+        mentions = {**asides, **_mention_actions([action for action in actions if action.id not in causes], state)}
+        for event_id in sorted(one for one in {*causes, *mentions} if one in gap):
+            if (action := causes.get(event_id)) is None:
+                yield None, f"(meanwhile, {mentions[event_id]})"
             # A simultaneous action is shown as an aside, because it would otherwise seem to cause the next step.
-            if action.id in cause_ids and not (action.id in remarks and action.time_ns == before.time_ns):
-                yield action, _describe_other_cause(action, cursor, state, roles.get(action.id, ""))
-            elif action.id in remarks:  # The outcome depends on it, but the next step might not.
-                yield action, f"(meanwhile, {describe_event(action, state)}; {remarks[action.id]})"
-            elif not is_too_long:
-                yield None, f"(meanwhile, {describe_event(action, state)})"
-            elif action.id == min(other_ids):
-                yield None, f"(meanwhile, there were {len(other_ids)} other actions)"
+            elif event_id in cause_ids and not (event_id in remarks and action.time_ns == before.time_ns):
+                yield action, _describe_other_cause(action, cursor, state, roles.get(event_id, ""))
+            else:  # The outcome depends on it, but the next step might not.
+                yield action, f"(meanwhile, {describe_event(action, state)}; {remarks[event_id]})"
         yield from ((None, f"({note})") for note in _describe_survival(step.event, chain.preconditions, state))
         if step.collapsed:
             label = format_collapsed_steps(step.collapsed)
             yield None, f"⋮ {label}"
         text = describe_event(step.event, state, cursor.timeline) + _describe_repetitions(step)
         # After another line with a time, it would be unclear from which line the delay is counted.
-        later = _describe_delay(before, step.event, state) if len(other_ids) == len(actions) else ""
+        later = "" if causes else _describe_delay(before, step.event, state)
         connector = _describe_implicit_cause(before, step.event, state) if index else ""
         yield step.event, (f"→ {later}{connector}{text}" if index else text + _describe_root(step.event, effects))
         if index == 0 and ROOT_CAUSE_NOTES[chain.root_kind]:
@@ -256,10 +265,29 @@ def narrate_chain(
     )
 
 
+def _mention_actions(actions: list[ev.Event], state: ClusterState) -> dict[int, str]:
+    """Describe the actions between two steps by event ID, or only count them if there are too many."""
+    if len(actions) > MAX_LISTED_ACTIONS:
+        return {actions[0].id: f"there were {len(actions)} other actions"}
+    return {action.id: describe_event(action, state) for action in actions}
+
+
 def _collect_other_causes(chain: CausalChain, cause_ids: Collection[int]) -> set[int]:
     """Return the IDs of the events that the rules have identified as causes, in addition to the chain's steps."""
     known = (one for one in chain.other_actions if one.id in cause_ids or isinstance(one.body, ev.NodeFenced))
     return {one.id for one in (*known, *chain.preconditions)}
+
+
+def describe_omitted_cards(chain: CausalChain, history: History, state: ClusterState) -> dict[int, str]:
+    """Describe the stages of a simulated reboot that the cards show but a chain lacks, by event ID."""
+    events = *(step.event for step in chain.steps), *chain.other_actions, *chain.preconditions
+    narrated = {history.data.chain.by_event.get(event.id) for event in events}
+    return {
+        card.event_id: text.format(nodes=format_nodes(state, sorted(card.nodes)), s="" if card.nodes[1:] else "s")
+        for card in history.explain(chain.last.id, "")
+        if state.is_simulated and card not in narrated and not (card.custom_type or card.detail)
+        if (text := _REBOOT_STAGES.get(card.kind))
+    }
 
 
 def describe_wait(topic: Topic | None, state: ClusterState) -> list[str]:
@@ -441,12 +469,23 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
 
 
 def _describe_result_of_request(before: ev.Body, result: ev.Body) -> str:
-    """Describe why a write has a conflict or why a restart ends only now, or return an empty string."""
-    if isinstance(result, ev.WriteFinished) and result.result == -Errno.EEXIST:
-        has_rival = not isinstance(before, ev.WriteStarted)
-        return "that write has taken the name or VMID, so " if has_rival else "the name or VMID is already in use, so "
-    is_restart = isinstance(result, ev.ProcessStarted) and getattr(before, "action", "") == "restart_service"
-    return "after the service has shut down and the restart delay has passed, " if is_restart else ""
+    """Describe why a write is refused, or why a restart or an outage ends only now, or return an empty string."""
+    match before, result:
+        case _, ev.WriteFinished(result=int(code)) if -code == Errno.EEXIST:
+            has_rival = not isinstance(before, ev.WriteStarted)
+            return (
+                "that write has taken the name or VMID, so " if has_rival else "the name or VMID is already in use, so "
+            )
+        case DaemonExited() | ev.ProcessKilled(process="corosync"), ev.WriteFinished(result=int(code)):
+            return "pmxcfs isn't connected to the cluster, so " if -code in (Errno.EACCES, Errno.EPERM) else ""
+        case ev.Intervened(action="restart_service"), ev.ProcessStarted():
+            return "after the service has shut down and the restart delay has passed, "
+        case (
+            ev.Intervened(action="fail_switch" | "flap_link"),
+            ev.HostLinkChanged(change="up") | ev.LinkChanged(cut=False),
+        ):
+            return "the outage is over, so "
+    return ""
 
 
 def _describe_effect_of_disk_fault(fault: ev.Event, event: ev.Event, state: ClusterState) -> str:

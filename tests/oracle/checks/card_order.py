@@ -40,7 +40,7 @@ def check_order_of_cards(sample: Sample) -> Iterator[str]:
 def list_setbacks(sample: Sample, verb: str) -> list[Report]:
     """List the faults that undo the recovery of a card with a verb. A normal startup begins without quorum."""
     if verb == "quorate":
-        starts = find_reports(sample, "A no quorum at start")[1]
+        starts = find_reports(sample, "A started without quorum")[1]
         return [report for report in find_reports(sample, "A no quorum")[1] if report not in starts]
     if "rejoined" not in verb:
         return find_reports(sample, "A fenced")[1]

@@ -136,7 +136,7 @@ def list_quorum_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
             verdicts.pop(event.node, None) if event.body.process == "corosync" else None
             continue
         before, verdicts[event.node] = verdicts.get(event.node), event.body.quorate
-        if event.body.quorate == is_gain != before and (before is None or "at start" not in words[0]):
+        if event.body.quorate == is_gain != before and (before is None or "started" not in words[0]):
             reports.append(Report(event.time_ns, (event.node,)))
     return reports
 
@@ -558,7 +558,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES left(?: cleanly)?": list_membership_changes(lambda body: set(body.left) - set(body.unannounced)),
     "NODES joined": list_first_memberships,
     "NODES (?:(?:had )?rejoined|starts? to rejoin|back in a majority)": list_rejoins,
-    "NODES (?:no quorum|no quorum at start|quorate|was quorate)": list_quorum_changes,
+    "NODES (?:no quorum|started without quorum|quorate|was quorate)": list_quorum_changes,
     "NODES still no quorum": lambda sample, words: [*list_startups_without_quorum(sample, words)],
     "QDevice rejects NODES": reported(ev.QdeviceVoted, lambda body, _: body.vote == "withheld"),
     "NODES (?:QDevice vote|vote was) regained": reported(ev.QdeviceVoted, lambda body, _: body.vote == "granted"),

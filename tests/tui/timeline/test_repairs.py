@@ -46,3 +46,18 @@ def test_restored_links_are_marked_on_a_node_that_was_cut_off(cut, names):
     number = [step.kind for step in index_world(session.world).steps].index("heal") + 1
     (marked,) = re.findall(rf"^ (\w).* network .*\b{number}\b", read_timeline(session), re.MULTILINE)
     assert marked in names
+
+
+@pytest.mark.parametrize(
+    ("fault", "until_s", "expected"),
+    [
+        ("shutdown node=2 reboot=true at=6s", 115, r"\(meanwhile, B boots\)\s+\(meanwhile, B rejoins the cluster\)"),
+        ("partition nodes=1 at=6s", 160, r"(?s)Causes of “A started without quorum”.*\d+ +at 76\.0 s.*resets A"),
+        ("pause node=2 process=pmxcfs duration=9s at=6s", 8, "Cause of “B pmxcfs paused”: your action"),
+    ],
+)
+async def test_the_title_the_cards_and_the_text_of_an_explanation_agree(fault, until_s, expected):
+    async with drive(TotemvizApp(simulate(until_s, fault)), size=(120, 40)) as user:
+        await user.press("2", "y")
+        await user.wait_until(lambda: "Cause" in user.text)
+        assert re.search(expected, user.text), user.text

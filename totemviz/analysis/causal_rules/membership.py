@@ -413,7 +413,8 @@ class MembershipRules(NetworkRules, ProcessRules):
         names = "stop_services", "shutdown", PLANNED_STOP_FINDING, "error"
         # A shutdown can wait for minutes, but only a simulation is sure to show whether corosync has started since.
         window_ns = before.time_ns if self._is_simulated else STOP_DELAY_NS
-        stops = {node: self._find_latest(kinds, [(name, node) for name in names], before, window_ns) for node in nodes}
+        keys = {node: [*product(names, [node]), ("restart_service", node, "corosync")] for node in nodes}
+        stops = {node: self._find_latest(kinds, keys[node], before, window_ns) for node in nodes}
         starts = {node: self._find_previous(ev.ProcessStarted, ("corosync", node), before) for node in nodes}
         return max((stop for node, stop in stops.items() if stop > starts[node]), default=-1)
 

@@ -187,17 +187,19 @@ class WatchdogRules(MembershipRules, WriteRules):
         """Attribute a watchdog warning to what keeps an HA daemon waiting for the renewal of its lock."""
         trigger = self.timeline[event.cause].body if event.cause >= 0 else None
         silent_ns = (body.silent_s + 1) * SECOND
+        overdue_ns = event.time_ns - silent_ns + LRM_OVERDUE_NS
         if isinstance(trigger, ev.ProcessBlocked):
             # A block that began during the countdown can't be its cause.
             began = self.timeline[self._find_hang_during_pause(self.timeline[event.cause])]
-            is_late = began.time_ns > event.time_ns - silent_ns + LRM_OVERDUE_NS
+            is_late = began.time_ns > overdue_ns
             start = self._find_start_of_countdown(event, silent_ns) if self._is_simulated and is_late else None
             block = Cause(event.cause, "so its HA lock is not renewed")
             is_gather = start is not None and isinstance(self.timeline[start.event_id].body, totem.StateEntered)
             if is_gather and began.time_ns < event.time_ns - silent_ns // 2:
                 return block  # The membership change alone would have delayed the update by only a few seconds.
             return start if start and start.event_id < event.cause else block
-        is_unexplained = self._is_simulated and isinstance(trigger, _HA_ROUTINE)
+        is_late_request = isinstance(trigger, ev.Intervened) and self.timeline[event.cause].time_ns > overdue_ns
+        is_unexplained = self._is_simulated and (is_late_request or isinstance(trigger, _HA_ROUTINE))
         return self._find_start_of_countdown(event, silent_ns) if is_unexplained else None
 
     def _also_watchdog_warned(self, event: Event, body: ev.WatchdogWarned) -> Iterator[int]:
@@ -247,12 +249,22 @@ class WatchdogRules(MembershipRules, WriteRules):
         return earlier or self._find_obstacle_to_writes(event, silent_ns)
 
     def _also_watchdog_expired(self, event: Event, body: ev.WatchdogExpired) -> Iterator[int]:
+        """Find a clock jump that has cut a simulated countdown short, and the faults that have kept it running."""
+        if not self._is_simulated:
+            return
+        if (changed := self._find_latest(ev.ClockSet, [event.node], event, 2 * SECOND)) >= 0:
+            jump_ns = self._measure_clock_jump_ns(self.timeline[changed])
+            if jump_ns > 0:
+                yield self.timeline[changed].cause
+            if jump_ns > CLIENT_TIMEOUT_S * SECOND:  # Even a recent update of the watchdog would be too old.
+                return
+        yield from self._find_obstacles_to_renewal(event, body)
+
+    def _find_obstacles_to_renewal(self, event: Event, body: ev.WatchdogExpired) -> Iterator[int]:
         """Find the faults besides the first one that have kept a simulated node from renewing its HA lock.
 
         What counts is the LRM's last chance to renew the lock, which is one round before the expiry.
         """
-        if not self._is_simulated or self._is_due_to_clock_alone(event):
-            return
         silent_ns, node = body.silent_s * SECOND, event.node
         overdue, last_chance = (
             self.timeline[max(0, self.timeline.position_at(event.time_ns - ago_ns))]
@@ -289,12 +301,6 @@ class WatchdogRules(MembershipRules, WriteRules):
             reachable = (peer for peer in self._votes if self._find_outage((expiry.node, peer), expiry) < 0)
             blocks = (self._find_ongoing_block("corosync", peer, expiry) for peer in reachable)
             yield from (self._resolve_to_fault(block) for block in blocks if block >= 0)
-
-    def _is_due_to_clock_alone(self, expiry: Event) -> bool:
-        """Return whether a node's clock has just jumped so far that even a recent update of the watchdog is too old."""
-        if (changed := self._find_latest(ev.ClockSet, [expiry.node], expiry, 2 * SECOND)) < 0:
-            return False
-        return self._measure_clock_jump_ns(self.timeline[changed]) > CLIENT_TIMEOUT_S * SECOND
 
     def _measure_clock_jump_ns(self, change: Event) -> int:
         """Return how far a `ClockSet` event has moved a clock forward. The result is negative if it was set back."""

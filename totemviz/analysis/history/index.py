@@ -23,7 +23,7 @@ from totemviz.state.fact_log import SLOW_EVENTS, FactChange
 from totemviz.state.facts import Component, Fact, Status
 from totemviz.state.forecasts import Condition, forecast_fencing
 from totemviz.totem.effects import Log
-from totemviz.trace.events import UNNAMED_NODE, Event, GuestStopped, Intervened, NodeAdded
+from totemviz.trace.events import UNNAMED_NODE, Event, GuestStopped, Intervened, NodeAdded, NodeBooted, NodeFenced
 from totemviz.trace.incremental_index import IncrementalIndex
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
@@ -223,20 +223,20 @@ class History(IncrementalIndex):
             step = IncidentStep("explained_event", event.time_ns, event_id, process=subject, detail=verb, causes=causes)
         return trace_ancestors(step, includes_ended=True)
 
-    def add_actions(self, steps: list[IncidentStep], event_ids: Iterable[int]) -> list[IncidentStep]:
-        """Return `steps`, a result of `explain`, plus the actions among `event_ids` that precede the last step.
+    def add_causes(self, steps: list[IncidentStep], event_ids: Iterable[int]) -> list[IncidentStep]:
+        """Return `steps`, a result of `explain`, plus the earlier actions, resets, and boots among `event_ids`.
 
         An action without a step, such as a write, gets a temporary one.
         """
         *result, last = steps
         for event in (self.timeline[event_id] for event_id in sorted({*event_ids})):
-            if not isinstance(event.body, Intervened) or event.id >= last.event_id:
+            if not isinstance(event.body, Intervened | NodeFenced | NodeBooted) or event.id >= last.event_id:
                 continue
-            if (step := self.data.chain.by_event.get(event.id)) is None:
+            if (step := self.data.chain.by_event.get(event.id)) is None and isinstance(event.body, Intervened):
                 text = describe_event(event, self.data.facts.state)
                 subject, verb = split_description(text, ("action", event.body.action))
                 step = IncidentStep("note", event.time_ns, event.id, process=subject, detail=verb)
-            if step.order < last.order and step not in result:
+            if step and step.order < last.order and step not in result:
                 result.insert(next((i for i, one in enumerate(result) if one.order > step.order), len(result)), step)
         return [*result, last]
 

@@ -220,7 +220,7 @@ class StepBuilder:
             step.set_detail(event, "still no quorum")
             step.is_at_startup |= step.event_id == event.id
             return
-        kinds = ("quorum_lost", "left", "removed") if self._data.is_simulation else ("quorum_lost",)
+        kinds = ("quorum_lost", "left", "removed", "booted") if self._data.is_simulation else ("quorum_lost",)
         was_lost_before = any(step.kind in kinds and node in step.nodes for step in self._chain.steps)
         is_at_start = was_lost_before and not had_quorum
         causes: list[IncidentStep] | None = [] if is_at_start and self._data.source is TimelineSource.LOG else None
@@ -231,7 +231,7 @@ class StepBuilder:
         # Log lines within the same second can be out of order.
         step.causes = [cause for cause in step.causes if cause.kind != "rejoined"]
         is_at_start &= self._data.is_simulation
-        step.set_detail(event, "no quorum at start" if is_at_start else "")
+        step.set_detail(event, "started without quorum" if is_at_start else "")
         step.is_at_startup = is_at_start and (step.is_at_startup or step.event_id == event.id)
         if had_quorum and self._data.source is TimelineSource.LOG:
             self._note_other_quorum_losses(step)

@@ -131,8 +131,12 @@ class WriteSteps:
     def _find_failure_causes(self, event: ev.Event) -> list[IncidentStep]:
         """Return why a write has failed. If it fails during a recovery, the cause is the earlier block or outage."""
         causes = [cause.ends or cause for cause in self._chain.find_causes(event)]
-        if [cause.kind for cause in causes] == ["restart"] and event.node in causes[0].nodes:
-            stops = "kill", "power_loss", "shutdown", "stop_services", "fenced", "corosync_exited"
+        if (
+            len(causes) == 1
+            and causes[0].kind in ("restart", "booted", "service_started")
+            and event.node in causes[0].nodes
+        ):
+            stops = "kill", "power_loss", "shutdown", "stop_services", "restart_service", "fenced", "corosync_exited"
             return self._chain.find_recent(stops, 0, [event.node])
         return causes
 
@@ -146,8 +150,11 @@ class WriteSteps:
         self._chain.add_on_node("name_in_use", end, []).set_detail(end, detail)
 
     def _find_delay_causes(self, event: ev.Event, started_ns: int) -> list[IncidentStep]:
-        """Return the causes of a slow write, without the repairs and rejoins that only ended the wait."""
-        found = self._chain.find_causes(event)
+        """Return the causes of a slow write, without the repairs and new memberships that only ended the wait."""
+        found: list[IncidentStep] = []
+        for step in self._chain.find_causes(event):
+            is_end_of_wait = step.kind in ("removed", "split", "reformed") and step.last_ns > started_ns
+            found += step.causes if is_end_of_wait else [step]
         causes = [cause for cause in found if cause.kind not in REPAIR_ACTIONS or cause.time_ns <= started_ns]
         return [cause for cause in causes if not cause.is_recovery] or [one.root.ends or one for one in causes]
 

@@ -324,10 +324,11 @@ class PanelRenderer:
         step = explanation.steps[-1]
         topic = f"“{' '.join(self.surface.run.history.describe(step))}”"
         # An action's card also stands for its immediate effects, and the action itself has no causes.
-        is_named = step.kind != "explained_event" and step.type.role is not StepRole.ACTION
-        topics = [topic, "one event"] if is_named else ["the last event below", "one event"]
-        topics[0] = explanation.topic or topics[0]
-        return [*(f"Causes of {each}" for each in topics), "Causes only"]
+        if step.kind == "explained_event":
+            topic = f"the event {describe_time(self.surface, step)}"
+        elif step.type.role is StepRole.ACTION:
+            return [f"Cause of {topic}: your action", "One action only"]
+        return [f"Causes of {explanation.topic or topic}", "Causes of one event", "Causes only"]
 
     def _has_problem_or_action(self) -> bool:
         """Return whether a card or a lane has shown a problem or an intervention up to the cursor."""

@@ -9,7 +9,7 @@ from textual import events, work
 from textual.geometry import Offset
 from textual.reactive import var
 
-from totemviz.analysis.causal_chain import build_causal_chain, describe_wait, narrate_chain
+from totemviz.analysis.causal_chain import build_causal_chain, describe_omitted_cards, describe_wait, narrate_chain
 from totemviz.analysis.counterfactuals import ActionEffect, Topic, find_topic
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
@@ -317,17 +317,22 @@ def _build_explanation(
     chain = build_causal_chain(history.graph, event_id, MAX_EXPLANATION_STEPS)
     cause_ids = history.find_cause_ids(event_id)
     needed = [action_id for action_id, effect in effects.items() if effect.matters]
+    steps = history.explain(event_id, describe_event(timeline[event_id], session.cursor.state, timeline))
+    asides = describe_omitted_cards(chain, history, session.cursor.state)
     lines = [
         TimedTextLine(text)
         if event is None
         else TimedTextLine(text, event.id, event.time_ns, is_needed=event.id in (*needed, chain.first.id))
-        for event, text in narrate_chain(chain, session.cursor, cause_ids, effects)
+        for event, text in narrate_chain(chain, session.cursor, cause_ids, effects, asides)
     ]
     lines += map(TimedTextLine, notes)
-    steps = history.explain(event_id, describe_event(timeline[event_id], session.cursor.state, timeline))
     if steps[-1].type.role is StepRole.ACTION:  # An action needs no other cause.
         return EventExplanation(steps, lines)
     # An action that only prolongs an outage must not seem to have stopped the guest.
     body = timeline[event_id].body
-    topic = f"{format_guest(body.guest)}'s downtime" if isinstance(body, GuestStopped) and needed else ""
-    return EventExplanation(history.add_actions(steps, [chain.first.id, *needed]), lines, topic=topic)
+    guest = body.guest if isinstance(body, GuestStopped) and (needed or body.reason == "host") else ""
+    topic = guest and f"{format_guest(guest)}'s downtime"
+    narrated = (
+        [line.event_id for line in lines if line.event_id >= 0] if history.data.is_simulation else [chain.first.id]
+    )
+    return EventExplanation(history.add_causes(steps, narrated), lines, topic=topic)
