@@ -53,7 +53,7 @@ def test_restored_links_are_marked_on_a_node_that_was_cut_off(cut, names):
     [
         ("shutdown node=2 reboot=true at=6s", 115, r"\(meanwhile, B boots\)\s+\(meanwhile, B rejoins the cluster\)"),
         ("partition nodes=1 at=6s", 160, r"(?s)Causes of “A started without quorum”.*\d+ +at 76\.0 s.*resets A"),
-        ("pause node=2 process=pmxcfs duration=9s at=6s", 8, "Cause of “B pmxcfs paused”: your action"),
+        ("pause node=2 process=pmxcfs duration=9s at=6s", 8, "Showing only “B pmxcfs paused”"),
     ],
 )
 async def test_the_title_the_cards_and_the_text_of_an_explanation_agree(fault, until_s, expected):

@@ -327,7 +327,7 @@ class PanelRenderer:
         if step.kind == "explained_event":
             topic = f"the event {describe_time(self.surface, step)}"
         elif step.type.role is StepRole.ACTION:
-            return [f"Cause of {topic}: your action", "One action only"]
+            return [f"Showing only {topic}", "One action only"]
         return [f"Causes of {explanation.topic or topic}", "Causes of one event", "Causes only"]
 
     def _has_problem_or_action(self) -> bool:
