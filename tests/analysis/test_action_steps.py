@@ -23,7 +23,7 @@ from totemviz.trace import events as ev
         (do.RunHaManager(at=START, node=1, command="crm-command arm-ha"), "ha-manager arm-ha"),
         (do.RestartService(at=START, node=2, process="pve-ha-lrm"), "B pve-ha-lrm restart requested"),
         (do.SetTimeout(at=START, key="window_size", value=20), "totem.window_size set to 20"),
-        (do.SetPacketDuplication(at=START, percent=0), "network duplication ends"),
+        (do.SetPacketDuplication(at=START, percent=0), "network had no duplication"),
         (do.SetPacketDuplication(at=START, target=2, percent=5), "links to B 5% duplicates"),
         (do.SetPacketLoss(at=START, source=3, percent=50), "links from C 50% loss"),
         (do.SetPacketLoss(at=START, nodes=(1, 2), percent=50), "A B ↔ others 50% loss"),

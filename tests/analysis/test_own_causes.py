@@ -59,7 +59,7 @@ def test_a_whole_partition_loses_its_token():
     [
         ([do.CutLinks(at=START, nodes=(2,))], "B isolated"),
         ([do.CutLinks(at=START, nodes=(1, 3))], "A C split off"),
-        ([do.SetLinkDelay(at=START, delay=Duration(50 * US))], "network delay ends"),
+        ([do.SetLinkDelay(at=START, delay=Duration(50 * US))], "network had no delay"),
         ([do.FailSwitch(at=seconds(2.9), duration=Duration(MS)), do.RestoreLinks(at=START)], "no cut links to restore"),
         ([do.RestartService(at=seconds(2.4), node=2, process="corosync")], "B corosync starts"),
     ],

@@ -161,8 +161,9 @@ def test_simultaneous_restarts_of_different_daemons_have_their_own_cards():
 
 
 def test_the_end_of_a_delay_is_not_a_delay_of_zero():
-    history = simulate(6, do.SetLinkDelay(at=START, delay=seconds(0)))
-    assert list_arrows(history) == ["network delay ends"]
+    delay = do.SetLinkDelay(at=seconds(2), delay=seconds(0.002))
+    history = simulate(6, delay, do.SetLinkDelay(at=START, delay=seconds(0)))
+    assert list_arrows(history) == ["network 2.0 ms delay", "network delay ends"]
 
 
 def test_a_card_does_not_count_from_an_unrelated_intervention():

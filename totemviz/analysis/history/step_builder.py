@@ -60,7 +60,12 @@ MAX_REBOOT_NS = 600 * SECOND
 
 _SILENCE_KINDS = ("node_silent", "node_missed", "node_isolated", "node_stalled")
 
-_LINK_SETTINGS = ("delay", "duplicate", "loss")
+_LINK_SETTINGS = {
+    "delay": ("max_delay_ns", ev.NORMAL_DELAY_NS),
+    "duplicate": ("duplicate_percent", 0),
+    "loss": ("loss_percent", 0),
+}
+"""For each action that changes links, the field of `LinkChanged` and its highest normal value."""
 _FINDING_ROLES = {PLANNED_STOP_FINDING: StepRole.NEUTRAL, "write_recovered": StepRole.DATA}
 """The roles of the findings that are neither warnings nor problems."""
 
@@ -306,31 +311,31 @@ class StepBuilder:
 
     def _add_action(self, event: ev.Event, body: ev.Intervened) -> None:
         style, facts = STEP_TYPES[body.action], self._data.facts
-        variables = {"cluster": facts.state, "ends_fault": _ends_fault(body), **body.arguments}
+        ends_fault, is_unneeded = _ends_fault(body), self._is_repair_unneeded(event, body)
+        variables = {"cluster": facts.state, "ends_fault": ends_fault, "is_unneeded": is_unneeded, **body.arguments}
         if "jitter" in body.arguments:
             variables |= measure_delay((body.arguments["delay"], body.arguments["jitter"]))._asdict()
         # The event files of earlier versions lack the arguments that the templates need.
         is_described = bool(body.arguments) or "{{" not in style.process + style.detail
         lines = (template and ENGINE.render(template, variables) for template in (style.process, style.detail))
         process, detail = lines if is_described else split_description(body.text, ("action", body.action))
-        is_unneeded = self._is_repair_unneeded(event, body)
         is_flapping = any(end_ns > event.time_ns for end_ns in facts.state.flapping_until_ns.values())
         if body.action == "restart" and facts.get_fact(event.node, Component.HOST).status not in OFFLINE_STATUSES:
             process, detail = "services", "start requested"  # They might all be running already.
+        elif body.action in _LINK_SETTINGS and is_described:
+            process = self._name_links(body)
         elif is_unneeded and body.action == "heal" and is_flapping:
             process, detail = "the repair doesn't", "stop the flapping"
         elif is_unneeded:
             process, detail = ("no cut links", "to restore") if body.action == "heal" else (process, "needs no repair")
         elif body.action == "partition" and is_described:
             process = self._data.format_nodes([node if node != "qnetd" else 0 for node in body.arguments["nodes"]])
-        elif body.action in _LINK_SETTINGS and is_described:
-            process = self._name_links(body)
         ends = (event.node, *body.arguments.get("nodes", ()), *map(body.arguments.get, ("source", "target")))
         nodes = [node for node in dict.fromkeys(ends) if node in facts.state.nodes]
         step = self._chain.add_action(body.action, event, nodes, process, detail)
         if not is_described:
             step.custom_type = msgspec.structs.replace(style, subject="{process}", verb="{detail}")
-        step.ends_fault, step.is_ineffective = _ends_fault(body), is_unneeded
+        step.ends_fault, step.is_ineffective = ends_fault, is_unneeded
         if body.action == "restart_service":
             self._restarts[process, event.node] = step
         elif body.action == "expected_votes" and is_described:
@@ -341,6 +346,9 @@ class StepBuilder:
             self._switch_back_ns = 0
 
     def _is_repair_unneeded(self, event: ev.Event, body: ev.Intervened) -> bool:
+        if body.action in _LINK_SETTINGS and _ends_fault(body):
+            field, normal = _LINK_SETTINGS[body.action]
+            return all(getattr(link, field) <= normal for link in self._data.facts.state.links.values())
         if body.action == "repair_disk":
             return not self._data.facts.state.nodes[event.node].has_disk_fault(event.time_ns)
         return body.action == "heal" and not self._cut_links and event.time_ns >= self._switch_back_ns
