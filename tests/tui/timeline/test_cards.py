@@ -9,23 +9,19 @@ from pathlib import Path
 
 import pytest
 
-from tests.analysis.histories import index_world, list_arrows, run_demo, simulate
+from tests.analysis.histories import list_arrows, run_demo, simulate
 from tests.sim.runs import find_events, seconds
 from tests.tui.cluster.test_pictures import TextSnapshot
 from tests.tui.timeline.situations import HA, SITUATIONS, get_scene, read_files, show
 from tests.tui.timeline.test_pictures import get_text, get_tints
 from totemviz.analysis.causal_chain import explain_event
 from totemviz.analysis.history import History
-from totemviz.analysis.history.incident_steps import IncidentStep
-from totemviz.session.disk_comparison import DiskTrial
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.scenario import ClusterSpec, HaSpec, build_cluster_conf
-from totemviz.sim.world import World
+from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.canvas import Canvas
-from totemviz.tui.views.timeline.card_layout import StepCard, arrange_key
 from totemviz.tui.views.timeline.scene import EventExplanation, TimedTextLine, TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import SignedDuration

@@ -100,3 +100,9 @@ def test_a_label_beside_several_short_bars_describes_the_widest_one() -> None:
 @pytest.mark.slow
 def test_the_label_of_a_late_recovery_stays_off_the_outage() -> None:
     assert "6─now: quorate" in get_text(draw_timeline(get_scene("capture"), 100, 30).canvas)
+
+
+def test_an_outage_that_the_numbers_of_its_steps_cover_is_named_after_them() -> None:
+    fillers = (f"duplicate percent={second} at={second}s" for second in range(1, 5))  # For numbers with two digits.
+    session = simulate_faults(70, *fillers, "partition nodes=2 at=5s", "heal at=10s")
+    assert re.search(r"\d\d.◂ no quorum, then", draw_lane(show(index_world(session.world)), "quorum", 160))

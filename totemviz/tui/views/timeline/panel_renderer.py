@@ -64,6 +64,11 @@ FIRST_DATED_S = 366 * 86_400
 """Earlier Unix times come from logs whose timestamps have no date."""
 
 
+def _get_max_shift(card: StepCard) -> int:
+    """Return how far a number can move. A wide number of a recovery would displace the label of a short outage."""
+    return 0 if card.step.type.role is StepRole.SUCCESS and len(card.badge) > 1 else MAX_BADGE_SHIFT
+
+
 class PanelRenderer:
     """Draws one panel of the Timeline view: its title, the steps of its incident, its lanes, and its plots.
 
@@ -417,7 +422,7 @@ class PanelRenderer:
                 card_x = min(max(time_x, card.x), card.x + card.width - 1)
                 connectors.append(Connector(card_x, time_x, y, card.tone))
             if y is not None:  # Badges of simultaneous steps keep a distance, so that 1 and 2 don't read as 12.
-                last_x = min(time_x + MAX_BADGE_SHIFT, surface.canvas.width - len(card.badge))
+                last_x = min(time_x + _get_max_shift(card), surface.canvas.width - len(card.badge))
                 if column < surface.cursor_column:  # A past step must not move into the future.
                     last_x = min(last_x, surface.left + surface.cursor_column)
                 for x in range(time_x, last_x + 1):
