@@ -100,6 +100,11 @@ def test_the_comparison_names_the_fenced_nodes(session: Simulation) -> None:
     assert read_rows(session)["fenced so far"] == "nobody"
 
 
+def test_a_node_that_is_about_to_be_fenced_does_not_seem_to_be_safe() -> None:
+    jump = SkewClock(at=at(5), node=3, offset=at(70))
+    assert read_rows(simulate(7, jump, ha=True))["fenced so far"] == "nobody, but the watchdog is counting down on C"
+
+
 def test_a_node_in_gather_does_not_seem_to_have_lost_all_members() -> None:
     state = simulate(7, CutPower(at=at(3), node=3)).cursor.state
     assert compare_nodes(state, 1, 3)[0] == DiffRow("members", "not agreed yet", "–")

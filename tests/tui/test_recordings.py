@@ -1,11 +1,16 @@
 """Tests of the example recordings in the terminal UI."""
 
+import pytest
+
 from tests.tui.harness import drive
+from totemviz.analysis.diff import compare_nodes
+from totemviz.analysis.value_origins import find_node_value_origins
 from totemviz.errors import UserError
 from totemviz.lessons.recordings import ExampleRecording, find_recording
 from totemviz.session.input_loading import InputOpener
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.controllers.origin_and_link_dialogs import format_link_status
 from totemviz.units import MS
 
 
@@ -73,3 +78,28 @@ async def test_scrubber_has_no_duration_for_a_log_without_times(tmp_path) -> Non
     async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_session(session))) as user:
         assert "no times" in user.lines[0]
         assert not any(map(str.isdigit, user.lines[user.simulator.scrubber.region.y]))
+
+
+@pytest.fixture(scope="module")
+def after_failure() -> Session:
+    """Return a recording in which pve1 has been dead for 9 s."""
+    session = find_recording("lost-write").open_session()
+    session.cursor.move_to(session.timeline.position_at(14_000 * MS))
+    return session
+
+
+@pytest.mark.slow
+def test_unrecorded_values_of_a_node_are_not_shown_as_failures(after_failure: Session) -> None:
+    compared = {row.label: row.second for row in compare_nodes(after_failure.cursor.state, 1, 3)}
+    traced = {origin.name: origin.value for origin in find_node_value_origins(after_failure.cursor, 3)}
+    for values in (compared, traced):
+        assert (values["pmxcfs"], values["quorum"]) == ("synced", "?")
+        assert "token timer" not in values
+
+
+@pytest.mark.slow
+def test_links_of_a_dead_node_do_not_seem_to_carry_the_token(after_failure: Session) -> None:
+    lines = format_link_status(after_failure.cursor.state, 14_000 * MS)
+    assert lines[0].startswith("  pve1 → pve2 link 0  unknown (was up ")
+    assert lines[3] == "  pve2 → pve3 link 0  up, round trip 217 µs"
+    assert "◆" not in "".join(lines), "no node has a choice of links"

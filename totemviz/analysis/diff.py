@@ -7,11 +7,12 @@ from collections.abc import Callable
 import msgspec
 
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
-from totemviz.analysis.value_origins import NODE_VALUE_FORMATTERS
+from totemviz.analysis.value_origins import format_node_values
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.formatting import format_duration, format_elapsed, format_guest, format_node_state, format_nodes
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import read_pmxcfs
+from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guest import GuestSnapshot
 from totemviz.state.node import STARTUP_NS, NodeSnapshot
 from totemviz.totem import effects as totem
@@ -153,7 +154,11 @@ def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -
 
 
 def _format_fenced_nodes(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
-    return format_nodes(state, [nodeid for nodeid, node in state.nodes.items() if node.fenced_ns >= 0])
+    fenced = [nodeid for nodeid, node in state.nodes.items() if node.fenced_ns >= 0]
+    text = format_nodes(state, fenced)
+    if threatened := sorted(forecast.node for forecast in forecast_fencing(state, now_ns)):
+        text += f", {'and' if fenced else 'but'} the watchdog is counting down on {format_nodes(state, threatened)}"
+    return text
 
 
 def _format_write_latency(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
@@ -182,7 +187,7 @@ _RUN_ROWS: dict[str, Callable[[ClusterState, Timeline, int], str]] = {
 
 def _format_members(state: ClusterState, node: NodeSnapshot) -> str:
     if node.ring_members:
-        return format_nodes(state, node.ring_members)
+        return "?" if node.are_members_assumed else format_nodes(state, node.ring_members)
     return "not agreed yet" if node.state == "GATHER" else "–"
 
 
@@ -195,10 +200,11 @@ def compare_nodes(state: ClusterState, first: int, second: int) -> tuple[DiffRow
         KeyError: One of the nodes doesn't exist.
     """
     nodes = (state.nodes[first], state.nodes[second])
+    values, others = format_node_values(state, first), format_node_values(state, second)
     members = DiffRow("members", *(_format_members(state, node) for node in nodes))
     blocked = DiffRow("blocked", *(", ".join(node.waits) or "–" for node in nodes))
     return (
         *([blocked] if any(node.waits for node in nodes) else []),  # A blocked corosync keeps its old values.
         members,
-        *(DiffRow(label, *map(format_value, nodes)) for label, format_value in NODE_VALUE_FORMATTERS.items()),
+        *(DiffRow(label, value, others[label]) for label, value in values.items()),
     )

@@ -17,6 +17,7 @@ from totemviz.narration.formatting import (
     format_votes,
 )
 from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.state.cluster import ClusterState
 from totemviz.state.link_impairments import measure_links
 from totemviz.state.node import NodeSnapshot
 from totemviz.totem import effects as totem
@@ -44,7 +45,7 @@ def _format_fsync(node: NodeSnapshot) -> str:
     )
 
 
-NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
+_NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
     "state": format_node_state,
     "ring id": lambda node: str(node.ring_id or "–"),
     "aru": lambda node: _format_number(node.aru),
@@ -60,6 +61,20 @@ NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
     "/etc/pve": lambda node: f"version {_format_number(node.version)}",
 }
 """Functions that format each value of a node, by its label in the node table."""
+
+_RECORDED_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
+    **{name: _NODE_VALUE_FORMATTERS[name] for name in ("state", "ring id", "aru", "seq")},
+    "pmxcfs": lambda node: "down" if node.pmxcfs_exit or node.is_powered_off else format_pmxcfs_mode(node) or "?",
+    "quorum": lambda node: "?" if node.quorate is None else _NODE_VALUE_FORMATTERS["quorum"](node),
+}
+"""The same for the values that a recording can show. In a recording, a missing value doesn't indicate a failure."""
+
+
+def format_node_values(state: ClusterState, nodeid: int) -> dict[str, str]:
+    """Return the displayed values of a node by their labels, or no values if the node doesn't exist."""
+    formatters = _NODE_VALUE_FORMATTERS if state.is_simulated else _RECORDED_VALUE_FORMATTERS
+    node = state.nodes.get(nodeid)
+    return {} if node is None else {name: format_value(node) for name, format_value in formatters.items()}
 
 
 class ValueOrigin(NamedTuple):
@@ -79,27 +94,21 @@ class ValueOrigin(NamedTuple):
 def find_node_value_origins(cursor: Cursor, nodeid: int) -> list[ValueOrigin]:
     """Return the displayed values of a node, such as its state and quorum, with the event that last changed each.
 
-    The values are those at the cursor, which doesn't move. Raises `KeyError` if the node doesn't exist.
+    The values are those at the cursor, which doesn't move.
     """
     timeline, position = cursor.timeline, cursor.position
-    values = {name: format_value(cursor.state.nodes[nodeid]) for name, format_value in NODE_VALUE_FORMATTERS.items()}
+    values = format_node_values(cursor.state, nodeid)
     event_ids: dict[str, int] = {}
     for window in SEARCH_WINDOWS:
         start = max(-1, position - window)
         state = cursor.fork(timeline, start).state
-        before: dict[str, str] = {}
-        if nodeid in state.nodes:
-            before = {name: format_value(state.nodes[nodeid]) for name, format_value in NODE_VALUE_FORMATTERS.items()}
+        before = format_node_values(state, nodeid)
         for index in range(start + 1, position + 1):
-            event = timeline[index]
-            state.apply(event)
-            node = state.nodes.get(nodeid)
-            if node is None:
-                continue
-            for name, format_value in NODE_VALUE_FORMATTERS.items():
-                if (current := format_value(node)) != before.get(name):
+            state.apply(timeline[index])
+            for name, current in format_node_values(state, nodeid).items():
+                if current != before.get(name):
                     before[name], event_ids[name] = current, index
-        if start < 0 or len(event_ids) == len(NODE_VALUE_FORMATTERS):
+        if start < 0 or len(event_ids) == len(values):
             break
     return [
         ValueOrigin(name, value, timeline[event_ids[name]] if name in event_ids else None)
@@ -119,7 +128,8 @@ def iter_cluster_wide_value_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
     for (source, target), link in sorted(cluster.links.items()):
         delay_ns, is_maximum = measure_links([link], "max_delay_ns")
         delay = f"{'up to ' if is_maximum else ''}{format_duration(int(delay_ns))}"
-        state = "cut" if link.cut else f"{link.loss_percent:g} % lost, {delay}"
+        quality = f"{link.loss_percent:g} % lost, {delay}" if cluster.is_simulated else "up"
+        state = "cut" if link.cut else quality
         event = _find_latest(
             cursor, ev.LinkChanged, lambda body, endpoints=(source, target): (body.source, body.target) == endpoints
         )
@@ -127,7 +137,7 @@ def iter_cluster_wide_value_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
         yield ValueOrigin(" → ".join(ends), state, event)
     for (nodeid, host, number), event in sorted(cluster.host_links.items()):
         name = f"{format_node(cluster, nodeid)} → {format_node(cluster, host)} link {number}"
-        yield ValueOrigin(name, getattr(event.body, "change", ""), event)
+        yield ValueOrigin(name, "down" if getattr(event.body, "change", "") == "down" else "up", event)
 
 
 def _find_latest(cursor: Cursor, kind: type, predicate: Callable[..., bool], time_ns: int = -1) -> ev.Event | None:

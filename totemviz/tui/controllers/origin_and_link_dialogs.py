@@ -52,17 +52,27 @@ def format_link_status(state: ClusterState, now_ns: int) -> list[str]:
 
     `now_ns` is the current virtual time. If the recording has no link data, the only line says so.
     """
-    lines, remarks = [], []
+    if not state.host_links:
+        return ["The recording doesn't show the status of any link at this point."]
+    lines, are_unnoticed, has_marks = [], [], False
+    is_redundant = any(link for _, _, link in state.host_links)
     for (nodeid, host, link), event in sorted(state.host_links.items()):
         assert isinstance(event.body, HostLinkChanged)
-        status = f"round trip {format_duration(event.body.latency_ns)}"
-        if event.body.change == "down":
-            status = f"down for {format_duration(now_ns - event.time_ns)}"
-            node = state.nodes[nodeid]
-            is_unchanged = host in node.members and node.state_since_ns < event.time_ns
-            remarks.append(f"The membership {'has not' if is_unchanged else 'has'} changed since the link went down.")
-        mark = "◆" if state.best_links.get((nodeid, host)) == link else " "
-        lines.append(f"{mark} {format_node(state, nodeid)} → {format_node(state, host)} link {link}  {status}")
-    if not lines:
-        return ["The status of the links is unknown, because the recording contains no knet pings."]
-    return [*lines, "", "◆ marks the link that carries the token and the messages.", *dict.fromkeys(remarks)]
+        node, age, is_marked = state.nodes[nodeid], format_duration(now_ns - event.time_ns), False
+        status = "down" if event.body.change == "down" else "up"
+        if node.state in ("", "SILENT", "DOWN"):  # Only a running corosync reports the changes of its links.
+            status = f"unknown (was {status} {age} ago)"
+        elif event.body.change == "down":
+            status += f" for {age}"
+            are_unnoticed.append(host in node.members and node.state_since_ns < event.time_ns)
+        else:
+            status += f", round trip {format_duration(event.body.latency_ns)}" if event.body.latency_ns >= 0 else ""
+            is_marked = is_redundant and state.best_links.get((nodeid, host)) == link
+        has_marks |= is_marked
+        name = f"{format_node(state, nodeid)} → {format_node(state, host)} link {link}"
+        lines.append(f"{'◆' if is_marked else ' '} {name}  {status}")
+    if has_marks:
+        lines += ["", "◆ marks the link that carries the token and the messages."]
+    if are_unnoticed and all(are_unnoticed):
+        lines += ["", "The membership has not changed since the link went down."]
+    return lines
