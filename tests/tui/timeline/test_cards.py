@@ -279,3 +279,8 @@ def test_a_link_fault_ends_only_if_it_has_begun(action, name):
     begin, end = action(at=seconds(2), percent=0.001), action(at=seconds(3), percent=0)
     assert list_arrows(simulate(3.1, end)) == [f"network had no {name}"]
     assert list_arrows(simulate(3.1, begin, end))[-1] == f"network {name} ends"
+
+
+def test_a_shared_lane_does_not_attribute_the_fsync_of_the_article_model_to_both_runs():
+    shared = get_text(draw_timeline(get_scene("two-models"), 120, 34).canvas).partition("ARTICLE MODEL")[0]
+    assert "blocked: waiting for the disk" in shared and "fsync" not in shared

@@ -102,6 +102,7 @@ def test_the_label_of_a_late_recovery_stays_off_the_outage() -> None:
     assert "6─now: quorate" in get_text(draw_timeline(get_scene("capture"), 100, 30).canvas)
 
 
+@pytest.mark.slow
 def test_an_outage_that_the_numbers_of_its_steps_cover_is_named_after_them() -> None:
     fillers = (f"duplicate percent={second} at={second}s" for second in range(1, 5))  # For numbers with two digits.
     session = simulate_faults(70, *fillers, "partition nodes=2 at=5s", "heal at=10s")

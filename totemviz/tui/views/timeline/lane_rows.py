@@ -235,6 +235,13 @@ class LaneRows:
         pairs = ((row, theirs.get(frozenset(row.keys))) for row in self._list_all_rows() if row.has_problem)
         return {key for row, twin in pairs if twin is not None and _can_stand_for(row, twin) for key in row.keys}
 
+    def generalize_waits(self) -> None:
+        """Say only that blocked processes wait for the disk, because the call that blocks can differ between runs."""
+        for row in self._list_all_rows():
+            for index, span in enumerate(row.spans):
+                if span.state.fact is not None and span.state.fact.status in _WAITING_STATUSES:
+                    row.spans[index] = span._replace(state=LANE_TEMPLATES[Status.BLOCKED_BY_DISK])
+
     def _list_all_rows(self) -> list[LaneRow]:
         rows = [row for group in (*self._node_groups, *self._guest_groups) for row in group.rows.values()]
         return [*rows, *filter(None, (self.membership, self._qdevice))]

@@ -123,6 +123,7 @@ def _create_renderers(scene: TimelineScene, width: int, axis: TimeAxis, owner_wi
         for panel in divide_into_panels(scene)
     ]
     if renderers[0].surface.is_gray:
+        renderers[0].rows.generalize_waits()
         shared_lanes = renderers[1].rows.find_shared_lanes(renderers[2].rows)
         for renderer in renderers:
             renderer.shared_lanes = shared_lanes
