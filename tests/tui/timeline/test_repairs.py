@@ -59,5 +59,5 @@ def test_restored_links_are_marked_on_a_node_that_was_cut_off(cut, names):
 async def test_the_title_the_cards_and_the_text_of_an_explanation_agree(fault, until_s, expected):
     async with drive(TotemvizApp(simulate(until_s, fault)), size=(120, 40)) as user:
         await user.press("2", "y")
-        await user.wait_until(lambda: "Cause" in user.text)
+        await user.wait_until(lambda: "Causes of" in user.text or "Showing only" in user.text)
         assert re.search(expected, user.text), user.text
