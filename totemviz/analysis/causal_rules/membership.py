@@ -169,6 +169,8 @@ class MembershipRules(NetworkRules, ProcessRules):
         If the same membership also removes a node that has failed, that failure is the better explanation.
         So is a stall that has separated two working nodes, even if something else began the membership change.
         """
+        if not (self._is_simulated or body.left or body.joined):
+            return Cause(self._find_first_timeout(event, body.members), "the nodes agree on a membership")
         if self._is_simulated and (stall := self._find_masked_stall(event, body)) >= 0:
             return Cause(stall, "the nodes lose contact")
         if self._is_simulated and (failure := self._find_masked_failure(event, body)) >= 0:
@@ -181,6 +183,14 @@ class MembershipRules(NetworkRules, ProcessRules):
             split = self._find_membership(event, lambda earlier: not set(peers).isdisjoint(earlier.left))
             return Cause(split, "the rings detect each other")
         return self._explain_merge(event, body, reconnection)
+
+    def _find_first_timeout(self, event: Event, members: Collection[int]) -> int:
+        """Return the ID of the recent token timeout with which a member began a membership change, or -1."""
+        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
+        since = max(installed, self.timeline.position_at(event.time_ns - _RECENT_GATHER_NS))
+        timeouts = self._event_ids.get((totem.StateEntered, "timeout"), [])
+        recent = timeouts[bisect_left(timeouts, since + 1) : bisect_left(timeouts, event.id)]
+        return next((each for each in recent if self.timeline[each].node in members), -1)
 
     def _explain_merge(self, event: Event, body: totem.MembershipInstalled, reconnection: int) -> Cause:
         """Attribute a merge to the detection of the other ring, or else to the event `reconnection`."""
