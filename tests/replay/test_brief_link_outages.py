@@ -7,9 +7,11 @@ import pytest
 from tests.replay.test_log_claims import diagnose, read_history, replay
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
+from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.narration.headline import render_headline
 from totemviz.state.facts import Component, FactKey
+from totemviz.totem.effects import MembershipInstalled
 from totemviz.units import SECOND
 
 Lines = list[tuple[float, int, str]]
@@ -332,3 +334,17 @@ def test_ring_is_labeled_quorate_if_a_new_membership_keeps_quorum() -> None:
 def test_mtu_that_recovers_within_a_second_has_not_shrunk() -> None:
     lines = write(interrupt(90) + change_mtu(93, 1446, 1445) + change_mtu(93.2, 1445, 1446))
     assert "mtu_shrank" not in {finding.kind for finding in diagnose(*lines).events}
+
+
+def test_second_fault_does_not_turn_a_flapping_link_into_packet_loss() -> None:
+    lines = start(0, 2) + start(0, 3) + cut(103, 106, "2")
+    for at_s in range(90, 130, 10):
+        lines += cut(at_s, at_s + 4) + cut(at_s, at_s + 4, node=2) + cut(at_s, at_s + 4, "12", node=3)
+    assert "packet_loss" not in {finding.kind for finding in diagnose(*write(lines)).events}
+
+
+def test_unchanged_membership_is_caused_by_its_own_token_timeout() -> None:
+    timeline = replay(*write(interrupt(90) + interrupt(100)))
+    *_, formed = (event for event in timeline if isinstance(event.body, MembershipInstalled))
+    cause = timeline[CausalGraph(timeline).find_causes(formed)[0].event_id]
+    assert formed.time_ns - cause.time_ns == 3 * SECOND

@@ -301,3 +301,12 @@ def test_log_lines_keep_their_timestamps_next_to_a_capture() -> None:
     shown_ns = {epoch_ns + event.time_ns for event in inputs.timeline if isinstance(event.body, Log)}
     assert shown_ns
     assert shown_ns <= {entry.time_ns for entry in inputs.diagnosis.history.logs.entries}
+
+
+@pytest.mark.slow
+def test_link_that_flaps_for_a_second_at_a_time_is_not_packet_loss() -> None:
+    faults = ("flap_link node=2 at=20s interval=4s downtime=1s",)
+    run = capture_run(ClusterOptions(nodes=2, ha=False, fault=faults, seed=3), 27)
+    summary = run.open(Viewpoint((2,), 15, 47)).build_report().headline
+    assert "went down repeatedly" in summary
+    assert "packet loss" not in summary

@@ -1,7 +1,6 @@
 """Measurement of packet loss from the knet pings that a capturing node sends.
 
-An outage takes consecutive pings, and so does each downtime of a flapping link. Random loss also takes single pings,
-and lets single pings through.
+An outage takes consecutive pings unless it is very brief. Random loss takes single pings, and lets single ones through.
 """
 
 from __future__ import annotations
@@ -75,7 +74,16 @@ class PingLossMeter:
         for pings in split_at_gaps(lost, max(8 * SECOND, 2 * self._token_ns)):
             if self._is_random(_split_into_series(pings)):
                 dead = {each[0].link for each in outages if each[0] < pings[-1] and pings[0] < each[-1]}
-                yield LossyPeriod(pings, _find_suspect(pings, self._counts.keys() - dead))
+                period = LossyPeriod(pings, _find_suspect(pings, self._counts.keys() - dead))
+                if not self._might_be_flapping(period):
+                    yield period
+
+    def _might_be_flapping(self, period: LossyPeriod) -> bool:
+        """Return whether brief outages of one node, or of the same links each time, would have taken the same pings."""
+        bursts = [*split_at_gaps(period.pings, self._token_ns * 5 // 8)]  # This is 2.5 ping intervals.
+        links = {frozenset(frozenset(ping.link[:2]) for ping in burst) for burst in bursts}
+        are_brief = all(burst[-1].time_ns - burst[0].time_ns < self._token_ns * 0.45 for burst in bursts)
+        return are_brief and (len(links) == 1 or period.suspect != UNKNOWN)
 
     def _is_random(self, series: Sequence[Sequence[LostPing]]) -> bool:
         """Return whether single pings were lost or got through at times that one brief event can't cover."""

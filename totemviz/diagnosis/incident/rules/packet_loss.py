@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -91,8 +92,15 @@ def _iter_scattered_outages(history: LogHistory) -> Iterator[_BriefOutage]:
             continue
         is_series = any(min(each.time_ns - first_ns, last_ns - each.time_ns) > timeout_s * SECOND for each in period)
         pairs = ((first, second) for first in period for second in outages.find_within(first.time_ns, 0, SETTLING_S))
-        if any(are_independent(*pair, is_series=is_series) for pair in pairs):
+        if any(are_independent(*pair, is_series=is_series) for pair in pairs) and not _is_flapping(period, timeout_s):
             yield from period
+
+
+def _is_flapping(outages: Sequence[_BriefOutage], timeout_s: float) -> bool:
+    """Return whether the same links usually fail together, so that any other outages are due to a second fault."""
+    bursts = [frozenset(each.link for each in burst) for burst in split_at_gaps(outages, round(timeout_s * SECOND))]
+    links, count = Counter(bursts).most_common(1)[0]
+    return len(links) >= _MIN_LINKS_TO_BLAME and count >= max(3, len(bursts) / 2)
 
 
 def _find_common_node(outages: Sequence[_BriefOutage]) -> frozenset[str]:
@@ -136,11 +144,8 @@ def detect_brief_link_outages(history: LogHistory) -> Iterator[Finding]:
         )
 
 
-def _proves_loss(history: LogHistory, period: Sequence[LogEntry], requests: int, *, has_outage: bool) -> bool:
+def _proves_loss(period: Sequence[LogEntry], tokens: int, requests: int, *, has_outage: bool) -> bool:
     """Return whether the lost tokens and the retransmit requests in a period are more than outages can explain."""
-    downs = [host.select(*catalog.NO_ACTIVE_LINKS) for host in history.hosts]
-    lost_ns = (entry.time_ns for entry in period if entry.template == TOKEN_DELAYED)
-    tokens = sum(not any(each.has_any_within(ns, SAME_MOMENT_S, REACTION_S) for each in downs) for ns in lost_ns)
     moments = len({(entry.time_ns - period[0].time_ns) // (SAME_MOMENT_S * SECOND) for entry in period})
     if tokens:
         return moments >= 2 and tokens + requests > 1
@@ -183,6 +188,7 @@ def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
     brief = _iter_outages_from_loss(history, losses)
     outages = TimeIndexedList({id(outage.entry): outage for outage in (*brief, *scattered)}.values())
     pauses = TimeIndexedList(history.iter_entries(*PAUSE_MESSAGES))
+    downs = TimeIndexedList(history.iter_entries(*catalog.NO_ACTIVE_LINKS))  # A flapping link loses tokens too.
     signs = sorted((*losses, *(outage.entry for outage in outages)), key=lambda entry: entry.time_ns)
     gap_s = 2 * get_failure_detection_s(history) if scattered else get_membership_change_s(history)
     for period in split_at_gaps(signs, round(gap_s * SECOND)):
@@ -192,7 +198,8 @@ def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
         requests = sum(entry.count for entry in period if entry.template in catalog.RETRANSMIT)
         unexplained = [each for each in failed if not isolations.has_any_within(each.time_ns, REACTION_S, 0)]
         pings = [entry for entry in period if entry.template == PING_LOST]
-        is_proven = bool(pings) or _proves_loss(history, period, requests, has_outage=bool(unexplained))
+        dropped = 0 if downs.has_any_within(period[0].time_ns, SAME_MOMENT_S, duration_s + REACTION_S) else tokens
+        is_proven = bool(pings) or _proves_loss(period, dropped, requests, has_outage=bool(unexplained))
         own = scattered.find_within(period[0].time_ns, 0, duration_s) if unexplained else ()
         if (is_proven or own) and not pauses.has_any_within(period[0].time_ns, REACTION_S, duration_s + REACTION_S):
             yield make_finding(
