@@ -329,3 +329,19 @@ def test_cluster_view_omits_what_the_capture_does_not_show(name: str, time_s: fl
 def test_isolation_that_does_not_end_is_replayed_until_the_last_ping() -> None:
     outage = replay("switch-down-permanently")
     assert outage.history.end_ns - outage.history.steps[0].time_ns > 14 * SECOND
+
+
+def test_quorum_is_lost_in_the_first_split_if_the_next_membership_never_counts_its_votes() -> None:
+    assert replay("loss-two-splits").get_status(1, Component.QUORUM, 9) is Status.NO_QUORUM
+
+
+def test_node_has_a_status_while_the_capture_does_not_show_its_token() -> None:
+    assert re.search("corosync +running", replay("loss-two-splits").draw(9))
+
+
+def test_logs_do_not_turn_a_brief_isolation_into_a_silence() -> None:
+    assert not any("node_silent" in arrow for arrow in replay("switch-down-with-logs", has_logs=True).arrows)
+
+
+def test_token_that_stopped_is_not_said_to_keep_circulating() -> None:
+    assert "keeps circulating" not in draw_lanes(replay("late-token").inputs.timeline)

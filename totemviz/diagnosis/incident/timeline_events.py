@@ -489,8 +489,8 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
     }
     resends = (host.select(*catalog.RETRANSMIT) for host in episodes.history.hosts)
     is_resending = any(lines.find_within(finding.time_ns, SAME_MOMENT_S / 2, 0) for lines in resends)
-    if finding.case == "gave_up" or (is_resending and not finding.earlier_ms):
-        gave_up.update(nodes)  # The token was circulating until the removal.
+    if finding.case in ("gave_up", "heard_nothing") or (is_resending and not finding.earlier_ms):
+        gave_up.update(nodes)  # The token was circulating until the removal, or a capture already shows the isolation.
     if memberships and not episodes.history.is_captured(logged_ns):
         gave_up |= episodes.find_blameless_nodes(nodes, memberships[0])
     unexplained = tuple(node for node, onset in onsets.items() if onset is None and node not in gave_up)

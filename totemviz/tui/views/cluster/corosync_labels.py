@@ -207,7 +207,8 @@ class CorosyncLabels:
             wordings = [f"membership {ring_id} with {count}", f"{ring_id}: {count}", count] if ring_id else [count]
             is_listed = node.members and not node.are_members_assumed
             return status, create_label("membership", Tone.DIM, *wordings) if is_listed else NO_LABEL
-        return NO_LABEL, self._label_between_visits()
+        is_implied = self._state.is_simulated or position  # The token shows that corosync is running.
+        return NO_LABEL if is_implied else self._label_missing_state(), self._label_between_visits()
 
     def _label_hold(self) -> tuple[Label, Label]:
         status = create_label("holds_token", Tone.TOKEN, "holds the token", "has token", "token")

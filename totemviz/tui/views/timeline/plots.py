@@ -445,8 +445,9 @@ class TokenPlot:
         whole[peak.start : peak.stop] = [False] * len(peak)  # The two texts would be read as one.
         labels = ["the token keeps circulating", "circulating"]
         has_timed_out = surface.data.token_losses.get_count(0, surface.edges_ns[-1])
-        if membership.get_state(surface.cursor_ns).severity is LaneSeverity.OFFLINE:
-            labels = labels[-1:]  # The sentence would contradict the headline, which says that no node is running.
+        has_stopped = not surface.data.is_simulation and set(verdicts) != {_Wait.NORMAL}
+        if has_stopped or membership.get_state(surface.cursor_ns).severity is LaneSeverity.OFFLINE:
+            labels = labels[-1:]  # The sentence would contradict a card or the headline.
         elif set(verdicts) == {_Wait.NORMAL} and surface.data.is_simulation and not has_timed_out:
             labels.insert(0, f"{labels[0]}: no node waited longer than {format_duration(max(self._waits_ns))}")
         if not (surface.data.is_capture_interrupted or self._label_shorter_waits(y, whole)):
