@@ -211,6 +211,7 @@ def narrate_chain(
     cause_ids: Collection[int] = (),
     effects: Mapping[int, ActionEffect] | None = None,
     asides: Mapping[int, str] = {},
+    undated_ids: Collection[int] = (),
 ) -> Iterator[tuple[ev.Event | None, str]]:
     """Yield (event, text) for each line of a causal chain, starting with the root cause.
 
@@ -218,7 +219,8 @@ def narrate_chain(
     events. Each event is described with the state of the cluster at its own time. `cursor` is any cursor on the chain's
     timeline, and doesn't move. `cause_ids` contains the IDs of the events that the cards show as causes.
     The remaining actions are only mentioned. `effects` has the results of reruns by the ID of the omitted action. An
-    action that matters gets a line with its effect. `asides` is the result of `describe_omitted_cards`.
+    action that matters gets a line with its effect. `asides` is the result of `describe_omitted_cards`. No delay is
+    stated next to the events in `undated_ids`.
     """
     past = cursor.fork(cursor.timeline, chain.first.id)
     effects = effects or {}
@@ -253,7 +255,8 @@ def narrate_chain(
             yield None, f"⋮ {label}"
         text = describe_event(step.event, state, cursor.timeline) + _describe_repetitions(step)
         # After another line with a time, it would be unclear from which line the delay is counted.
-        later = "" if causes else _describe_delay(before, step.event, state)
+        is_unclear = causes or {before.id, step.event.id}.intersection(undated_ids)
+        later = "" if is_unclear else _describe_delay(before, step.event, state)
         connector = _describe_implicit_cause(before, step.event, state) if index else ""
         yield step.event, (f"→ {later}{connector}{text}" if index else text + _describe_root(step.event, effects))
         if index == 0 and ROOT_CAUSE_NOTES[chain.root_kind]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 
+from totemviz.analysis.history import History
 from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.narration.event_text import is_only_implied
@@ -53,14 +54,19 @@ def _format_time(surface: RunCanvas, time_ns: int) -> str:
 
 
 def is_undated(surface: RunCanvas, step: IncidentStep) -> bool:
-    """Return whether a step comes from a log line without a timestamp, which only has the time of a neighboring line.
+    """Return whether a step comes from a log line without a timestamp, which only has the time of a nearby line."""
+    return step.event_id >= 0 and lacks_timestamp(surface.run.history, step.event_id, step.time_ns)
 
-    The event of a step comes just before its line, or just after the last line with the same time.
+
+def lacks_timestamp(history: History, event_id: int, time_ns: int) -> bool:
+    """Return whether the event at `time_ns` comes from a log line without a timestamp.
+
+    An event comes just before its line, or just after the last line with the same time.
     """
-    timeline, line_ids = surface.run.history.timeline, surface.data.log_event_ids
-    index = bisect_right(line_ids, step.event_id)
+    timeline, line_ids = history.timeline, history.data.log_event_ids
+    index = bisect_right(line_ids, event_id)
     neighbors = (timeline[line_id] for line_id in reversed(line_ids[max(0, index - 1) : index + 1]))
-    return step.event_id >= 0 and next((line.inferred for line in neighbors if line.time_ns == step.time_ns), False)
+    return next((line.inferred for line in neighbors if line.time_ns == time_ns), False)
 
 
 def is_time_latest(surface: RunCanvas, step: IncidentStep) -> bool:

@@ -26,6 +26,7 @@ from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.screens.dialogs import JobRunner
 from totemviz.tui.views.timeline.scene import DisplayedRun, EventExplanation, TimedTextLine, TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import RenderedTimeline, draw_timeline, measure_axis_width
+from totemviz.tui.views.timeline.step_times import lacks_timestamp
 from totemviz.tui.views.timeline.viewport import Viewport
 from totemviz.tui.widgets.canvas_widget import CanvasWidget, Navigable
 from totemviz.tui.widgets.messages import CommandRequested, SeekToEvent, SeekToTime
@@ -319,11 +320,18 @@ def _build_explanation(
     needed = [action_id for action_id, effect in effects.items() if effect.matters]
     steps = history.explain(event_id, describe_event(timeline[event_id], session.cursor.state, timeline))
     asides = describe_omitted_cards(chain, history, session.cursor.state)
+    undated = {step.event.id for step in chain.steps if lacks_timestamp(history, step.event.id, step.event.time_ns)}
     lines = [
         TimedTextLine(text)
         if event is None
-        else TimedTextLine(text, event.id, event.time_ns, is_needed=event.id in (*needed, chain.first.id))
-        for event, text in narrate_chain(chain, session.cursor, cause_ids, effects, asides)
+        else TimedTextLine(
+            text,
+            event.id,
+            event.time_ns,
+            is_needed=event.id in (*needed, chain.first.id),
+            has_time=event.id not in undated,
+        )
+        for event, text in narrate_chain(chain, session.cursor, cause_ids, effects, asides, undated)
     ]
     lines += map(TimedTextLine, notes)
     if steps[-1].type.role is StepRole.ACTION:  # An action needs no other cause.
