@@ -29,6 +29,7 @@ from totemviz.trace.timeline import Timeline
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
+from totemviz.tui.views.timeline.view import _build_explanation
 from totemviz.units import SECOND
 
 ERROR_CLEARED = (
@@ -1176,3 +1177,65 @@ def test_packets_that_arrive_before_a_link_is_up_are_not_a_loss_of_contact() -> 
     line = "00:0{0} pve3 corosync[5]: [KNET  ] rx: Source host {0} not reachable yet"
     history = read_history(line.format(1), line.format(2))
     assert {history.describe(step)[1] for step in history.steps} == {"aren't up yet"}
+
+
+def test_ring_ids_reveal_a_clock_that_was_set_back() -> None:
+    start = "05:00 pve1 corosync[5]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up"
+    removal = [line.replace("00:36", "05:36").replace("10.0.0.1:240", "1.f0") for line in REMOVAL]
+    summary = summarize_incident(diagnose(start, *removal, *(f"04:20 {line}" for line in RETURN)))
+    assert "shutdown" not in summary and "node 3 rejoined" in summary
+    assert "After 10:05:36, the clock on pve1 was set back by at least 76 s" in summary
+    pasted_out_of_order = diagnose(*(f"06:20 {line}" for line in RETURN), start, *removal)
+    assert "clock" not in summarize_incident(pasted_out_of_order)
+
+
+def test_return_of_pmxcfs_is_stated_despite_an_earlier_start_of_corosync() -> None:
+    refusal = "pve1 pve-ha-crm[7]: cluster file system update failed - ipcc_send_rec[1] failed: Connection refused"
+    diagnosis = diagnose(
+        "00:00 pve1 corosync[5]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up",
+        *(f"00:{second} {refusal}" for second in range(20, 41, 5)),
+        "00:42 pve1 pmxcfs[9]: [dcdb] notice: members: 1/9, 2/4",
+    )
+    assert "It was running again at 10:00:42" in summarize_incident(diagnosis)
+
+
+UNDATED_ERROR = (
+    "Jan 05 10:00:00 pve1 pve-ha-lrm[8]: got shutdown request with shutdown policy 'conditional'\n"
+    "Jan 05 10:00:00 pve1 pve-ha-lrm[8]: shutdown LRM, stop all services\n"
+    "Jan 05 10:00:07 pve1 pve-ha-lrm[9]: stopping service vm:100\n"
+    "TASK ERROR: no such logical volume pve/vm-100-disk-0\n"
+    "service 'vm:100' in error state, must be disabled and fixed first\n"
+)
+
+
+def test_effect_without_a_time_follows_its_cause_in_the_summary() -> None:
+    summary = summarize_incident(diagnose_text(UNDATED_ERROR))
+    assert summary.index("shut down") < summary.index("error state")
+
+
+def test_explanation_invents_no_time_for_a_line_without_one() -> None:
+    session = Session(build_log_timeline(derive_timeline_events(diagnose_text(UNDATED_ERROR))))
+    session.history.update(session.timeline[-1].time_ns)
+    first, *_, last = _build_explanation(session, session.history.data.chain.steps[-1].event_id, {}).lines
+    assert first.has_time and "error state" in last.text
+    assert not last.has_time and "later" not in last.text
+
+
+def test_summary_keeps_the_loss_of_contact_if_only_another_node_is_fenced() -> None:
+    summary = summarize_incident(diagnose(*ISOLATION, EXPIRY.replace("pve1", "pve2")))
+    assert "lost contact" in summary or "was isolated" in summary
+
+
+def test_summary_names_the_pause_behind_an_earlier_loss_of_quorum() -> None:
+    diagnosis = diagnose(
+        *QUORATE_PAIR,
+        *(line.replace("00:00", "01:07").replace("2 3", "2") for line in ISOLATION),
+        "01:40 pve2 corosync[6]: [MAIN  ] Corosync main process was not scheduled (@1) for 40000.0 ms (threshold is "
+        "2400.0 ms). Consider token timeout increase.",
+        *(line.replace("00:00", "01:42").replace("1.9", "1.14") for line in QUORATE_PAIR),
+        "01:42 pve2 corosync[6]: [TOTEM ] A new membership (1.14) was formed. Members joined: 1",
+        "01:42 pve2 corosync[6]: [QUORUM] Members[2]: 1 2",
+        EXPIRY.replace("00:54", "05:00"),
+    )
+    summary = summarize_incident(diagnosis)
+    assert summary.index("was paused") < summary.index("lost quorum")

@@ -60,11 +60,16 @@ class IncidentChain(NamedTuple):
 
     @property
     def groups(self) -> list[list[Finding]]:
-        """The cause, if there is one, and the effects, in time order. A fault can be logged seconds late."""
-        return sorted(
-            filter(None, [self.cause, *sorted(self.effects, key=lambda group: "follows_loss" not in group[0].values)]),
-            key=lambda group: min(each.began_ns for each in group) - group[0].type.is_fault * REACTION_S * SECOND,
-        )
+        """The cause, if there is one, and the effects, in time order. An effect without a time follows the cause."""
+
+        def get_start_ns(group: list[Finding]) -> int:
+            if self.cause and all(each.time_ns == NO_TIME for each in group):
+                group = self.cause
+            # A fault can be logged seconds late.
+            return min(each.began_ns for each in group) - group[0].type.is_fault * REACTION_S * SECOND
+
+        effects = sorted(self.effects, key=lambda group: "follows_loss" not in group[0].values)
+        return sorted(filter(None, [self.cause, *effects]), key=get_start_ns)
 
     @property
     def first(self) -> Finding:
@@ -140,7 +145,8 @@ def _select_effects(diagnosis: Diagnosis, cause: list[Finding], failures: list[F
     decisive = {diagnosis.graph.find_direct_cause(each) for each in failures if each.kind == "quorum_lost"}
     decisive |= {each for each in failures if each.kind in ("corosync_gave_up", "process_not_scheduled")}
     lost = (each for each in lost if each in decisive or not named & resolve(each.nodes))
-    splits = (each for each in chain(*groups[2:]) if each.kind == "split" and each.case in _CERTAIN_PARTITIONS)
+    splits = (each for each in chain(*groups[2:]) if each.kind == "split")
+    splits = (each for each in splits if each.case in _CERTAIN_PARTITIONS or each in decisive)
     separate = _group_by_kind([*lost, *(each for each in splits if not diagnosis.graph.find_causes(each))])
     separate += _group_by_kind(_find_earlier_qdevice_losses(diagnosis, chain(*groups[2:]), failures))
     kinds = {each.kind for each in cause}  # A second node can be fenced for a fault of its own.

@@ -207,7 +207,7 @@ def _find_earlier_failures(diagnosis: Diagnosis, first: Finding, described: Sequ
 def _list_earlier_steps(
     diagnosis: Diagnosis, chain: IncidentChain, final: RingChange | None
 ) -> tuple[_Reported, _Reported]:
-    """Return the worst earlier failure or stop and its recoveries, split at the start of the incident."""
+    """Return the worst earlier failure or stop with its cause and recoveries, split at the start of the incident."""
     described = [finding for group in chain.groups for finding in group]
     if not (earlier := _find_earlier_failures(diagnosis, chain.first, described)):
         return [], []
@@ -217,7 +217,8 @@ def _list_earlier_steps(
     outages = _split_by_outage(diagnosis.history, same)
     ends = find_recoveries(diagnosis, outages, final, described)
     count = sum(end[0].time_ns < chain.first.time_ns for end in ends)
-    return [*outages, *ends[:count]], [*ends[count:]]
+    roots = [each for each in diagnosis.graph.trace_causes(worst) if each in earlier and each.kind != worst.kind]
+    return [roots[:1], *outages, *ends[:count]], [*ends[count:]]
 
 
 def _find_later_stops(diagnosis: Diagnosis, chain: IncidentChain) -> list[Finding]:
@@ -244,6 +245,11 @@ def _describe_possible_clock_jump(diagnosis: Diagnosis) -> str:
         return (
             f"At {format_time(step)}, the clock on {format_nodes(history, [step.node])} was set back by "
             f"{format_duration_ms(-read_clock_step_ns(step) / MS)}, and its earlier times are converted to match."
+        )
+    for last, by_ns in history.logs.unlogged_rewinds[:1]:
+        return (
+            f"After {format_time(last)}, the clock on {format_nodes(history, [last.node])} was set back by at least "
+            f"{format_duration_ms(by_ns / MS)}. Its later times are moved forward, but might still be too early."
         )
     for jump in find_uncorrected_clock_jumps(history):
         if times_ns and min(times_ns) < jump.time_ns < max(times_ns):

@@ -32,6 +32,8 @@ _FIRST_YEAR_NS = 366 * _DAY_NS
 """Times below this value have no date: they are times of day, or times since boot."""
 _MIN_SKEW_NS = 1_500_000_000
 """Smallest clock skew that is corrected. Timestamps in whole seconds can appear to differ by one."""
+_MAX_UNLOGGED_STEP_NS = 1800 * SECOND
+"""A larger backward step is more likely a change of the time zone."""
 _MAX_ROUND_NS = ROUND_S * SECOND + _MIN_SKEW_NS
 _DUPLICATE_WINDOW_NS = 1_100_000_000
 _NODE_IN_FILE_NAME = re.compile(r"(?:corosync|pmxcfs|journal|syslog|messages|log)[-_.](?P<node>[A-Za-z][\w-]*)")
@@ -67,6 +69,7 @@ class MergedLogs(msgspec.Struct):
         captured_ids: The IDs of the nodes in a capture that accompanies the logs.
         has_captured_reload: Whether a capture shows a reload of corosync.conf, which might have changed the timeouts.
         rewinds: The lines in which chrony set a clock back, and before which the times were moved back to match.
+        unlogged_rewinds: For each other backward step, the last line before it and its minimum size.
     """
 
     entries: list[LogEntry]
@@ -81,6 +84,7 @@ class MergedLogs(msgspec.Struct):
     captured_ids: tuple[str, ...] = ()
     has_captured_reload: bool = False
     rewinds: list[LogEntry] = []
+    unlogged_rewinds: list[tuple[LogEntry, int]] = []
 
     @property
     def known_line_count(self) -> int:
@@ -130,13 +134,14 @@ def read_logs(files: Sequence[Path | InputSource]) -> MergedLogs:
     delayed = _delay_reactions(entries)
     ahead_ns, has_majority = _correct_clock_skew(entries, file_stats)
     rewinds = _undo_backward_steps(entries) if count == 1 else []  # Otherwise, the peers' clocks are the reference.
+    unlogged = _undo_unlogged_step(entries) if count == 1 and not rewinds else []
     delayed |= _delay_reactions(entries)
     merged = remove_false_signs(_remove_duplicates(_sort_entries(entries, delayed)))
     relevant = [entry for entry in merged if entry.template != OTHER_ERROR]
     other_errors = [entry for entry in merged if entry.template == OTHER_ERROR]
-    return MergedLogs(
-        relevant, file_stats, ahead_ns, {}, time_zones, not has_majority, other_errors=other_errors, rewinds=rewinds
-    )
+    logs = MergedLogs(relevant, file_stats, ahead_ns, {}, time_zones, not has_majority, other_errors=other_errors)
+    logs.rewinds, logs.unlogged_rewinds = rewinds, unlogged
+    return logs
 
 
 def _is_newest_first(entries: list[LogEntry]) -> bool:
@@ -232,6 +237,40 @@ def _undo_backward_steps(entries: list[LogEntry]) -> list[LogEntry]:
                 line.shift(step_ns)
         lines.append(entry)
     return steps
+
+
+def _undo_unlogged_step(entries: list[LogEntry]) -> list[tuple[LogEntry, int]]:
+    """Move forward the lines after a backward clock step, and return the line before it and its minimum size, or [].
+
+    Lines can be pasted in any order, so the only proof is a higher ring ID with an earlier time from the same process.
+    """
+    dated = [entry for entry in entries if entry.time_ns > _FIRST_YEAR_NS]
+    rings = [
+        (entry, int(seq.group(), 16))
+        for entry in dated
+        if entry.template in _NEW_RING_TEMPLATES and entry.pid and (seq := _RING_SEQ_PATTERN.search(entry.values[0]))
+    ]
+    for (old, old_seq), (new, new_seq) in pairwise(rings):
+        is_successor = (old.file, old.pid) == (new.file, new.pid) and old_seq < new_seq
+        if is_successor and _MIN_SKEW_NS < old.time_ns - new.time_ns < _MAX_UNLOGGED_STEP_NS:
+            break
+    else:
+        return []
+    steps = {
+        after.file: (before, after)
+        for before, after in pairwise(dated)
+        if before.file == after.file and before.time_ns - after.time_ns > _MIN_SKEW_NS and before.line < after.line
+        if before.time_ns > new.time_ns > after.time_ns - _MAX_UNLOGGED_STEP_NS
+        if after.file != new.file or old.line < after.line <= new.line
+    }
+    if new.file not in steps:
+        return []
+    last = max((before for before, _ in steps.values()), key=lambda entry: entry.time_ns)
+    by_ns = last.time_ns - min(after.time_ns for _, after in steps.values())
+    for entry in dated:
+        if entry.line >= steps[entry.file][1].line if entry.file in steps else entry.time_ns > last.time_ns:
+            entry.shift(by_ns + SECOND)  # With equal times, the order would be unknown.
+    return [(last, by_ns)]
 
 
 _RingTimes: TypeAlias = dict[str, dict[_ClockSource, int]]

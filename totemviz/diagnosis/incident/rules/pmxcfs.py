@@ -276,7 +276,8 @@ def detect_unavailable_pmxcfs(history: LogHistory, host: HostLog) -> Iterator[Fi
         margin_s = SETTLING_S if is_stopped or not is_lasting else 0
         answer = own.find_first_since(series[0].time_ns - margin_s * SECOND + 1)
         if answer is None or (is_lasting and answer.time_ns >= series[-1].time_ns):
-            until = None if answer is None or host.is_starting(answer.time_ns + SETTLING_S * SECOND) else answer
+            start = host.starts.find_first_since(series[0].time_ns)
+            until = None if answer and start and start.time_ns <= answer.time_ns + SETTLING_S * SECOND else answer
             yield make_finding([host.name], series, "" if answer is None else "over", until=until)
         if answer is None:
             return
