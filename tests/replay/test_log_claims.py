@@ -18,13 +18,14 @@ from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.export.pcapng import iter_packet_blocks, write_capture
 from totemviz.narration.headline import render_headline
+from totemviz.replay.logs import BOOT_MARKER, read_logs
 from totemviz.replay.logs.to_timeline import build_log_timeline, find_first_anomaly
 from totemviz.session.session import Session
 from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import RingStatus, find_rings
 from totemviz.totem.effects import StateEntered
-from totemviz.trace.events import GuestStopped
+from totemviz.trace.events import GuestStopped, NodeBooted
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene_builder import build_scene
@@ -1239,3 +1240,62 @@ def test_summary_names_the_pause_behind_an_earlier_loss_of_quorum() -> None:
     )
     summary = summarize_incident(diagnosis)
     assert summary.index("was paused") < summary.index("lost quorum")
+
+
+CRON = "00:30 pve1 CRON[4]: pam_unix(cron:session): session closed for user root"
+
+
+def diagnose_until_reboot(*lines: str, after: str = "") -> Diagnosis:
+    """Diagnose an excerpt in which the journal's boot marker is a host's last line."""
+    return diagnose_text("".join(f"Jan 05 10:{line}\n" for line in lines) + f"-- Reboot --\n{after}")
+
+
+@pytest.mark.parametrize("after", ["", "-- Reboot --\n"])
+def test_final_boot_marker_confirms_a_reset_and_does_not_precede_it(after: str) -> None:
+    diagnosis = diagnose_until_reboot(EXPIRY, after=after)
+    assert not any(isinstance(draft.body, NodeBooted) for draft in derive_timeline_events(diagnosis).drafts)
+    assert "pve1 was fenced" in summarize_incident(diagnosis)
+
+
+def test_final_boot_marker_is_not_a_start_before_the_excerpt() -> None:
+    diagnosis = diagnose_until_reboot(*ISOLATION, "00:30 pve1 pmxcfs[4]: [status] notice: received log")
+    summary = summarize_incident(diagnosis)
+    assert "or was reset after 10:00:30." in summary and "started" not in summary
+
+
+def test_reboot_after_a_loss_of_quorum_is_not_blamed_on_hardware_first() -> None:
+    report = render(diagnose_until_reboot(*ISOLATION))
+    assert "If HA was active there, fencing is the likely cause" in report
+
+
+@pytest.mark.parametrize(("separator", "owner"), [(f"Jan 05 10:{CRON}", "pve1"), ("", "pve2")])
+def test_boot_marker_between_two_logs_adds_no_node(tmp_path: Path, separator: str, owner: str) -> None:
+    line, path = "pmxcfs[4]: [status] notice: received log", tmp_path / "journal.txt"
+    path.write_text(f"Jan 05 10:00:00 pve1 {line}\n{separator}\n-- Reboot --\nJan 05 10:00:40 pve2 {line}\n")
+    assert [entry.node for entry in read_logs([path]).entries if entry.template == BOOT_MARKER] == [owner]
+
+
+def test_routine_line_after_a_boot_marker_gives_only_the_latest_time_of_the_boot() -> None:
+    later = f"Jan 05 15:00:00 {SYNCED}\n"
+    diagnosis = diagnose_until_reboot(EXPIRY, after=later)
+    drafts = derive_timeline_events(diagnosis).drafts
+    assert [draft.inferred for draft in drafts if isinstance(draft.body, NodeBooted)] == [True]
+    assert "pve1 was fenced" in summarize_incident(diagnosis)
+    assert "By 15:00:00, pve1 booted" in summarize_incident(diagnose_until_reboot(after=later))
+
+
+def test_undated_boots_long_apart_are_not_a_power_failure() -> None:
+    line = "pmxcfs[4]: [status] notice: received log"
+    diagnosis = diagnose_until_reboot(f"00:00 pve1 {line}", after=f"Jan 05 18:00:00 pve2 {line}\n-- Reboot --\n")
+    assert "same time" not in summarize_incident(diagnosis)
+
+
+def test_reboot_during_a_membership_change_might_be_a_fencing() -> None:
+    timeout = "00:00 pve1 corosync[5]: [TOTEM ] A processor failed, forming new configuration."
+    assert "If HA was active there" in render(diagnose_until_reboot(timeout))
+
+
+def test_power_failure_comes_after_the_last_lines() -> None:
+    line = "pmxcfs[4]: [status] notice: received log"
+    diagnosis = diagnose_until_reboot(f"00:00 pve1 {line}", after=f"Jan 05 10:00:20 pve2 {line}\n-- Reboot --\n")
+    assert summarize_incident(diagnosis).startswith("After 10:00:00, both nodes went down")

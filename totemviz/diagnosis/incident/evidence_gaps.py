@@ -95,7 +95,8 @@ def is_too_short_to_judge(history: LogHistory) -> bool:
 
 
 def _make_unexplained_boot_gap(host: HostLog, end: UncleanReboot) -> Finding:
-    return _make_gap("unexplained_boot", host.name, last_line=end.last, boot=end.boot)
+    times = {} if end.boot in host.undated_boots else {"boot": end.boot}
+    return _make_gap("unexplained_boot", host.name, last_line=end.last, **times)
 
 
 def _find_host_gaps(history: LogHistory, host: HostLog) -> Iterator[Finding]:

@@ -371,14 +371,11 @@ def _find_last_onset(history: LogHistory, findings: Sequence[Finding]) -> Findin
 
     For a lasting problem, a disk fault, or repeated exits, the result is a copy with only the last line of evidence.
     """
+    if findings[0].kind == "power_lost" and not findings[0].case:
+        return findings[0]  # The nodes went down after their last lines, not between them.
     is_repeated = findings[0].kind == "corosync_gave_up" and "times" in findings[0].values
     if is_repeated or findings[0].kind in (*_LASTING_KINDS, "disk_fault"):
-        lines = (
-            line
-            for each in findings
-            for line in each.evidence
-            if line.process == each.evidence[0].process or each.kind == "power_lost"  # Any process can log last.
-        )
+        lines = (line for each in findings for line in each.evidence if line.process == each.evidence[0].process)
         return replace(findings[0], evidence=[max(lines, key=lambda line: line.time_ns)], earlier_ms=0.0)
     is_harmless = findings[0].type.category is FindingCategory.HARMLESS or findings[0].type.is_routine
     counted = findings if is_harmless else _find_onsets(history, findings)

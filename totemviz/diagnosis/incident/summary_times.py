@@ -18,6 +18,7 @@ def format_finding_time(finding: Finding, dates: bool) -> str:
         return f"{date}by {time}, "
     # The node's last line can be hours older than its crash.
     is_later = finding.kind == "node_crashed" and "since" in finding.values and not finding.earlier_ms
+    is_later |= finding.kind == "power_lost" and not finding.case
     return f"{date}{'after' if is_later else 'at'} {mark_estimate(finding.is_time_estimated)}{time}, "
 
 

@@ -129,7 +129,7 @@ class LogEvents:
         entries, reader = history.logs.entries, _LineReader(self)
         self.has_times = any(entry.time_ns != NO_TIME for entry in entries)
         now_ns = next((entry.time_ns for entry in entries if entry.time_ns != NO_TIME), 0)
-        boot_times_ns = _find_boot_marker_times_ns(history)
+        boot_times_ns = {key: ns for host in history.hosts for key, ns in host.boot_marker_times_ns.items()}
         for position, entry in enumerate(entries):
             now_ns = max(now_ns, entry.time_ns)
             time_ns = max(now_ns, boot_times_ns.get(id(entry), NO_TIME))
@@ -254,19 +254,6 @@ def _name_writer(entry: LogEntry) -> str:
     return "HA" if entry.process.startswith("pve-ha-") and not entry.pid else entry.tag or entry.process
 
 
-def _find_boot_marker_times_ns(history: LogHistory) -> dict[int, int]:
-    """Return the time of the first line after each of the journal's boot markers, by the `id` of the marker."""
-    times_ns = {}
-    for host in history.hosts:
-        next_ns = NO_TIME
-        for entry in reversed(host.entries if BOOT_MARKER in host.entries_by_template else ()):
-            if entry.template == BOOT_MARKER:
-                times_ns[id(entry)] = next_ns
-            elif entry.time_ns != NO_TIME:
-                next_ns = entry.time_ns
-    return times_ns
-
-
 class _LineReader:
     """A converter from log entries to event bodies, which remembers what earlier lines said about each node."""
 
@@ -297,10 +284,12 @@ class _LineReader:
 
     def read(self, entry: LogEntry) -> Iterator[tuple[ev.Body, bool]]:
         """Yield (body, whether it is inferred) for each event that a log entry states or implies."""
+        is_dated_boot = entry.template in BOOT_TEMPLATES and entry not in self._hosts[entry.node].undated_boots
         # The kernel's first line follows the journal's marker for the same boot.
-        if entry.template in BOOT_TEMPLATES and self._last_templates.get(entry.node) != BOOT_MARKER:
+        if is_dated_boot and self._last_templates.get(entry.node) != BOOT_MARKER:
             self._forget_membership(entry.node)
-            yield ev.NodeBooted(), False
+            is_reboot = entry.node in self._last_templates  # A marker at the top of a log isn't part of the incident.
+            yield ev.NodeBooted(), is_reboot and self._hosts[entry.node].is_start_omitted(entry)
         self._last_templates[entry.node] = entry.template
         yield from self._read_process_start(entry)
         if self._is_warning_without_countdown(entry):

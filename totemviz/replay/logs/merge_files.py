@@ -22,7 +22,7 @@ from totemviz.ha.daemon_base import ROUND_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs.false_signs import remove_false_signs
 from totemviz.replay.logs.line_reader import JOURNALCTL_COMMAND, LogError
-from totemviz.replay.logs.parser import BOOT_TEMPLATES, OTHER_ERROR, LogEntry, LogFileParser, ParseStats
+from totemviz.replay.logs.parser import BOOT_MARKER, BOOT_TEMPLATES, OTHER_ERROR, LogEntry, LogFileParser, ParseStats
 from totemviz.replay.logs.time_zones import TimeZoneSummary, align_time_zones, is_dst_end
 from totemviz.replay.logs.timestamps import NO_TIME
 from totemviz.units import MS, SECOND
@@ -193,6 +193,16 @@ def _fill_node_names(entries: list[LogEntry], file_stats: list[ParseStats]) -> N
     for entry in entries:
         stated = entry.node or by_pid.get((entry.process, entry.pid), "")
         entry.node, entry.is_node_assumed = stated or owners[entry.file], not (stated or entry.stamp)
+    _assign_boot_markers(entries)
+
+
+def _assign_boot_markers(entries: list[LogEntry]) -> None:
+    """Give each boot marker without a node that of the nearest entry in its file, or of the earlier one in a tie."""
+    for index, marker in enumerate(entries):
+        if marker.template == BOOT_MARKER and not marker.node:
+            nearby = (each for each in entries[max(0, index - 1) : index + 2] if each.node and each.file == marker.file)
+            ranked = [(abs(each.line - marker.line), each.line, each.node) for each in nearby]
+            marker.node = min(ranked)[2] if ranked else ""
 
 
 def _fill_dates(entries: list[LogEntry], file_stats: list[ParseStats]) -> None:

@@ -52,6 +52,12 @@ CLEAN_STOP_TEMPLATES = frozenset(
 """The messages that show that corosync was stopped intentionally."""
 PEER_TEMPLATES = (*catalog.LINK_DOWN, *catalog.LINK_UP, *catalog.NO_ACTIVE_LINKS, *catalog.BEST_LINK)
 """The templates whose first value is the ID of another node."""
+_STARTUP_TEMPLATES = (
+    *catalog.KERNEL_STARTS,
+    *catalog.WATCHDOG_STARTS,
+    *catalog.PMXCFS_STARTS,
+    *catalog.COROSYNC_STARTS,
+)
 _SHUTDOWN_TAIL_NS = _STARTUP_NS = 10 * SECOND
 FAILURE_DETECTION_S = 40
 """The time within which the other nodes are expected to remove a failed node."""
@@ -80,6 +86,7 @@ class HostLog(msgspec.Struct, dict=True):
         starts: The entries that show a start of the node or of corosync.
         stops: The entries that show an intentional stop of the node or of corosync.
         local_id: The node ID, or "" if the logs don't prove it.
+        undated_boots: The signs of a boot after the log's last timestamp. They aren't among the `starts`.
         unclean_reboots: The cached result of `LogHistory.find_unclean_reboots`.
     """
 
@@ -90,6 +97,7 @@ class HostLog(msgspec.Struct, dict=True):
     starts: TimeIndexedList[LogEntry]
     stops: TimeIndexedList[LogEntry]
     local_id: str = ""
+    undated_boots: tuple[LogEntry, ...] = ()
     unclean_reboots: list[UncleanReboot] | None = None
     _time_indexes: dict[tuple[str, ...], TimeIndexedList[LogEntry]] = msgspec.field(default_factory=dict)
 
@@ -240,8 +248,25 @@ class HostLog(msgspec.Struct, dict=True):
         signs = self.select(*BOOT_TEMPLATES, *catalog.WATCHDOG_STARTS)
         return signs.has_any_within(start.time_ns, _BOOT_SEQUENCE_S / 10, _BOOT_SEQUENCE_S / 10)
 
+    @cached_property
+    def boot_marker_times_ns(self) -> dict[int, int]:
+        """The time of the first line after each of the journal's boot markers, by the `id` of the marker."""
+        times_ns, next_ns = {}, NO_TIME
+        for entry in reversed(self.entries if BOOT_MARKER in self.entries_by_template else ()):
+            if entry.template == BOOT_MARKER:
+                times_ns[id(entry)] = next_ns
+            elif entry.time_ns != NO_TIME:
+                next_ns = entry.time_ns
+        return times_ns
+
     def is_start_omitted(self, first: LogEntry) -> bool:
-        """Return whether `first`, the earliest line of a new corosync process, shows the start only by its new PID."""
+        """Return whether `first`, the earliest line of a new corosync process, shows the start only by its new PID.
+
+        For a boot marker, return whether the next line might have been logged long after the boot.
+        """
+        if first.template == BOOT_MARKER:
+            next_ns = self.boot_marker_times_ns[id(first)]
+            return next_ns != NO_TIME and not self.select(*_STARTUP_TEMPLATES).has_any_within(next_ns, 0, 30)
         if first.process != COROSYNC or first.template in (*catalog.COROSYNC_STARTS, *catalog.COROSYNC_2_STARTS):
             return False
         return any(entry.process == COROSYNC and entry.pid != first.pid for entry in self.entries)
@@ -286,6 +311,11 @@ class UncleanReboot(NamedTuple):
     last: LogEntry
     boot: LogEntry
     is_certain: bool
+
+    @property
+    def latest_ns(self) -> int:
+        """The local time of the boot or, if that is unknown, of the last line before it."""
+        return self.last.time_ns if self.boot.time_ns == NO_TIME else self.boot.time_ns
 
 
 class NodeRejoin(NamedTuple):
@@ -563,7 +593,15 @@ def _build_host_log(name: str, entries: list[LogEntry]) -> HostLog:
     version_mismatches = TimeIndexedList(lines.get(catalog.CONFIG_VERSION_MISMATCH[0], ()))
     stops = [entry for entry in stops if not version_mismatches.has_any_within(entry.time_ns, 10, 0)]
     rings = TimeIndexedList(group_ring_changes(name, entries))
-    return HostLog(name, TimeIndexedList(entries), dict(lines), rings, TimeIndexedList(starts), TimeIndexedList(stops))
+    undated = _find_undated_boots(entries)
+    dated = TimeIndexedList(start for start in starts if start not in undated)
+    return HostLog(name, TimeIndexedList(entries), dict(lines), rings, dated, TimeIndexedList(stops), "", undated)
+
+
+def _find_undated_boots(entries: list[LogEntry]) -> tuple[LogEntry, ...]:
+    """Return the signs of a boot after the last timestamp, such as a final boot marker, unless no line has a time."""
+    tail = [*takewhile(lambda entry: entry.time_ns == NO_TIME, reversed(entries))]
+    return tuple(entry for entry in tail if entry.template in BOOT_TEMPLATES and len(tail) < len(entries))
 
 
 def _iter_lines_about_unconfigured_links(entries: list[LogEntry]) -> Iterator[LogEntry]:

@@ -86,9 +86,11 @@ def is_reset_confirmed(history: LogHistory, host: HostLog, reset: WatchdogReset)
     if not has_fired and host.select(*catalog.EXITS_NORMALLY).find_within(since_ns, 0, reset.delay_ns / SECOND):
         return False  # The node might have completed its shutdown first.
     signs = host.select(*catalog.WATCHDOG_FIRES, *catalog.WATCHDOG_STARTS, *BOOT_TEMPLATES, *catalog.COROSYNC_STARTS)
+    has_marker = bool(host.undated_boots) or max(host.boot_marker_times_ns.values(), default=NO_TIME) > since_ns
     rings = (ring for other in history.hosts for ring in other.rings.find_within(reset.time_ns, 0, _REMOVAL_S))
     return (
         signs.find_first_since(since_ns) is not None
+        or (has_marker and reset.entries[0].template not in catalog.WATCHDOG_ABOUT_TO_EXPIRE)
         or ((rejoin := history.find_rejoin(host.name, since_ns)) is not None and bool(rejoin.has_restarted))
         or host.select(TOKEN_DELAYED).has_any_within(reset.time_ns, 2, 2)
         or any(host.name in history.resolve_names(ring.gone) for ring in rings)

@@ -56,6 +56,14 @@ def _had_lost_quorum(host: HostLog, end: UncleanReboot, within_s: float) -> bool
     return end.last.time_ns != NO_TIME and losses.has_any_within(end.last.time_ns, within_s, SAME_MOMENT_S)
 
 
+def _was_without_membership(host: HostLog, end: UncleanReboot) -> bool:
+    """Return whether the log breaks off shortly after a token timeout that no new membership follows."""
+    timeouts = host.select(*catalog.TOKEN_LOST, *catalog.TOKEN_LOST_BEFORE_31)
+    ring = host.rings.find_last_before(end.last.time_ns + 1)
+    recent = timeouts.find_within(end.last.time_ns, HA_LOCK_S, 0)
+    return any(ring is None or ring.time_ns < timeout.time_ns for timeout in recent)
+
+
 @register_rule("node_crashed")
 def detect_node_crash(history: LogHistory) -> Iterator[Finding]:
     """Yield a finding for each time that a node booted without a preceding shutdown or watchdog reset.
@@ -64,7 +72,8 @@ def detect_node_crash(history: LogHistory) -> Iterator[Finding]:
     """
     for host, end in _find_unexplained_reboots(history):
         has_ha = any("active" in entry.values for entry in host.iter_entries(*catalog.HA_STATUS))
-        case = "without_quorum" if has_ha and _had_lost_quorum(host, end, HA_LOCK_S) else ""
+        had_lost_quorum = _had_lost_quorum(host, end, HA_LOCK_S)
+        case = "without_quorum" if has_ha and had_lost_quorum else ""
         last_errors = host.select(*catalog.KERNEL_STUCK, *catalog.HARDWARE_ERROR, UNKNOWN_ERROR).find_within(
             end.last.time_ns, FAILOVER_S, SAME_MOMENT_S
         )
@@ -80,7 +89,8 @@ def detect_node_crash(history: LogHistory) -> Iterator[Finding]:
             earlier_ms=-later_ms,
             caused_by=("quorum_lost",) if case == "without_quorum" else None,
             since=since,
-            until=end.boot,
+            until=None if end.boot in host.undated_boots else end.boot,
+            had_lost_contact=had_lost_quorum or _was_without_membership(host, end) or None,
             lost_at=TimeRelativeToEntry(end.last, -later_ms) if later_ms else None,
             last_error=message,
         )
@@ -92,12 +102,10 @@ def detect_power_failure(history: LogHistory) -> Iterator[Finding]:
 
     The rule yields at most one finding, which names all nodes.
     """
-    ends = sorted(_find_unexplained_reboots(history, include_uncertain=True), key=lambda reboot: reboot[1].boot.time_ns)
+    ends = sorted(_find_unexplained_reboots(history, include_uncertain=True), key=lambda reboot: reboot[1].latest_ns)
     count = max(len(history.hosts), len(history.ids))
     for index, (_, first) in enumerate(ends):
-        simultaneous = [
-            reboot for reboot in ends[index:] if reboot[1].boot.time_ns - first.boot.time_ns < BOOT_S * SECOND
-        ]
+        simultaneous = [reboot for reboot in ends[index:] if reboot[1].latest_ns - first.latest_ns < BOOT_S * SECOND]
         nodes = {host.name for host, _ in simultaneous}
         last_times = [end.last.time_ns for _, end in simultaneous]
         is_sure = (
