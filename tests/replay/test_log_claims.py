@@ -1299,3 +1299,14 @@ def test_power_failure_comes_after_the_last_lines() -> None:
     line = "pmxcfs[4]: [status] notice: received log"
     diagnosis = diagnose_until_reboot(f"00:00 pve1 {line}", after=f"Jan 05 10:00:20 pve2 {line}\n-- Reboot --\n")
     assert summarize_incident(diagnosis).startswith("After 10:00:00, both nodes went down")
+
+
+def test_disk_error_after_a_reset_does_not_replace_its_logged_cause() -> None:
+    refusal = "pve1 pve-ha-lrm[7]: cluster file system update failed - ipcc_send_rec[1] failed: Connection refused"
+    diagnosis = diagnose(
+        *(f"00:{second:02} {refusal}" for second in range(0, 51, 10)),
+        EXPIRY,
+        "01:30 pve1 corosync[6]: [MAIN  ] Couldn't store new ring id 5 to stable storage: Input/output error (5)",
+    )
+    fencing = next(each for each in diagnosis.events if each.kind == "fenced_by_watchdog")
+    assert diagnosis.graph.trace_causes(fencing)[0].kind == "pmxcfs_missing"

@@ -31,6 +31,7 @@ from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
 from totemviz.replay.logs.time_index import TimeIndexedList
+from totemviz.replay.logs.watchdog_resets import WARNING_TO_RESET_NS
 from totemviz.units import SECOND
 
 _WATCHDOG_KINDS = ("fenced_by_watchdog", "watchdog_warning")
@@ -224,6 +225,8 @@ class FindingGraph:
         if not any(sign.finding.kind == "pmxcfs_missing" for sign in lasting):
             # Quorum might have returned too briefly for an update.
             lasting += [sign for sign in ended if sign.finding.kind == "quorum_lost"]
+        else:  # A missing pmxcfs is enough, so a fault that appears only after the reset isn't needed.
+            lasting = [sign for sign in lasting if sign.finding.began_ns <= warned_ns + WARNING_TO_RESET_NS]
         return self._select_timely(lasting, update_ns) or [_Sign(each.time_ns, each) for each in own]
 
     def _select_timely(self, signs: list[_Sign], update_ns: int) -> list[_Sign]:
