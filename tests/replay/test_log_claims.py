@@ -18,6 +18,7 @@ from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.export.pcapng import iter_packet_blocks, write_capture
 from totemviz.narration.headline import render_headline
+from totemviz.pmxcfs.effects import LockExpired
 from totemviz.replay.logs import BOOT_MARKER, read_logs
 from totemviz.replay.logs.to_timeline import build_log_timeline, find_first_anomaly
 from totemviz.session.session import Session
@@ -1310,3 +1311,15 @@ def test_disk_error_after_a_reset_does_not_replace_its_logged_cause() -> None:
     )
     fencing = next(each for each in diagnosis.events if each.kind == "fenced_by_watchdog")
     assert diagnosis.graph.trace_causes(fencing)[0].kind == "pmxcfs_missing"
+
+
+def test_recovery_follows_from_the_lock_takeover_without_a_known_outage() -> None:
+    diagnosis = diagnose(
+        "00:00 pve1 pve-ha-crm[7]: node 'pve3': state changed from 'unknown' => 'fence'",
+        "01:00 pve1 pve-ha-crm[7]: fencing: acknowledged - got agent lock for node 'pve3'",
+        "01:00 pve1 pve-ha-crm[7]: service 'vm:100': state changed from 'fence' to 'recovery'",
+        "01:00 pve1 pve-ha-crm[7]: recover service 'vm:100' from fenced node 'pve3' to node 'pve2'",
+    )
+    drafts = derive_timeline_events(diagnosis).drafts
+    cause = next(draft.cause for draft in drafts if getattr(draft.body, "new", "") == "recovery")
+    assert cause is not None and isinstance(cause.body, LockExpired)

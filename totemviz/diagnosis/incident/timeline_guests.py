@@ -49,7 +49,7 @@ def add_guest_events(episodes: EpisodeBuilder) -> None:
     Call this after the failures and the boots of the nodes have been added.
     """
     _add_guest_outages(episodes)
-    _add_undated_recoveries(episodes.events)
+    _add_undated_recoveries(episodes)
     _add_double_starts(episodes)
     _add_guests_of_silent_nodes(episodes)
     _add_possible_recoveries(episodes.events)
@@ -112,8 +112,10 @@ def _add_assignment(events: LogEvents, outage: GuestOutage) -> list[DraftEvent]:
     return []
 
 
-def _add_undated_recoveries(events: LogEvents) -> None:
+def _add_undated_recoveries(episodes: EpisodeBuilder) -> None:
     """Add the assignment of each recovered guest to its new node, if the logs show neither the outage nor the start."""
+    events = episodes.events
+    recoveries = sorted((each for each in events.drafts if _ends_fencing(each.body)), key=BY_ORDER)
     shown = {outage.guest for outage in find_guest_outages(events.history)}
     shown |= {line.values[0] for line in events.history.iter_entries(*catalog.GUEST_STARTED)}
     shown |= {_get_guest(failure.body) for failure in _iter_failed_starts(events)}
@@ -121,6 +123,16 @@ def _add_undated_recoveries(events: LogEvents) -> None:
         if line.values[0] not in shown:
             time_ns, target = events.locate(line)[0], events.find_node_id(line.values[2])
             events.add_at(time_ns, len(events.drafts), target, ev.GuestStarted(line.values[0]))
+            for change in select_draft_events_between(recoveries, time_ns - SECOND, time_ns):
+                if isinstance(change.body, ev.HaStateChanged) and change.body.name == line.values[0]:
+                    change.cause = _find_takeover(episodes, line.values[1], time_ns - SECOND, change) or change.cause
+
+
+def _find_takeover(episodes: EpisodeBuilder, node: str, since_ns: int, effect: DraftEvent) -> DraftEvent | None:
+    """Return the last takeover of a node's HA lock between a time and its effect, or None."""
+    path = f"priv/lock/ha_agent_{node}_lock"
+    takeovers = reversed(select_draft_events_between(episodes.by_kind["node_fenced"], since_ns, effect.time_ns))
+    return next((each for each in takeovers if isinstance(each.body, LockExpired) and each.body.path == path), None)
 
 
 def _link_recoveries(
@@ -128,12 +140,10 @@ def _link_recoveries(
 ) -> None:
     """Attribute the recovery of a guest to the takeover of its node's HA lock, or else to the node's failure."""
     times_ns = [episodes.events.locate(entry)[0] for entry in outage.evidence]
-    path = f"priv/lock/ha_agent_{outage.original_node}_lock"
     for change in select_draft_events_between(recoveries, min(times_ns) - SECOND, max(times_ns)):
         if isinstance(change.body, ev.HaStateChanged) and change.body.name in (outage.guest, outage.original_node):
-            takeovers = select_draft_events_between(episodes.by_kind["node_fenced"], outage.since_ns, change.time_ns)
-            locks = [each for each in takeovers if isinstance(each.body, LockExpired) and each.body.path == path]
-            change.cause = locks[-1] if locks else change.cause or onset
+            takeover = _find_takeover(episodes, outage.original_node, outage.since_ns, change)
+            change.cause = takeover or change.cause or onset
 
 
 def _add_double_starts(episodes: EpisodeBuilder) -> None:
