@@ -13,7 +13,9 @@ from tests.diagnosis.incident.test_timeline_events import list_arrows, open_file
 from tests.replay.recordings import DATA
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
+from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
 from totemviz.analysis.history import History
+from totemviz.debugger.cursor import Cursor
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import find_rings
 from totemviz.units import SECOND
@@ -345,3 +347,16 @@ def test_logs_do_not_turn_a_brief_isolation_into_a_silence() -> None:
 
 def test_token_that_stopped_is_not_said_to_keep_circulating() -> None:
     assert "keeps circulating" not in draw_lanes(replay("late-token").inputs.timeline)
+
+
+def test_split_does_not_silently_omit_nodes_whose_membership_is_unknown() -> None:
+    lane = replay("switch-down-five-logs", has_logs=True).history.data.lanes[FactKey(0, Component.MEMBERSHIP)]
+    assert "split: pve4 / pve5 / …" in [label for state in lane.states for label in state.labels]
+
+
+def test_explanation_does_not_deny_an_earlier_cause_that_the_cards_show() -> None:
+    history = replay("switch-down-five-logs", has_logs=True).history
+    event_id = history.steps[-1].event_id
+    chain, cause_ids = build_causal_chain(history.graph, event_id), history.find_cause_ids(event_id)
+    assert min(cause_ids) < chain.first.id
+    assert not any("no earlier cause" in text for _, text in narrate_chain(chain, Cursor(history.timeline), cause_ids))

@@ -259,13 +259,19 @@ def narrate_chain(
         later = "" if is_unclear else _describe_delay(before, step.event, state)
         connector = _describe_implicit_cause(before, step.event, state) if index else ""
         yield step.event, (f"→ {later}{connector}{text}" if index else text + _describe_root(step.event, effects))
-        if index == 0 and ROOT_CAUSE_NOTES[chain.root_kind]:
-            yield None, f"({ROOT_CAUSE_NOTES[chain.root_kind]})"
+        if index == 0 and (note := _describe_start_of_chain(chain, cause_ids)):
+            yield None, f"({note})"
     yield from ((None, f"({note})") for note in _describe_result(chain.last, past))
     # Later actions can affect how long a guest is down.
     yield from _narrate_causes_outside_chain(
         needed, range(chain.last.id + 1, len(cursor.timeline)), remarks, past.state
     )
+
+
+def _describe_start_of_chain(chain: CausalChain, cause_ids: Collection[int]) -> str:
+    """Say why a chain has no earlier step, or return "" if that would contradict an earlier cause on the screen."""
+    has_earlier_cause = any(0 <= event_id < chain.first.id for event_id in cause_ids)
+    return "" if has_earlier_cause and chain.root_kind == "unknown" else ROOT_CAUSE_NOTES[chain.root_kind]
 
 
 def _mention_actions(actions: list[ev.Event], state: ClusterState) -> dict[int, str]:

@@ -87,7 +87,7 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     lacks_quorum = all(nodes[group.witness].quorate is False for group in rings)
     status = Status.SPLIT if rings[1:] else Status.INCOMPLETE
     fact = Fact(status, missing, memberships=memberships, lacks_quorum=lacks_quorum, is_size_known=is_size_known)
-    return _note_forming_nodes(state, _note_unequal_votes(state, fact), active)
+    return _note_omitted_nodes(state, _note_unequal_votes(state, fact), active)
 
 
 def _note_unequal_votes(state: ClusterState, fact: Fact) -> Fact:
@@ -97,10 +97,12 @@ def _note_unequal_votes(state: ClusterState, fact: Fact) -> Fact:
     return fact
 
 
-def _note_forming_nodes(state: ClusterState, fact: Fact, groups: list[RingGroup]) -> Fact:
-    """Return `fact`, and if it is a split, note whether its memberships omit one of `groups` that is still forming."""
+def _note_omitted_nodes(state: ClusterState, fact: Fact, groups: list[RingGroup]) -> Fact:
+    """Return `fact`, and if it is a split, note whether its memberships omit nodes that might be running."""
     is_any_forming = any(state.nodes[group.witness].state in FORMING_STATES for group in groups)
-    return replace(fact, are_others_forming=is_any_forming and fact.status is Status.SPLIT)
+    unlisted = state.nodes.keys() - {nodeid for members in fact.memberships for nodeid in members}
+    is_any_unknown = state.is_from_logs and any(state.nodes[nodeid].state != "DOWN" for nodeid in unlisted)
+    return replace(fact, omits_nodes=(is_any_forming or is_any_unknown) and fact.status is Status.SPLIT)
 
 
 def _list_missing_nodes(state: ClusterState, rings: list[RingGroup]) -> tuple[int, ...]:

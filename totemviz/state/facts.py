@@ -191,7 +191,7 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
         lacks_quorum: Whether none of these memberships has quorum.
         is_inferred: Whether a recording only implies the fact.
         is_size_known: Whether the first membership is known to have no other members.
-        are_others_forming: Whether nodes outside the memberships of a split are forming another one.
+        omits_nodes: Whether a split leaves out nodes whose membership is still forming or is unknown.
         votes: The votes in the first membership, or 0 if the number of nodes is shown instead.
     """
 
@@ -204,7 +204,7 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
     lacks_quorum: bool = False
     is_inferred: bool = False
     is_size_known: bool = True
-    are_others_forming: bool = False
+    omits_nodes: bool = False
     votes: int = 0
 
 

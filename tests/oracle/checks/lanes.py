@@ -298,7 +298,7 @@ def check_membership_lane(sample: Sample) -> Iterator[str]:
         yield f"the membership lane says {fact.status} {fact.memberships}, but the memberships are {rings}"
     elif fact.votes and fact.votes != count_votes(sample, fact.memberships[0]):
         yield f"the membership lane counts {fact.votes} votes for {fact.memberships[0]}"
-    elif fact.are_others_forming:
+    elif fact.omits_nodes:
         yield "the membership lane says that other nodes are forming a membership, but all nodes are operational"
 
 

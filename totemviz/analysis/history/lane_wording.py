@@ -66,7 +66,7 @@ def _format_fields(
     members = "" if are_few_missing else format_nodes(fact.memberships[0])
     fields: dict[str, object] = {"missing": nodes if are_few_missing else ""}
     if fact.is_size_known:
-        fields["memberships"] = " / ".join([*map(format_nodes, fact.memberships), *["…"] * fact.are_others_forming])
+        fields["memberships"] = " / ".join([*map(format_nodes, fact.memberships), *["…"] * fact.omits_nodes])
     if is_total_unknown:
         count = format_count(size, "node") if fact.is_size_known else ""
         minority = members if size < len(fact.nodes) else ""
