@@ -27,6 +27,8 @@ from totemviz.state.watchdog import WatchdogState, read_watchdog
 from totemviz.trace.events import might_be_older
 from totemviz.units import SECOND
 
+pytestmark = pytest.mark.slow
+
 COROSYNC = "pve1 corosync[5]:"
 PEER = "pve3 corosync[7]:"
 PEER_ISOLATED = (
@@ -176,20 +178,17 @@ def test_node_that_rejoined_within_a_second_is_not_isolated_in_its_next_removal(
     assert [finding.kind for finding in diagnosis.events if finding.writer == "pve1"] == ["node_vanished"]
 
 
-@pytest.mark.slow
 def test_exit_after_a_reboot_does_not_hide_the_earlier_removal() -> None:
     run = export(3, 45, "disk_fault node=2 fault=io_error at=12s", "power_loss node=1 at=100s")
     run = run._replace(files={name: text for name, text in run.files.items() if name.startswith("corosync")})
     assert "pve2 dropped out" in summarize_incident(run.open_logs(run.nodes).diagnosis)
 
 
-@pytest.mark.slow
 def test_summary_names_an_isolation_that_follows_another_fault() -> None:
     run = export(3, 100, "kill node=3 process=pmxcfs at=12s", "partition nodes=1 at=30s")
     assert "pve1 was isolated" in summarize_incident(run.open_logs(run.nodes).diagnosis)
 
 
-@pytest.mark.slow
 def test_power_loss_in_one_partition_is_not_another_split() -> None:
     run = export(4, 15, "partition nodes=3,4 at=12s", "power_loss node=1 at=40s", has_qdevice=True)
     history = History(run.open_logs(run.nodes).timeline)
@@ -212,7 +211,6 @@ def test_timeout_has_no_cause_if_a_remaining_member_failed_too(lost_peers: tuple
     assert found["removed"]
 
 
-@pytest.mark.slow
 def test_removal_is_not_attributed_to_the_timeouts_from_another_flapping_link() -> None:
     faults = "flap_link node=4 duration=40s at=20.7s", "partition nodes=5 at=30.7s", "heal at=35.7s"
     run = export_run(ClusterOptions(nodes=5, fault=faults, seed=7100), 25)
@@ -307,7 +305,6 @@ def test_end_of_an_excerpt_does_not_prove_when_its_guests_went_down(has_resumed:
     assert outage.is_start_certain == has_resumed
 
 
-@pytest.mark.slow
 def test_sentence_about_changes_that_the_leader_sent_is_checked() -> None:
     run = export_run(choose_options(7139))
     assert find_false_claims(run.cut("last lines", (1, 3)), (1, 3)) == []

@@ -36,6 +36,8 @@ from totemviz.tui.svg.timeline import build_incident_scene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import MS, SECOND
 
+pytestmark = pytest.mark.slow
+
 EXPORT = ()
 RUNS = {
     "both peers fail in turn": (3, [(2,), EXPORT], "power_loss node=3 at=5s", "power_loss node=1 at=7.8s"),
@@ -100,7 +102,6 @@ RUNS = {
 """The number of nodes, the capturing nodes of each viewpoint, and the faults."""
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", RUNS)
 def test_captured_run_has_no_false_claim(name: str) -> None:
     count, capturing, *faults = RUNS[name]
@@ -111,7 +112,6 @@ def test_captured_run_has_no_false_claim(name: str) -> None:
     assert find_false_claims(untrue, views[0]), "a capture that claims nothing would prove nothing"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "view",
     [
@@ -128,13 +128,11 @@ def test_token_waits_are_described_only_as_far_as_the_capture_shows(view: Viewpo
     assert find_false_claims(run, view._replace(has_logs=True)) == []  # A warning in the logs reveals the timeout.
 
 
-@pytest.mark.slow
 def test_split_by_packet_loss_is_not_dated_by_the_first_lost_token() -> None:
     run = capture_run(choose_captured_options(145000), after_s=4)
     assert find_false_claims(run, Viewpoint(EXPORT, 0, run.end_s)) == []
 
 
-@pytest.mark.slow
 def test_isolation_is_found_in_any_part_of_a_capture() -> None:
     run = capture_run(ClusterOptions(nodes=3, ha=False, fault=("partition nodes=3 at=5s", "heal at=20s")), after_s=6)
     for node, headline in ((1, "node 3 went silent"), (3, "node 3 lost contact with the other nodes")):
@@ -145,7 +143,6 @@ def test_isolation_is_found_in_any_part_of_a_capture() -> None:
     assert find_false_claims(run, Viewpoint((3,), 14, run.end_s, has_logs=True)) == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("peers_fail", [False, True])
 def test_peers_might_have_gone_down_only_if_they_restart(peers_fail: bool) -> None:
     faults = ["partition nodes=3 at=5s", "heal at=14s"]
@@ -158,21 +155,18 @@ def test_peers_might_have_gone_down_only_if_they_restart(peers_fail: bool) -> No
     assert ("went down together" in text) == peers_fail
 
 
-@pytest.mark.slow
 def test_late_join_message_of_an_isolated_node_is_no_restart() -> None:
     options = ClusterOptions(nodes=3, ha=False, fault=("flap_link node=2 duration=150s at=24.2s",), seed=3078)
     run = capture_run(options, after_s=41)
     assert find_false_claims(run, Viewpoint((2,), 39, run.end_s)) == []
 
 
-@pytest.mark.slow
 def test_leave_before_the_capture_is_not_called_a_failure() -> None:
     faults = "power_loss node=1 at=5s", "stop_services node=3 at=7s"
     run = capture_run(ClusterOptions(nodes=4, ha=False, fault=faults), after_s=6)
     assert find_false_claims(run, Viewpoint((4,), 8, run.end_s)) == []
 
 
-@pytest.mark.slow
 def test_timeout_is_estimated_from_the_captures_of_two_partitions() -> None:
     run = capture_run(ClusterOptions(nodes=6, ha=False, fault=("partition nodes=3,6 at=3s",)), after_s=22)
     inputs = run.open(Viewpoint((1, 6), 15, run.end_s))
@@ -180,7 +174,6 @@ def test_timeout_is_estimated_from_the_captures_of_two_partitions() -> None:
     assert inputs.timeline[0].body.timeouts_ms["token"] == 3500
 
 
-@pytest.mark.slow
 def test_token_is_forgotten_when_the_only_capturing_node_is_paused_for_long() -> None:
     run = capture_run(ClusterOptions(nodes=3, ha=False, fault=("pause node=3 duration=12s at=4s",)), after_s=14)
     inputs = run.open(Viewpoint((3,), 2, run.end_s))
@@ -191,7 +184,6 @@ def test_token_is_forgotten_when_the_only_capturing_node_is_paused_for_long() ->
     assert render_headline(state, 11 * SECOND) == "The capture has no packets from node 3 at this point."
 
 
-@pytest.mark.slow
 def test_nodes_at_which_the_token_might_have_stopped_are_not_known_to_run() -> None:
     faults = ("partition_one_way source=2 target=3 at=4s",)
     inputs = capture_run(ClusterOptions(nodes=3, ha=False, fault=faults), after_s=4).open(Viewpoint((2,), 0, 8))
@@ -206,7 +198,6 @@ def test_nodes_at_which_the_token_might_have_stopped_are_not_known_to_run() -> N
     assert statuses == [Status.UNKNOWN, Status.RUNNING, Status.UNKNOWN]
 
 
-@pytest.mark.slow
 def test_gather_and_quorum_are_described_only_as_far_as_the_capture_shows() -> None:
     run = capture_run(ClusterOptions(nodes=3, ha=False, fault=("partition nodes=3 at=4s",)), after_s=9)
     for since_s, has_pmxcfs in ((0, True), (3.5, False)):  # pmxcfs sends messages while the cluster starts.
@@ -223,7 +214,6 @@ def test_gather_and_quorum_are_described_only_as_far_as_the_capture_shows() -> N
         assert ["starts forming" in headline for headline in headlines] == [True, False]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("has_conf", [False, True])
 def test_default_rule_for_half_of_the_nodes_is_cited_only_without_corosync_conf(tmp_path: Path, has_conf: bool) -> None:
     world = World(*build_scenario(ClusterOptions(nodes=2, ha=False, fault=("power_loss node=2 at=3s",))))
@@ -249,13 +239,11 @@ def test_member_that_is_never_heard_is_not_called_absent(tmp_path: Path) -> None
     assert recording.unheard_addresses == []
 
 
-@pytest.mark.slow
 def test_lost_last_hop_of_a_commit_token_is_not_shown_to_arrive() -> None:
     run = capture_run(choose_captured_options(4136))
     assert find_false_claims(run, Viewpoint((), 0, run.end_s)) == []
 
 
-@pytest.mark.slow
 def test_advice_does_not_blame_a_node_that_was_removed_during_packet_loss_elsewhere() -> None:
     run = capture_run(choose_captured_options(145000))
     inputs = run.open(Viewpoint(EXPORT, 0, run.end_s))
@@ -266,7 +254,6 @@ def test_advice_does_not_blame_a_node_that_was_removed_during_packet_loss_elsewh
     assert "can push out another, healthy node" in text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seed", "view"),
     [
@@ -279,7 +266,6 @@ def test_ambiguous_packets_prove_nothing(seed: int, view: Viewpoint) -> None:
     assert find_false_claims(capture_run(choose_captured_options(seed)), view) == []
 
 
-@pytest.mark.slow
 def test_a_token_that_is_held_until_a_membership_forms_ends_a_wait() -> None:
     restart = "restart_service node=2 process=corosync downtime=6s at=13s"
     run = capture_run(ClusterOptions(nodes=3, seed=5793, fault=(restart,)), after_s=2)
@@ -363,7 +349,6 @@ def test_removed_node_does_not_share_the_row_of_the_running_nodes() -> None:
     assert re.search("2,4,5,6 +corosync", draw_lanes(read_without_knet(6, 5, "partition nodes=1,3 at=4s", after_s=12)))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seed", "node", "after_s"),
     [
@@ -390,7 +375,6 @@ def test_pause_of_the_capturing_node_comes_before_its_rejoin() -> None:
     assert "has a gap" in draw_cluster(timeline, 9)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seed", "view", "claim"),
     [
@@ -418,7 +402,6 @@ def read_random_run(seed: int, node: int, after_s: float) -> Timeline:
     return inputs.timeline
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seed", "node", "after_s", "words"),
     [
@@ -435,14 +418,12 @@ def test_timeline_omits_what_the_packets_do_not_prove(seed: int, node: int, afte
     assert words not in draw_lanes(read_random_run(seed, node, after_s))
 
 
-@pytest.mark.slow
 def test_silent_pmxcfs_is_not_said_to_be_blocked_since_its_last_message() -> None:
     text = draw_cluster(read_random_run(35359, 3, 130), 89)
     assert "Its last message was" in text
     assert not re.search(r"blocked \(?\d", text)
 
 
-@pytest.mark.slow
 def test_restarted_node_also_lacks_the_vote_of_the_qdevice() -> None:
     assert "Nodes 1, 2, 3 and 4 have no vote" in draw_cluster(read_random_run(33599, 2, 10), 50)
 
@@ -663,7 +644,6 @@ def test_merge_without_the_vote_of_the_qdevice_does_not_prove_quorum(seed: int, 
     assert find_false_claims(run, Viewpoint(nodes, 15, run.end_s)) == []
 
 
-@pytest.mark.slow
 def test_earlier_loss_of_quorum_does_not_return_with_the_next_removal() -> None:
     run = capture_run(choose_qdevice_options(100))
     assert find_false_claims(run, Viewpoint((1,), 15, run.end_s)) == []
