@@ -232,6 +232,7 @@ def narrate_chain(
     known = (cursor.timeline[one] for one in cause_ids if isinstance(cursor.timeline[one].body, ev.Intervened))
     earlier = *chain.preconditions, *needed, *known
     yield from _narrate_causes_outside_chain(earlier, range(chain.first.id), roles, past.state)
+    root_note = _describe_start_of_chain(chain, cause_ids)
     cause_ids = _collect_other_causes(chain, cause_ids)
     others = _sort_events((*chain.other_actions, *chain.preconditions, *needed))
     for index, step in enumerate(chain.steps):
@@ -259,8 +260,8 @@ def narrate_chain(
         later = "" if is_unclear else _describe_delay(before, step.event, state)
         connector = _describe_implicit_cause(before, step.event, state) if index else ""
         yield step.event, (f"→ {later}{connector}{text}" if index else text + _describe_root(step.event, effects))
-        if index == 0 and (note := _describe_start_of_chain(chain, cause_ids)):
-            yield None, f"({note})"
+        if index == 0 and root_note:
+            yield None, f"({root_note})"
     yield from ((None, f"({note})") for note in _describe_result(chain.last, past))
     # Later actions can affect how long a guest is down.
     yield from _narrate_causes_outside_chain(
