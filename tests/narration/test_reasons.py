@@ -371,3 +371,29 @@ def test_forecast_for_one_side_is_never_shown_without_the_risk_to_the_other() ->
 def test_a_backup_that_is_about_to_end_does_not_have_zero_seconds_left() -> None:
     *_, sample = take_samples(make_run(7, (5, "Run a backup", 1, "2s")))
     assert "busy for another 500 ms." in render_headline(sample.state, sample.now_ns)
+
+
+def test_expected_recovery_does_not_turn_back_into_a_warning() -> None:
+    cursor = simulate(66, do.CutLinks(at=seconds(9), nodes=(3,)), do.RestoreLinks(at=seconds(55)))
+    assert "probably resume" in read(cursor, 58)
+    assert not any("will fence" in read(cursor, at_s) for at_s in range(58, 67))
+
+
+def test_recovery_is_expected_although_another_node_stays_offline() -> None:
+    faults = (
+        do.CutPower(at=seconds(6), node=2),
+        do.CutLinks(at=seconds(7), nodes=(2,)),
+        do.SetExpectedVotes(at=seconds(26), node=1, votes=1),
+    )
+    assert "HA will probably resume in time" in read(simulate(27, *faults, nodes=2), 27)
+
+
+def test_raised_expected_votes_are_reported() -> None:
+    cursor = simulate(17, do.SetExpectedVotes(at=seconds(6), node=1, votes=5), do.CutPower(at=seconds(8), node=3))
+    sentence = "Quorum needs 3 votes because expected_votes was raised to 5."
+    assert [sentence in read(cursor, at_s) for at_s in (5, 7, 17)] == [False, True, True]
+
+
+def test_maintenance_mode_is_reported() -> None:
+    command = do.RunHaManager(at=seconds(6), node=1, command="crm-command node-maintenance enable pve2")
+    assert "B is in HA maintenance mode." in read(simulate(25, command), 25)

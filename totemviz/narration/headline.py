@@ -397,6 +397,8 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *qdevice,
         *nodes.report_rejected_conf(state),
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),
+        *quorum.report_raised_expected_votes(state),
+        *guests.report_maintenance(state),
         *watchdog.explain_watchdog_timing(state, warnings),
     ]
 

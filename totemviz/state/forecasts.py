@@ -368,18 +368,39 @@ def _find_end_of_faults_ns(state: ClusterState, now_ns: int) -> int:
     return max([now_ns, *ends_ns, *state.switch_down_until_ns.values()])
 
 
+def _is_partition_ready(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether a node's partition has quorum and no fault, and no other running node can disturb it."""
+    reachable = state.nodes.keys() - find_unreachable_peers(state, node.info.nodeid)
+    running = {nodeid for nodeid in reachable if state.nodes[nodeid].state != "DOWN"}
+    is_flapping = any(end_ns > now_ns for end_ns in state.flapping_until_ns.values())
+    if is_flapping or running != {*node.members} or not _is_in_sound_majority(state, node.info.nodeid):
+        return False
+    return all(
+        (peer.state, peer.dcdb_mode, peer.quorum_ring_id) == ("OPERATIONAL", "SYNCED", node.ring_id)
+        and peer.quorate
+        and not _list_repairs(peer, now_ns)
+        for peer in (state.nodes[nodeid] for nodeid in running)
+    )
+
+
 def _is_recovery_expected(state: ClusterState, forecast: Forecast, now_ns: int) -> bool:
-    """Return whether all faults of a simulated cluster end, or have ended, early enough for HA on a node to resume."""
-    node, ready_ns = state.nodes[forecast.node], _find_end_of_faults_ns(state, now_ns)
+    """Return whether the faults that affect a simulated node end, or have ended, early enough for HA to resume."""
+    node = state.nodes[forecast.node]
     can_renew = forecast.unless and node.lrm_state in ("active", "lost_agent_lock") and not node.fence_requested_by
-    if not (state.is_simulated and can_renew) or state.missing_rules or forecast.might_be_too_late or ready_ns < 0:
+    if not (state.is_simulated and can_renew) or state.missing_rules or forecast.might_be_too_late:
+        return False
+    if _is_partition_ready(state, node, now_ns):
+        round_ns = IDLE_ROUND_S * SECOND if node.lrm_state == "lost_agent_lock" else ROUND_NS
+        # The wait for the LRM's next round began when /etc/pve became writable.
+        since_ns = node.dcdb_mode_since_ns if now_ns < node.dcdb_mode_since_ns + round_ns else now_ns
+        return forecast.get_time_to_update_ns(since_ns) >= round_ns
+    if (ready_ns := _find_end_of_faults_ns(state, now_ns)) < 0:
         return False
     is_syncing_without_cause = node.dcdb_mode in ("START_SYNC", "UPDATE") and not is_sync_blocked(state, node, now_ns)
     if is_syncing_without_cause and now_ns > node.state_since_ns + ROUND_NS:
         return False  # A synchronization can stay stuck after its cause has gone.
     if ready_ns == now_ns and all(one.quorate and one.quorum_ring_id == node.ring_id for one in state.nodes.values()):
-        is_retrying = node.lrm_state == "lost_agent_lock" and node.dcdb_mode == "SYNCED"
-        return forecast.get_time_to_update_ns(now_ns) >= (IDLE_ROUND_S if is_retrying else ROUND_S) * SECOND
+        return forecast.get_time_to_update_ns(now_ns) >= ROUND_NS
     if any(write.path == "corosync.conf" for write in state.writes.values()):
         return False  # If a node has missed that change, its corosync can exit when it rejoins.
     return forecast.get_time_to_update_ns(ready_ns + _get_rejoin_ns(state, forecast.node)) >= ROUND_NS

@@ -105,3 +105,9 @@ def classify_durability(node: NodeSnapshot, change: FileOperationProgress) -> Du
     if change.get_version(node.info.nodeid) <= node.committed_version:
         return Durability.IN_PAGE_CACHE
     return Durability.WRITE_FAILED if node.dcdb_mode == "ERROR" else Durability.IN_MEMORY
+
+
+def is_in_maintenance(state: ClusterState, node: NodeSnapshot) -> bool:
+    """Return whether a node is in HA maintenance mode. After a reboot, only the HA master's list shows that."""
+    is_listed = state.is_simulated and node.is_in_ha_maintenance and node.lrm_state == "wait_for_agent_lock"
+    return is_listed or node.lrm_state == "maintenance"

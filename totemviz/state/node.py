@@ -245,6 +245,7 @@ class NodeSnapshot(msgspec.Struct):
     fsync_count: int = 0
     only_wal_header_written: bool = False
     has_unsynced_wal: bool = False
+    dcdb_mode_since_ns: int = -1
     dcdb_mode: str = ""
     has_joined_group: bool = False
     """Whether the current pmxcfs process has ever been a member of its CPG group."""
@@ -690,5 +691,5 @@ class NodeSnapshot(msgspec.Struct):
         is_outdated = self.dcdb_mode == "DISCONNECTED" and body.mode in JOINED_MODES  # pmxcfs was blocked until now.
         if body.machine == "dcdb" and not is_outdated:
             self.has_pmxcfs_traffic |= self.has_joined_group and body.mode == "START" and not self.pmxcfs_alive
-            self.dcdb_mode = body.mode
+            self.dcdb_mode, self.dcdb_mode_since_ns = body.mode, event.time_ns
             self.has_joined_group |= body.mode != "START"

@@ -13,7 +13,7 @@ from typing import Any
 
 from tests.oracle.actual import Actual
 from tests.oracle.checks.ha_claim import Claim
-from tests.oracle.checks.labels import cannot_write, is_not_updated
+from tests.oracle.checks.labels import cannot_write, is_in_maintenance, is_not_updated
 from tests.oracle.checks.ring_sentences import can_reach, count_spare_votes, count_votes
 from tests.oracle.sample import Sample
 from totemviz.corosync.effects import DaemonExited
@@ -536,6 +536,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA doesn't restart or move a guest in that state": is_general,
     "HA has requested the relocation of <guests>": lambda claim: "relocate" in claim.ha_states,
     "HA has requested the migration of <guests>": lambda claim: "migrate" in claim.ha_states,
+    "<nodes> <is> in HA maintenance mode": lambda claim: is_in_maintenance(claim.sample, claim.node),
     "The migration of <guests> failed": has_migration_failed,
     "HA tried to migrate <guests>, but that failed": lambda claim: (
         claim.sample.world.has_ha and has_migration_failed(claim)

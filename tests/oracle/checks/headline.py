@@ -373,6 +373,7 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     ),
     ring.NicsFlapping: lambda statement, truth: {*statement.nodes} == list_outages(truth.sample, FlapLink),
     ring.SwitchFailed: lambda statement, truth: {*(statement.nodes or [0])} <= list_outages(truth.sample, FailSwitch),
+    quorum.ExpectedVotesRaised: lambda statement, truth: statement.expected_votes > len(truth.sample.actual),
     quorum.QdeviceUnreachable: verify_qdevice_unreachable,
     quorum.QdeviceOffline: lambda statement, truth: all(map(truth.__getitem__, statement.nodes)),
     watchdog.GuestsRunningTwice: lambda statement, truth: all(

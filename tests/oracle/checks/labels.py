@@ -99,9 +99,9 @@ def is_isolated(shown: Shown) -> bool:
     return is_cut and False in node.quorum_verdicts and len(node.ring.members) == 1
 
 
-def is_in_maintenance(shown: Shown) -> bool:
-    is_listed = any(peer.read_ha_state(shown.node) == "maintenance" for peer in shown.sample.actual.values())
-    return is_listed or shown.node.host.ha._daemons["pve-ha-lrm"].manager.state == "maintenance"
+def is_in_maintenance(sample: Sample, node: Actual) -> bool:
+    is_listed = any(peer.read_ha_state(node) == "maintenance" for peer in sample.actual.values())
+    return is_listed or node.host.ha._daemons["pve-ha-lrm"].manager.state == "maintenance"
 
 
 def lists_guests(shown: Shown) -> bool:
@@ -478,8 +478,8 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "isolated": is_isolated,
     "removed": is_removed,
     "shutting_down": lambda shown: shown.sample.is_shutting_down(shown.node.nodeid),
-    "maintenance": is_in_maintenance,
-    "master_in_maintenance": lambda shown: is_in_maintenance(shown) and shown.node.is_ha_master,
+    "maintenance": lambda shown: is_in_maintenance(shown.sample, shown.node),
+    "master_in_maintenance": lambda shown: is_in_maintenance(shown.sample, shown.node) and shown.node.is_ha_master,
     "node_votes": lambda shown: (
         shown.value[0] == shown.node.host.info.votes and (shown.node.is_ha_master or not shown.value[1])
     ),

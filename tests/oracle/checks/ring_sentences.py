@@ -513,6 +513,10 @@ SENTENCES: dict[str, Callable[..., object]] = {
     r"The cluster is split, and (\d+) partitions have quorum": lambda sample, count: (
         count_quorate_rings(sample) >= int(count)
     ),
+    r"Quorum needs (\d+) votes because expected_votes was raised to (\d+)": lambda sample, needed, expected: all(
+        (votes.quorum, votes.table.us.expected_votes) == (int(needed), int(expected))
+        for votes in (node.host.daemon.votequorum for node in sample.actual.values() if node.ring)
+    ),
     r"The cluster has quorum only because expected_votes is (\d+)": is_quorate_minority,
     r"(.*), and the cluster has quorum only because expected_votes is (\d+)": lambda sample, outage, expected: (
         not find_fault(sample, f"{outage}.") and is_quorate_minority(sample, expected)

@@ -24,6 +24,7 @@ from totemviz.state.guest_recovery import (
     was_master_reelected,
     will_wait_for_own_lock,
 )
+from totemviz.state.host_status import is_in_maintenance
 from totemviz.state.watchdog import read_watchdog
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -128,6 +129,12 @@ class GuestsRunningInErrorState(Statement, frozen=True):
     guests: tuple[str, ...]
 
 
+class NodesInMaintenance(Statement, frozen=True):
+    """A statement that the nodes with the IDs `nodes` are in HA maintenance mode."""
+
+    nodes: tuple[int, ...]
+
+
 class MigrationsRequested(Statement, frozen=True):
     """A statement that HA wants to move the guests with the HA service IDs `guests`, which run on their old nodes."""
 
@@ -171,6 +178,13 @@ def report_blocked_recoveries(state: ClusterState, now_ns: int) -> Iterator[Stat
     for name, guest in state.guests.items():
         if nodeid := find_misplaced_config(state, guest, now_ns):
             yield GuestsWaiting((name,), RecoveryObstacle.CONFIG_MOVED, (nodeid,), -1, are_all=False)
+
+
+def report_maintenance(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement about the simulated nodes that are in maintenance mode, unless they are shutting down."""
+    online = (node for node in state.nodes.values() if state.is_simulated and not node.is_shutting_down)
+    if nodeids := tuple(node.info.nodeid for node in online if is_in_maintenance(state, node)):
+        yield NodesInMaintenance(nodeids)
 
 
 def report_migrations(state: ClusterState) -> Iterator[Statement]:

@@ -87,6 +87,13 @@ class NodesWithoutQuorum(Statement, frozen=True):
     is_inferred: bool = False
 
 
+class ExpectedVotesRaised(Statement, frozen=True):
+    """A statement that corosync expects more votes than the cluster has, and needs `quorum` of them."""
+
+    expected_votes: int
+    quorum: int
+
+
 class HalfOfNodesRemain(Statement, frozen=True):
     """A statement that the membership of `nodes` has at most half of the nodes, and that its quorum is unknown."""
 
@@ -235,6 +242,16 @@ def report_nodes_without_quorum(state: ClusterState, now_ns: int) -> Iterator[St
         yield NodesWithoutQuorum(inquorate, is_vote_pending, starting, is_pmxcfs_running, is_inferred)
         if not is_vote_pending and not any(node.quorate for _, node in nodes):
             yield from suggest_nodes_to_start(state, inquorate, now_ns)
+
+
+def report_raised_expected_votes(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement if all running simulated nodes need more votes for quorum than a majority of the cluster."""
+    total = count_votes(state, state.nodes) + count_qdevice_votes(state)
+    counts = {(node.expected_votes, node.quorum) for node in state.nodes.values() if node.state != "DOWN"}
+    if state.is_simulated and len(counts) == 1:
+        expected_votes, quorum = counts.pop()
+        if quorum == expected_votes // 2 + 1 > total // 2 + 1:
+            yield ExpectedVotesRaised(expected_votes, quorum)
 
 
 def report_half_of_nodes(state: ClusterState, now_ns: int) -> Iterator[Statement]:

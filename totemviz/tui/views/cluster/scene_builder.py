@@ -11,6 +11,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component, FactKey, Status, read_power_off
 from totemviz.state.forecasts import find_endangered_nodes, forecast_fencing
 from totemviz.state.guarantees import Guarantee, check_guarantees
+from totemviz.state.host_status import is_in_maintenance
 from totemviz.state.node import LEFT_CLEANLY, STOPPING, NodeSnapshot
 from totemviz.state.order_table import list_order_blocks
 from totemviz.state.rings import (
@@ -288,13 +289,10 @@ class _SceneBuilder:
         masters = (peer for peer in peers if peer.crm_state == "master")
         master = max(masters, key=lambda peer: peer.crm_since_ns, default=None)
         is_master = Layer.GUESTS in self._layers and node is master
-        # After a reboot, the LRM is idle, but the HA master still lists the node as in maintenance.
-        is_listed = self._state.is_simulated and node.is_in_ha_maintenance and node.lrm_state == "wait_for_agent_lock"
-        is_in_maintenance = is_listed or node.lrm_state == "maintenance"
-        if is_in_maintenance and is_master:
+        if is_in_maintenance(self._state, node) and is_master:
             wordings = "HA master, in maintenance", "master, maintenance", "master, maint.", "maint."
             return create_label("master_in_maintenance", Tone.TEXT, *wordings)
-        if is_in_maintenance:
+        if is_in_maintenance(self._state, node):
             return create_label("maintenance", Tone.TEXT, "in maintenance mode", "maintenance", "maint.")
         if self._state.is_simulated and node.crm_state == "stopped" and Layer.GUESTS in self._layers:
             return create_label("crm_stopped", Tone.TEXT, "pve-ha-crm isn't running", "CRM stopped", "no CRM")
