@@ -320,3 +320,25 @@ def test_states_declare_the_explanations_in_their_labels() -> None:
     for status, state in LANE_TEMPLATES.items():
         if state.labels[1:] and state.severity is not LaneSeverity.WARNING:
             assert state.has_explanation == (":" in state.labels[-2]), status
+
+
+def test_the_limit_in_a_low_plot_does_not_read_like_a_second_timeout():
+    history = simulate(20, do.CutPower(at=START, node=3))
+    rows = [row for height in range(6, 12) for row in draw(history, 160, height).splitlines() if "longest wait" in row]
+    assert any("token timeout limit 3.125 s" in row for row in rows)
+    assert not any("token timeout 3.125 s" in row for row in rows)
+
+
+def test_a_short_bar_before_an_outage_of_the_node_has_a_label():
+    faults = do.CutLinks(at=seconds(5), nodes=(3,)), do.StallDisk(at=seconds(1), node=3, duration=seconds(2))
+    history = simulate(40, *faults, do.CutPower(at=seconds(6), node=3))
+    assert re.search("network .*◂ was: isolated", draw(history, 80))
+
+
+def test_an_offline_node_keeps_its_label_if_its_last_lane_is_hidden():
+    faults = do.CutLinks(at=seconds(1), nodes=(3,)), do.StallDisk(at=seconds(1), node=3, duration=seconds(2))
+    history = simulate(40, *faults, do.CutPower(at=seconds(15), node=3))
+    texts = [
+        text for height in range(5, 10) if re.search(r"(?s)network.*↓ \d more", text := draw(history, 120, height))
+    ]
+    assert texts and all("powered off" in text for text in texts)

@@ -167,6 +167,8 @@ class LanePainter:
             color: Paint = Tone.HEAD if state.severity is LaneSeverity.FAULT else Blend(Tone.HEAD, tone, 0.45)
             color = Tone.FAINT if span.start > surface.cursor_column else color
             self._labels.append(_Label(span, y, labels, color))
+        elif surface.data.is_simulation:  # The empty bar has room for the label of a short bar before it.
+            self._labels.append(_Label(span._replace(state=LaneState(state.severity)), y, (), Tone.DIM))
 
     def _fill(self, y: int, span: LaneSegment, tone: Tone, share: float) -> None:
         surface = self._surface

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime
 
 from rich.cells import cell_len
@@ -218,7 +219,9 @@ class PanelRenderer:
         self.hidden_row_count = hidden = min(len(rows), excess + 1)
         first = min(max(0, self.surface.scene.scroll), hidden)
         hint = LaneRow([], [], name=f"{'↕' if 0 < first < hidden else '↑' if first else '↓'} {hidden} more")
-        return [*rows[first : first + len(rows) - hidden], *([hint] if excess < len(rows) else [])], []
+        shown = rows[first : first + len(rows) - hidden]
+        shown[-1:] = [replace(row, is_last=True) for row in shown[-1:]]  # Only a last row says why a node is offline.
+        return [*shown, *([hint] if excess < len(rows) else [])], []
 
     def _draw_rows(self, y: int, rows: list[LaneRow], detail: DetailLevel) -> int:
         for index, row in enumerate(rows):

@@ -320,7 +320,7 @@ class TokenPlot:
         surface = self._surface
         limit = f"{timeout_ns / SECOND:g} s"
         labels: tuple[str, ...] = (f"token timeout {limit}", f"timeout {limit}", f"limit {limit}")
-        if self._to_label_y(timeout_ns) == self._top and _Wait.TIMED_OUT not in self._verdicts:
+        if self._to_label_y(timeout_ns) == self._top:
             # Next to the notes about calm periods, "timeout" alone would be read as an event.
             labels = (f"token timeout limit {limit}", labels[-1])
         if earlier_ns not in (0, timeout_ns):
@@ -336,7 +336,7 @@ class TokenPlot:
             labels = (f"the token timeout is unknown {reason}", "limit unknown")
         allowed = [column in columns for column in range(surface.axis.width)]
         y = self._to_label_y(timeout_ns or self._scale_ns)
-        return _annotate(surface, y, allowed, labels, self._tone if timeout_ns else Tone.DIM)
+        return _annotate(surface, y, allowed, labels, Tone.DIM)  # In red, it would seem to mark a timeout at this time.
 
     def _list_labels_with_nodes(self, timeout_ns: int, column: int) -> tuple[str, ...]:
         """Return the labels for one of several token timeouts. They include the longest timeout if it isn't drawn."""
