@@ -316,3 +316,15 @@ def test_the_token_cards_of_a_split_cluster_name_the_nodes_that_they_concern():
     cards = [" ".join(history.describe(step)) for step in history.steps if step.kind in ("token_lost", "token_timeout")]
     assert cards[:2] == ["token lost", "token timeout"]
     assert cards[2:] == ["token lost for A", "token timeout on A"], "A is the last of the three to be reset"
+
+
+def test_a_repaired_link_is_not_blamed_for_a_node_that_has_failed_since():
+    faults = do.CutLinks(at=seconds(2), nodes=(2,)), do.CutPower(at=seconds(12), node=2)
+    history = simulate(25, *faults, do.RestoreLinks(at=seconds(14)), do.CutPower(at=seconds(16), node=3))
+    assert {cause.root.kind for cause in history.data.chain.get_latest("quorum_lost").causes} == {"power_loss"}
+
+
+def test_a_late_token_timeout_does_not_seem_to_cause_the_reset_of_a_frozen_node():
+    history = simulate(51, do.PauseProcess(at=START, node=3, duration=seconds(40), process="host"), ha=HA)
+    kinds = [step.kind for step in history.steps]
+    assert (kinds.count("token_timeout"), kinds.count("fenced")) == (1, 1)

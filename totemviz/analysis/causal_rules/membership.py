@@ -538,6 +538,10 @@ class MembershipRules(NetworkRules, ProcessRules):
         for node in sorted(nodes):
             left = self._find_previous(totem.MembershipInstalled, (event.node, "left", node), event)
             if max(started, self._find_outage((event.node, node), event)) < left < latest:
+                then, now = (self._find_absence(event.node, node, at) for at in (self.timeline[left], event))
+                if 0 <= then < now and isinstance(self.timeline[then].body, ev.LinkChanged):
+                    yield self._resolve_to_fault(now)  # The link works again, but another fault keeps the node away.
+                    continue
                 keys = ((member, self.timeline[left].body.ring_id) for member in self.timeline[left].body.members)
                 reports = (self._find_previous(totem.MembershipInstalled, key, event) for key in keys)
                 yield min(report for report in reports if report >= 0)

@@ -302,7 +302,7 @@ class PlotBuilder:
         data = self._data
         if self._unconfirmed_ns:
             self._end_wait_for_held_token(event.node, event.time_ns, has_ring_ended=True)
-        if body.state != "GATHER" or body.reason not in TOKEN_LOSS_REASONS:
+        if body.state != "GATHER" or body.reason not in TOKEN_LOSS_REASONS or self._is_being_reset(event):
             return
         data.token_losses.add(event.time_ns)
         is_forming = body.reason != GatherReason.TOKEN_LOST_OPERATIONAL
@@ -339,6 +339,11 @@ class PlotBuilder:
             data.token_waits.open_waits[event.node] = since_ns
         elif data.source is TimelineSource.CAPTURE and not (event.inferred or data.token_waits.open_waits):
             self._uncaptured_waits_ns[event.node] = since_ns
+
+    def _is_being_reset(self, event: ev.Event) -> bool:
+        """Return whether the reset of a simulated node is due, as at the end of a freeze, so an event has no effect."""
+        watchdog = self._data.facts.state.nodes[event.node].watchdog if self._data.is_simulation else None
+        return watchdog is not None and watchdog.state == "expired" and 0 <= watchdog.reset_ns <= event.time_ns
 
     def _is_new_failure(self, timeout: ev.Event) -> bool:
         """Return whether a node has joined since the previous token timeout, and that timeout had other root causes."""
