@@ -328,3 +328,16 @@ def test_a_late_token_timeout_does_not_seem_to_cause_the_reset_of_a_frozen_node(
     history = simulate(51, do.PauseProcess(at=START, node=3, duration=seconds(40), process="host"), ha=HA)
     kinds = [step.kind for step in history.steps]
     assert (kinds.count("token_timeout"), kinds.count("fenced")) == (1, 1)
+
+
+def test_a_lossy_link_that_goes_down_again_is_not_blamed_on_a_repaired_cut():
+    faults = (
+        do.CutLinks(at=seconds(1), nodes=(2,)),
+        do.SetPacketLoss(at=seconds(2), percent=20),
+        do.RestoreLinks(at=seconds(6)),
+    )
+    history = simulate(40, *faults)
+    changes = (event for event in history.timeline if isinstance(event.body, ev.HostLinkChanged))
+    failures = [event for event in changes if event.body.change == "down" and event.time_ns > seconds(10)]
+    roots = (build_causal_chain(history.data.graph, event.id).steps[0].event for event in failures)
+    assert {root.body.action for root in roots} == {"loss"}

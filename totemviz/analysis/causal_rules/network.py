@@ -101,20 +101,7 @@ class NetworkRules(CausalIndex):
         if body.change not in ("up", "down") or event.cause < 0 or event.inferred or body.low_setting:
             return None
         if body.change == "down":
-            # The recorded cause is the latest change on either host, even if it was harmless or came after the fault.
-            change = self.timeline[event.cause]
-            if isinstance(change.body, ev.ProcessResumed) and change.time_ns == event.time_ns:
-                return Cause(change.cause, "no pings got through during the pause")
-            is_setting = isinstance(change.body, ev.Intervened) and change.body.action == "set_timeout"
-            is_harmless = (is_setting or isinstance(change.body, _HARMLESS_TO_LINKS)) and change.time_ns < event.time_ns
-            pairs = (event.node, body.host), (body.host, event.node)
-            fault = self._find_link_fault(pairs, change)
-            if (ended := self._find_fault_ended_by(change, pairs)) >= 0 and self._find_link_fault(pairs, event) < 0:
-                return Cause(ended, "pings went unanswered")
-            was_dead = fault >= 0 and loses_everything(self.timeline[fault].body)
-            if is_harmless and fault < 0:
-                return Cause(self._find_ongoing_block("corosync", body.host, event), "pings go unanswered")
-            return Cause(fault, "pings are lost") if is_harmless or was_dead else None
+            return self._find_cause_of_link_failure(event, body)
         down = self._find_previous(ev.HostLinkChanged, (event.node, body.host, "down"), event)
         ended = self._find_end_of_fault(event, event.node, body.host)
         if down > max(ended, event.cause) and self.timeline[down].body.low_setting:
@@ -122,6 +109,26 @@ class NetworkRules(CausalIndex):
         is_reload = isinstance(self.timeline[event.cause].body, _RECONFIGURATIONS)
         is_latest = ended > max(down, -1 if is_reload else event.cause)
         return Cause(ended, "knet's pings get through again") if is_latest else None
+
+    def _find_cause_of_link_failure(self, event: Event, body: ev.HostLinkChanged) -> Cause | None:
+        """Find the fault that made knet mark a simulated link as down."""
+        # The recorded cause is the latest change on either host, even if it was harmless or came after the fault.
+        change = self.timeline[event.cause]
+        if isinstance(change.body, ev.ProcessResumed) and change.time_ns == event.time_ns:
+            return Cause(change.cause, "no pings got through during the pause")
+        is_setting = isinstance(change.body, ev.Intervened) and change.body.action == "set_timeout"
+        is_harmless = (is_setting or isinstance(change.body, _HARMLESS_TO_LINKS)) and change.time_ns < event.time_ns
+        pairs = (event.node, body.host), (body.host, event.node)
+        fault = self._find_link_fault(pairs, change)
+        came_up = self._find_previous(ev.HostLinkChanged, (event.node, body.host, "up"), event)
+        if fault >= 0 and came_up > change.id and (lasting := self._find_link_fault(pairs, event)) >= 0:
+            return Cause(lasting, "pings are lost")  # The link has recovered from the earlier fault.
+        if (ended := self._find_fault_ended_by(change, pairs)) >= 0 and self._find_link_fault(pairs, event) < 0:
+            return Cause(ended, "pings went unanswered")
+        was_dead = fault >= 0 and loses_everything(self.timeline[fault].body)
+        if is_harmless and fault < 0:
+            return Cause(self._find_ongoing_block("corosync", body.host, event), "pings go unanswered")
+        return Cause(fault, "pings are lost") if is_harmless or was_dead else None
 
     def _find_fault_ended_by(self, action: Event, pairs: Collection[tuple[int, int]]) -> int:
         """If an event ends the packet loss or the delay on some links, return the ID of its start, or else -1."""
