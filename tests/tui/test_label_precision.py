@@ -21,6 +21,7 @@ from totemviz.analysis.history import History
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.analysis.history.state_lanes import Lane
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.export.logfiles import iter_log_lines
 from totemviz.narration.headline import render_headline
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
@@ -344,3 +345,14 @@ def test_a_write_that_fails_during_a_start_is_due_to_the_stop() -> None:
 
 def test_the_forecast_includes_a_majority_that_packet_loss_keeps_from_forming_a_membership() -> None:
     assert "fence A, B, D and E" in read_headline(play(make_varied_run(141010), 21.8))
+
+
+def test_a_relocated_guest_is_not_said_to_leave_the_node_at_which_it_has_arrived() -> None:
+    session = combined.simulate(30, "ha_manager node=1 command='crm-command relocate vm:120 pve1' at=9s", ha=True)
+    assert "HA has moved the guest to A" in read_headline(session)
+
+
+def test_a_resync_accounts_for_every_update_that_the_leader_logs() -> None:
+    session = combined.simulate(21.5, "restart_service node=3 process=pmxcfs downtime=15s at=6s", ha=True)
+    logged = re.findall(r"sent all \((\d+)\)", "".join(line.log.text for line in iter_log_lines(session.timeline)))
+    assert f"sent its version and {int(logged[-1]) - 1} entries" in read_cluster(session)

@@ -77,6 +77,7 @@ class RecoveryObstacle(StrEnum):
         REBOOT: There is no HA master, but the guest's node is rebooting and can start the guest afterward.
         MASTER_STALLED: The HA master is blocked, although pmxcfs works.
         MIGRATING: The guest is being moved.
+        MOVED: The guest has arrived on its new node, but the HA master hasn't requested its start yet.
         LRM_ROUND: The LRM on the guest's node holds its lock, and can start the guest.
         START_FAILED: That LRM holds its lock, but its last start of the guest failed, so it might have given up.
         UNNOTICED: The guest's node isn't a member, but the HA master still lists it as online.
@@ -107,6 +108,7 @@ class RecoveryObstacle(StrEnum):
     REBOOT = "reboot"
     MASTER_STALLED = "master_stalled"
     MIGRATING = "migrating"
+    MOVED = "moved"
     LRM_ROUND = "lrm_round"
     START_FAILED = "start_failed"
     UNNOTICED = "unnoticed"
@@ -416,7 +418,8 @@ def _find_own_start_wait(
     if (master := find_master(members)) is None:
         return GuestWait(RecoveryObstacle.NO_MASTER, guest.home)
     start = RecoveryObstacle.START_FAILED if guest.failed_start_node == guest.home else RecoveryObstacle.LRM_ROUND
-    obstacle = RecoveryObstacle.MIGRATING if guest.state in MIGRATING_STATES else start
+    move = RecoveryObstacle.MIGRATING if guest.migration_source in (0, guest.home) else RecoveryObstacle.MOVED
+    obstacle = move if guest.state in MIGRATING_STATES else start
     return _find_impairment(master, "pve-ha-crm", now_ns) or GuestWait(obstacle, guest.home)
 
 

@@ -580,6 +580,12 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         "freeze" in claim.ha_states and claim.sample.is_ha_in_state("disarmed")
     ),
     "HA is moving <guests> to another node": lambda claim: claim.ha_states & {"migrate", "relocate"},
+    "HA has moved <guests> to <nodes>, and the start is still pending": lambda claim: any(
+        service.target == claim.node.host.info.name
+        for node in claim.sample.actual.values()
+        for status in node.ha_statuses
+        if (service := status.service_status.get(claim.guest))
+    ),
     "HA doesn't start or migrate <guests> while <nodes> is shutting down": lambda claim: claim.sample.is_shutting_down(
         claim.node.nodeid
     ),

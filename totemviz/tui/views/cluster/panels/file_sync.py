@@ -55,12 +55,11 @@ def _describe_updates(state: ClusterState, sync: FileSync) -> list[str]:
     if not sync.update_count:
         return ["No entry had to be sent." if sync.finished_ns >= 0 else ""]
     start = f"{format_node(state, sync.leader)} {'sends' if sync.finished_ns < 0 else 'sent'}"
-    count = f"{start} {sync.update_count} {'entry' if sync.update_count == 1 else 'entries'}"
-    return (
-        [f"{count}: {', '.join(sync.updates)}", f"{count}."]
-        if len(sync.updates) == sync.update_count
-        else [f"{count}."]
-    )
+    count = f"{sync.update_count} {'entry' if sync.update_count == 1 else 'entries'}"
+    # The log of pmxcfs counts the version as one more update.
+    total = f"its version and {count}" if len({*sync.versions.values()}) > 1 else count
+    named = [f"{start} {each}: {', '.join(sync.updates)}" for each in (total, count)]
+    return [*(named if len(sync.updates) == sync.update_count else ()), f"{start} {total}.", f"{start} {count}."]
 
 
 def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
