@@ -9,19 +9,23 @@ from pathlib import Path
 
 import pytest
 
-from tests.analysis.histories import list_arrows, run_demo, simulate
+from tests.analysis.histories import index_world, list_arrows, run_demo, simulate
 from tests.sim.runs import find_events, seconds
 from tests.tui.cluster.test_pictures import TextSnapshot
 from tests.tui.timeline.situations import HA, SITUATIONS, get_scene, read_files, show
 from tests.tui.timeline.test_pictures import get_text, get_tints
 from totemviz.analysis.causal_chain import explain_event
 from totemviz.analysis.history import History
+from totemviz.analysis.history.incident_steps import IncidentStep
+from totemviz.session.disk_comparison import DiskTrial
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.sim.scenario import ClusterSpec, HaSpec, build_cluster_conf
+from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.views.timeline.card_layout import StepCard, arrange_key
 from totemviz.tui.views.timeline.scene import EventExplanation, TimedTextLine, TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import SignedDuration
@@ -272,6 +276,130 @@ def test_the_key_has_the_text_of_each_folded_card():
     for number, step in enumerate(scene.steps[0], 1):
         words = " ".join(scene.runs[0].history.describe(step))
         assert str(number) in opened or re.search(f" {number} (node )?{words}", key)
+
+
+@pytest.mark.slow
+def test_a_lane_is_not_shared_if_it_recovers_in_only_one_run():
+    outage = do.StopClusterServices(at=seconds(3), node=2), do.StartNode(at=seconds(10), node=2)
+    text = get_text(draw_timeline(show(run_demo(6, 20), simulate(20, *outage, seed=7)), 120, 34).canvas)
+    assert re.search(r"pmxcfs .*not connected(.*\n)+ +pmxcfs .*stopped.* running ─", text)
+
+
+@pytest.mark.slow
+def test_a_healthy_run_leaves_room_for_the_outage_that_it_is_compared_with():
+    scene = show(run_demo(1, 90), get_scene("healthy").runs[0].history)
+    assert re.search("VM 130 .* down", get_text(draw_timeline(scene, 120, 28).canvas))
+    assert "write time" not in get_text(draw_timeline(scene, 120, 54).canvas)
+
+
+def test_a_short_key_prefers_a_fencing_and_the_end_of_an_open_problem():
+    def make_card(step: IncidentStep) -> StepCard:
+        return StepCard(step, "1", "C", step.kind.ljust(20), "", is_ahead=False, is_selected=False, width=2)
+
+    removal = IncidentStep("removed", 0)
+    others = IncidentStep("heal", 1, is_ineffective=True), IncidentStep("token_timeout", 2)
+    wanted = [IncidentStep("fenced", 3), IncidentStep("rejoined", 4, ends=removal)]
+    folded = [*map(make_card, (*others, *wanted))]
+    (row,) = arrange_key([make_card(removal), replace(folded[0], folded=folded)], 60, 1)
+    assert [entry.step for entry in row] == wanted
+
+
+def test_each_number_in_a_lane_has_its_text_on_the_screen():
+    history = simulate(100, do.CutLinks(at=seconds(20), nodes=(3,)), ha=HA)
+    canvas = draw_timeline(show(history), 80, 13).canvas
+    opened = {text for _, text in list_cards(canvas) if text}
+    badges = [spot for spot in canvas.hotspots if spot.time_ns is not None and spot.region.height == 1]
+    assert badges and len(opened) < len(history.steps)
+    for spot in badges:
+        text = spot.tooltip.split("\n")[0]
+        assert text in opened or text in get_text(canvas)
+
+
+@pytest.mark.slow
+def test_a_process_that_blocks_again_at_the_instant_of_resuming_has_not_recovered():
+    scenario = DiskTrial("sd-card", HostModel.MEASURED, backup=True).create_scenario()
+    world = World(scenario, build_cluster_conf(scenario))
+    world.run_until(seconds(70))
+    texts = [text for _, text in list_cards(draw_timeline(show(index_world(world)), 120, 34).canvas)]
+    assert "C pmxcfs blocked" in texts
+    assert not any("resume" in text for text in texts)
+
+
+def test_a_clock_is_corrected_only_if_it_was_wrong():
+    offsets = (SignedDuration(seconds(offset_s)) for offset_s in (0, 1, 0))
+    history = simulate(5, *(do.SkewClock(at=seconds(2 + n), node=1, offset=each) for n, each in enumerate(offsets)))
+    assert list_arrows(history)[::2] == ["clock on A already correct", "clock on A corrected"]
+
+
+def test_labels_of_the_token_plot_keep_their_distance():
+    text = get_text(draw_timeline(replace(show(run_demo(2, 40), can_grow=True), is_compact=True), 120, 7).canvas)
+    assert re.search(r"longest wait 6.9 s(?! \w)", text)
+
+
+def test_the_lane_of_a_frozen_guest_counts_it_as_down():
+    history = simulate(9, do.PauseProcess(at=seconds(8), node=3, process="host", duration=seconds(5)), ha=HA)
+    assert history.data.get_state("vm:130", Component.GUEST).labels[0] == "down: frozen with C"
+
+
+@pytest.mark.slow
+def test_a_lane_names_its_state_before_the_numbers_of_later_steps():
+    faults = do.BreakWatchdog(at=seconds(8), node=3), do.CutLinks(at=seconds(12), nodes=(3,))
+    assert re.search(
+        r"watchdog +─+1 broken", get_text(draw_timeline(show(simulate(110, *faults, ha=HA)), 120, 34).canvas)
+    )
+
+
+@pytest.mark.slow
+def test_both_runs_share_a_resume_only_if_the_same_processes_resume():
+    stall = do.StallDisk(at=seconds(8), node=3, duration=seconds(20))
+    scene = show(*(simulate(30, stall, ha=HA, host_model=model) for model in HostModel))
+    assert "resumed" in {step.kind for step in scene.matches} - {step.kind for step in scene.shared_steps}
+
+
+def test_blocks_in_quick_succession_are_counted() -> None:
+    scenario = DiskTrial("nvme", HostModel.ARTICLE, backup=True).create_scenario()
+    world = World(scenario, build_cluster_conf(scenario))
+    world.run_until(seconds(65))
+    assert "blocked (repeated)" in get_text(draw_timeline(show(index_world(world)), 120, 34).canvas)
+
+
+def test_the_quorum_lane_of_a_paused_node_is_outdated_from_its_removal_until_it_counts_votes_again():
+    history = simulate(20, do.PauseProcess(at=seconds(3), node=3, process="corosync", duration=seconds(10)))
+    lane = history.data.lanes[FactKey(3, Component.QUORUM)]
+    labels = [lane.get_state(seconds(time_s)).labels[-1] for time_s in (5, 12, 13.001, 20)]
+    assert labels == ["quorate", "outdated", "outdated", "quorate"]
+    assert not any("quor" in arrow for arrow in list_arrows(history))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("end_s", [40, 110])
+def test_a_fencing_is_not_shown_after_an_unrelated_action_while_its_own_is_folded(end_s: int):
+    stop = do.StopClusterServices(at=seconds(9), node=5)
+    kill = do.KillProcess(at=seconds(21), node=1, process="pve-ha-crm")
+    history = simulate(end_s, stop, kill, cluster=ClusterSpec(nodes=6), ha=HaSpec((1, 2, 3, 4, 5, 6)), seed=4839)
+    for width in range(70, 170, 10):
+        row = get_text(draw_timeline(replace(show(history), is_compact=True), width, 6).canvas).splitlines()[0]
+        assert "A fenced" not in row or "killed" in row, row
+        assert "E fenced" not in row or "stop requested" in row, row
+        assert "fenced" in row, row
+
+
+@cache
+def isolate_after_minor_actions() -> History:
+    minor = do.ReloadConf(at=seconds(3), node=1), do.DropToken(at=seconds(4))
+    return simulate(20, *minor, do.CutLinks(at=seconds(6), nodes=(3,)), ha=HA)
+
+
+def test_a_minor_action_folds_before_a_removal():
+    texts = [text for _, text in list_cards(draw_timeline(show(isolate_after_minor_actions()), 100, 30).canvas)]
+    assert "node C removed" in texts and not texts[0]
+
+
+def test_folded_cards_are_explained_in_a_low_view():
+    scene = show(isolate_after_minor_actions())
+    assert "with “…” are steps" in get_text(draw_timeline(replace(scene, is_compact=True), 100, 4).canvas)
+    scene = show(simulate(14, do.CutLinks(at=seconds(6), nodes=(3,))))
+    assert "2 token lost" in draw_timeline(scene, 45, 10).canvas.get_text(1)
 
 
 @pytest.mark.parametrize(("action", "name"), [(do.SetPacketLoss, "loss"), (do.SetPacketDuplication, "duplication")])
