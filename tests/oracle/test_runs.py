@@ -258,6 +258,18 @@ MUTATIONS = {
         card_words.check_card_words,
         "1.0 ms delay",
     ),
+    "a card ends a loss that never began": (
+        lambda patch: patch.setattr(step_builder.StepBuilder, "_is_repair_unneeded", lambda *_: False),
+        make_run(7, (5, "Run any", 3, "action=loss percent=0")),
+        card_words.check_card_words,
+        "loss ends",
+    ),
+    "a card denies a loss": (
+        lambda patch: patch.setattr(step_builder.StepBuilder, "_is_repair_unneeded", lambda *_: True),
+        make_run(7, (5, "Run any", 3, "action=loss percent=1"), (6, "Run any", 3, "action=loss percent=0")),
+        card_words.check_card_words,
+        "had no loss",
+    ),
     "a hung node stays quorate after its removal": (
         lambda patch: patch.setattr(fact_log, "find_removed_stalled_nodes", lambda *_: set()),
         make_run(16, (5, "Pause corosync", 3, "30s")),

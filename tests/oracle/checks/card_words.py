@@ -660,11 +660,11 @@ ACTIONS: dict[str, dict[str, Any]] = {
     "switch fails": {"action": "fail_switch", "node": 0},
     "switch port for NODES fails": {"action": "fail_switch"},
     "LINKS (?P<percent>.+)% loss": {"action": "loss"},
-    "LINKS (?:loss ends|had no loss)": {"action": "loss", "percent": 0},
+    "LINKS (?:loss ends|(?P<denial>had no) loss)": {"action": "loss", "percent": 0},
     r"LINKS (?P<latency>(?:≤ )?[\d.]+ .?s) delay": {"action": "delay"},
-    "LINKS (?:delay ends|had no delay)": {"action": "delay", "latency": "normal"},
+    "LINKS (?:delay ends|(?P<denial>had no) delay)": {"action": "delay", "latency": "normal"},
     "LINKS (?P<percent>.+)% duplicates": {"action": "duplicate"},
-    "LINKS (?:duplication ends|had no duplication)": {"action": "duplicate", "percent": 0},
+    "LINKS (?:duplication ends|(?P<denial>had no) duplication)": {"action": "duplicate", "percent": 0},
     "packet drop requested": {"action": "drop_packet"},
     "packet delay requested": {"action": "delay_packet"},
     "duplicate packet requested": {"action": "duplicate_packet"},
@@ -700,11 +700,25 @@ def find_reports(sample: Sample, text: str) -> tuple[re.Match[str], list[Report]
     for pattern, fields in ACTIONS.items():
         if words := match_words(pattern, text):
             expected = fields | {name: value for name, value in words.groupdict().items() if name != "nodes"}
-            links = expected.pop("links", "")
+            links, denial = expected.pop("links", ""), expected.pop("denial", None)
             calls = [event for event in sample.list_events(ev.Intervened) if has_fields(event.body, expected)]
             calls = [event for event in calls if not links or selects_links(sample, event.body, links)]
+            if "denial" in words.groupdict():
+                calls = [event for event in calls if repairs_a_link(sample, event) != bool(denial)]
             return words, [Report(event.time_ns, (event.node,)) for event in calls]
     return None
+
+
+def repairs_a_link(sample: Sample, action: ev.Event) -> bool:
+    """Return whether an intervention ended the loss, the duplication, or the delay of any link."""
+    counts: dict[tuple[int, int], int] = {}
+    for event in sample.list_events(ev.LinkChanged):
+        link = event.body
+        count = sum((link.loss_percent > 0, link.duplicate_percent > 0, link.max_delay_ns > ev.NORMAL_DELAY_NS))
+        if event.cause == action.id and count < counts.get((link.source, link.target), 0):
+            return True
+        counts[link.source, link.target] = count
+    return False
 
 
 def selects_links(sample: Sample, body: ev.Intervened, text: str) -> bool:

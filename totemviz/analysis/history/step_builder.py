@@ -348,7 +348,8 @@ class StepBuilder:
     def _is_repair_unneeded(self, event: ev.Event, body: ev.Intervened) -> bool:
         if body.action in _LINK_SETTINGS and _ends_fault(body):
             field, normal = _LINK_SETTINGS[body.action]
-            return all(getattr(link, field) <= normal for link in self._data.facts.state.links.values())
+            links = (link for link in self._data.facts.state.links.values() if _selects_link(body, link))
+            return all(getattr(link, field) <= normal for link in links)
         if body.action == "repair_disk":
             return not self._data.facts.state.nodes[event.node].has_disk_fault(event.time_ns)
         return body.action == "heal" and not self._cut_links and event.time_ns >= self._switch_back_ns
@@ -619,6 +620,14 @@ def split_description(text: str, fallback: tuple[str, str]) -> tuple[str, str]:
             first, second, *_ = *lines, "", ""
             return first, second
     return fallback
+
+
+def _selects_link(body: ev.Intervened, link: ev.LinkChanged) -> bool:
+    """Return whether an intervention that changes links applies to this link."""
+    source, target, fields = link.source or "qnetd", link.target or "qnetd", body.arguments
+    if nodes := fields.get("nodes"):
+        return (source in nodes) != (target in nodes)
+    return (fields.get("source") or source, fields.get("target") or target) == (source, target)
 
 
 def _ends_fault(body: ev.Intervened) -> bool:
