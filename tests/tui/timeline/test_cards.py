@@ -412,3 +412,18 @@ def test_a_link_fault_ends_only_if_it_has_begun(action, name):
 def test_a_shared_lane_does_not_attribute_the_fsync_of_the_article_model_to_both_runs():
     shared = get_text(draw_timeline(get_scene("two-models"), 120, 34).canvas).partition("ARTICLE MODEL")[0]
     assert "blocked: waiting for the disk" in shared and "fsync" not in shared
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("width", [50, 70, 80])
+def test_the_title_of_a_compared_run_omits_no_outcome_silently(width: int):
+    scene = compare_models()
+    scene = replace(scene, runs=(replace(scene.runs[0], label="Without the reboot of A"), scene.runs[1]))
+    titles = re.findall("MODEL.*fenced.*", get_text(draw_timeline(scene, width, 34).canvas))
+    assert titles and all("removed" in title or title.rstrip().endswith("…") for title in titles)
+
+
+def test_a_loss_does_not_end_on_links_that_never_had_it():
+    begin = do.SetPacketLoss(at=seconds(2), source=1, percent=0.001)
+    end = do.SetPacketLoss(at=seconds(3), source=2, percent=0)
+    assert list_arrows(simulate(3.1, begin, end))[-1] == "links from B had no loss"

@@ -303,7 +303,7 @@ class PanelRenderer:
         return ["Nothing has gone wrong"] if is_comparison and not self._steps else self._summarize_outcomes()
 
     def _summarize_outcomes(self) -> list[str]:
-        """Return summaries of the outcomes up to the cursor. A summary that omits a fencing ends with an ellipsis.
+        """Return summaries of the outcomes up to the cursor. In a comparison, a partial one ends with an ellipsis.
 
         A membership change is often over within seconds, so only a comparison lists it. A comparison also names a
         fencing that is under way, so that a run that is slower by a moment doesn't seem to end differently.
@@ -320,9 +320,13 @@ class PanelRenderer:
             nodes, verb = surface.data.format_nodes(fencing.nodes), "might" if fencing.detail else "will"
             pending = [f"{nodes} {verb} be fenced {describe_time(surface, fencing)}"]
         summaries = [" · ".join([*map(self._format_outcome, each), *pending]) for each in (steps, fencings)]
+        ellipsis = " …" * (is_comparison and steps != fencings)
+        if ellipsis:  # The title of the other run might have room for all of its outcomes.
+            untimed = (" ".join(surface.run.history.describe(step)) for step in steps)
+            summaries[1:] = " · ".join([*untimed, *pending]), summaries[1] and summaries[1] + ellipsis
         if fencings and surface.data.is_simulation and not pending:
             fenced = sorted({node for step in fencings for node in step.nodes})
-            summaries.append(f"{surface.data.format_nodes(fenced)} fenced")
+            summaries.append(f"{surface.data.format_nodes(fenced)} fenced{ellipsis}")
         elif steps and is_comparison:  # An empty title would suggest that this run had no outcome.
             summaries.append(f"{self._format_outcome((fencings or steps)[0])} …")
         return [summary for summary in summaries if summary and len(summary) <= surface.canvas.width * 2 // 3]
