@@ -7,7 +7,7 @@ import pytest
 from tests.tui.cluster.situations import at, simulate
 from totemviz.analysis.diff import DiffRow, compare_nodes, compare_runs, find_first_difference
 from totemviz.session.simulation import Simulation
-from totemviz.sim.interventions import CutPower, KillProcess, PauseProcess, SkewClock, WriteFile
+from totemviz.sim.interventions import CutPower, KillProcess, PauseProcess, SkewClock, StallDisk, WriteFile
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.trace import events as ev
 from totemviz.units import SECOND, Duration
@@ -108,3 +108,13 @@ def test_a_node_that_is_about_to_be_fenced_does_not_seem_to_be_safe() -> None:
 def test_a_node_in_gather_does_not_seem_to_have_lost_all_members() -> None:
     state = simulate(7, CutPower(at=at(3), node=3)).cursor.state
     assert compare_nodes(state, 1, 3)[0] == DiffRow("members", "not agreed yet", "–")
+
+
+def test_an_unknown_value_is_not_a_difference() -> None:
+    assert [DiffRow("aru", "5", other).differs for other in ("?", "5", "6")] == [False, False, True]
+
+
+def test_compared_nodes_show_a_disk_stall_and_no_counters_of_a_dead_corosync() -> None:
+    session = simulate(4, CutPower(at=at(3), node=1), StallDisk(at=at(3), node=2, duration=at(9)), nodes=2)
+    rows = {row.label: row for row in compare_nodes(session.cursor.state, 1, 2)}
+    assert (rows["aru"].first, rows["disk"].second) == ("–", "nvme stalled")

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from tests.replay.recordings import KNET
+from tests.replay.recordings import KNET, SHIPPED
 from tests.tui.cluster.situations import at, simulate
 from tests.tui.mechanism_runs import lose_a_message
+from totemviz.analysis.diff import compare_nodes
+from totemviz.analysis.value_origins import iter_cluster_wide_value_origins
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.pmxcfs.tree_entry import EntryType, TreeEntry
 from totemviz.replay.capture_loader import load_recording
+from totemviz.session.input_loading import InputOpener
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.state.facts import Component, FactKey
@@ -21,7 +24,7 @@ from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.details.events_page import EventsPage
 from totemviz.tui.views.details.files_page import FilesPage
 from totemviz.tui.views.details.log_page import LogPage
-from totemviz.tui.views.details.node_page import NodePage
+from totemviz.tui.views.details.node_page import NodePage, draw_status_commands
 
 
 def describe(session: Session, event: ev.Event) -> str:
@@ -205,3 +208,41 @@ def test_routine_timers_do_not_look_like_problems():
     session = simulate(3, nodes=1)
     context = RenderContext(session, session.cursor.state.nodes[1].hold_deadline_ns - 1)
     assert all(tone is not Tone.PROBLEM for line in NodePage().list_lines(context, 80) for _, tone in line)
+
+
+def open_pause(name: str) -> Session:
+    """Open one file of a recording in which corosync was paused, and go to the start of the pause."""
+    with InputOpener() as opener:
+        session = opener.open_inputs([str(SHIPPED / "corosync-paused" / name)]).open_session()
+    session.cursor.move_to(next(event.id for event in session.timeline if isinstance(event.body, ev.NodeSilent)))
+    return session
+
+
+@pytest.mark.slow
+def test_a_paused_node_in_a_log_has_no_current_quorum_or_links():
+    session = open_pause("pve3.log")
+    session.cursor.state.nodes[3].quorate = True  # A log that begins earlier would show this.
+    assert "quorum ?" in " ".join(read_node_page(session, 3).split())
+    rows = compare_nodes(session.cursor.state, 3, 1)
+    assert {row.first for row in rows if row.label in ("members", "quorum")} == {"?"}
+    assert not any(row.differs for row in rows)
+    assert not any(origin.value == "up" for origin in iter_cluster_wide_value_origins(session.cursor))
+
+
+@pytest.mark.slow
+def test_a_missing_log_is_not_called_empty():
+    page, session = LogPage(), open_pause("pve3.log")
+    page.set_reactive(LogPage.render_context, RenderContext(session, session.cursor_time_ns, selected_node=1))
+    assert page.format_empty_message() == "The recording has no log messages from node 1."
+
+
+def test_pmxcfs_without_quorum_is_synced_only_with_its_own_partition():
+    session = simulate(20, do.CutLinks(at=at(3), nodes=(3,)))
+    assert ["synced within its partition" in read_node_page(session, node) for node in (1, 3)] == [False, True]
+
+
+@pytest.mark.parametrize("process", ["host", "pmxcfs"])
+def test_status_commands_get_no_answer_from_a_paused_pmxcfs(process: str):
+    session = simulate(5, do.PauseProcess(at=at(2), node=1, process=process, duration=at(9)), nodes=1)
+    text = str(draw_status_commands(RenderContext(session, session.now_ns), 1))
+    assert "doesn't respond" in text and "quorum OK" not in text

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import msgspec
 
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
-from totemviz.analysis.value_origins import format_node_values
+from totemviz.analysis.value_origins import UNKNOWN_VALUE, format_node_values
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.formatting import format_duration, format_elapsed, format_guest, format_node_state, format_nodes
 from totemviz.state.cluster import ClusterState
@@ -30,8 +30,8 @@ class DiffRow(msgspec.Struct, frozen=True):
 
     @property
     def differs(self) -> bool:
-        """Whether the two sides have different values."""
-        return self.first != self.second
+        """Whether the two sides are known to have different values."""
+        return self.first != self.second and UNKNOWN_VALUE not in (self.first, self.second)
 
 
 class RunComparison(msgspec.Struct, frozen=True):
@@ -187,7 +187,9 @@ _RUN_ROWS: dict[str, Callable[[ClusterState, Timeline, int], str]] = {
 
 def _format_members(state: ClusterState, node: NodeSnapshot) -> str:
     if node.ring_members:
-        return "?" if node.are_members_assumed else format_nodes(state, node.ring_members)
+        return UNKNOWN_VALUE if node.are_members_assumed else format_nodes(state, node.ring_members)
+    if not state.is_simulated and node.state not in ("GATHER", "DOWN"):
+        return UNKNOWN_VALUE
     return "not agreed yet" if node.state == "GATHER" else "–"
 
 

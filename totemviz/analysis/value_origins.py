@@ -23,6 +23,8 @@ from totemviz.state.node import NodeSnapshot
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 
+UNKNOWN_VALUE = "?"
+
 SEARCH_WINDOWS = (500, 5_000, 50_000)
 """The numbers of recent events to search, tried in order. Most values changed recently."""
 
@@ -32,7 +34,7 @@ MAX_TRACED_WRITES = 4
 
 
 def _format_number(number: int) -> str:
-    return "?" if number < 0 else str(number)
+    return UNKNOWN_VALUE if number < 0 else str(number)
 
 
 def _format_token_timer(node: NodeSnapshot) -> str:
@@ -58,14 +60,17 @@ _NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
     "quorum": lambda node: (
         "–" if node.quorate is None else f"{format_votes(node)} {'✓' if node.quorate else '✖'}".strip()
     ),
-    "/etc/pve": lambda node: f"version {_format_number(node.version)}",
+    "/etc/pve": lambda node: f"version {_format_number(node.version)}" if node.pmxcfs_alive else "unavailable",
 }
 """Functions that format each value of a node, by its label in the node table."""
 
 _RECORDED_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
-    **{name: _NODE_VALUE_FORMATTERS[name] for name in ("state", "ring id", "aru", "seq")},
-    "pmxcfs": lambda node: "down" if node.pmxcfs_exit or node.is_powered_off else format_pmxcfs_mode(node) or "?",
-    "quorum": lambda node: "?" if node.quorate is None else _NODE_VALUE_FORMATTERS["quorum"](node),
+    **{name: _NODE_VALUE_FORMATTERS[name] for name in ("state", "aru", "seq")},
+    "ring id": lambda node: str(node.ring_id) if node.ring_id and node.ring_id.seq else UNKNOWN_VALUE,
+    "pmxcfs": lambda node: (
+        "down" if node.pmxcfs_exit or node.is_powered_off else format_pmxcfs_mode(node) or UNKNOWN_VALUE
+    ),
+    "quorum": lambda node: _NODE_VALUE_FORMATTERS["quorum"](node) if node.is_quorum_known else UNKNOWN_VALUE,
 }
 """The same for the values that a recording can show. In a recording, a missing value doesn't indicate a failure."""
 
@@ -73,8 +78,14 @@ _RECORDED_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
 def format_node_values(state: ClusterState, nodeid: int) -> dict[str, str]:
     """Return the displayed values of a node by their labels, or no values if the node doesn't exist."""
     formatters = _NODE_VALUE_FORMATTERS if state.is_simulated else _RECORDED_VALUE_FORMATTERS
-    node = state.nodes.get(nodeid)
-    return {} if node is None else {name: format_value(node) for name, format_value in formatters.items()}
+    if (node := state.nodes.get(nodeid)) is None:
+        return {}
+    values = {name: format_value(node) for name, format_value in formatters.items()}
+    if node.state == "DOWN":
+        values |= dict.fromkeys(values.keys() & {"ring id", "aru", "seq", "queue"}, "–")
+    if state.is_simulated and node.stalled_until_ns > state.time_ns:
+        values["disk"] += " stalled"
+    return values
 
 
 class ValueOrigin(NamedTuple):
@@ -129,13 +140,15 @@ def iter_cluster_wide_value_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
         delay_ns, is_maximum = measure_links([link], "max_delay_ns")
         delay = f"{'up to ' if is_maximum else ''}{format_duration(int(delay_ns))}"
         quality = f"{link.loss_percent:g} % lost, {delay}" if cluster.is_simulated else "up"
-        state = "cut" if link.cut else quality
+        state = ("cut" if cluster.is_simulated else "down") if link.cut else quality
         event = _find_latest(
             cursor, ev.LinkChanged, lambda body, endpoints=(source, target): (body.source, body.target) == endpoints
         )
-        ends = (format_node(cluster, end) if end else "device" for end in (source, target))
+        ends = (format_node(cluster, end) if end else "QDevice" for end in (source, target))
         yield ValueOrigin(" → ".join(ends), state, event)
     for (nodeid, host, number), event in sorted(cluster.host_links.items()):
+        if cluster.nodes[nodeid].state in ("", "SILENT", "DOWN"):
+            continue  # Only a running corosync reports the changes of its links.
         name = f"{format_node(cluster, nodeid)} → {format_node(cluster, host)} link {number}"
         yield ValueOrigin(name, "down" if getattr(event.body, "change", "") == "down" else "up", event)
 
@@ -160,7 +173,7 @@ def _iter_token_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
     """Yield each current field of the token, with the token visit that set it."""
     holder = cursor.state.nodes.get(cursor.state.token.node)
     ring = {holder.info.nodeid, *holder.members} if holder is not None else set()
-    recent = map(cursor.timeline.__getitem__, range(cursor.position, max(-1, cursor.position - SEARCH_WINDOWS[1]), -1))
+    recent = map(cursor.timeline.__getitem__, range(cursor.position, max(-1, cursor.position - SEARCH_WINDOWS[-1]), -1))
     passed = [event for event in recent if isinstance(event.body, totem.TokenPassed) and event.node in ring]
     fields: dict[str, Callable[[totem.TokenPassed], str]] = {
         "token's seq": lambda body: str(body.seq),
@@ -171,7 +184,8 @@ def _iter_token_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
         values = [format_value(event.body) for event in passed if isinstance(event.body, totem.TokenPassed)]
         if values:
             since = next((index for index, value in enumerate(values) if value != values[0]), len(values))
-            yield ValueOrigin(name, values[0], passed[since - 1])
+            is_too_old = since == len(values) and cursor.position >= SEARCH_WINDOWS[-1]
+            yield ValueOrigin(name, values[0], None if is_too_old else passed[since - 1])
 
 
 def _iter_write_origins(cursor: Cursor, number: int) -> Iterator[ValueOrigin]:

@@ -19,6 +19,7 @@ from totemviz.ha.states import ServiceState
 from totemviz.ha.syscalls import SyscallError
 from totemviz.state.file_trees import FileTree
 from totemviz.state.node import NodeSnapshot
+from totemviz.state.stall_detection import find_process_stall
 
 PMXCFS_DOWN_ERROR = "ipcc_send_rec[1] failed: Connection refused"
 
@@ -30,6 +31,16 @@ MIN_STATUS_AGE_S = -2
 
 _PVECM_TEMPLATES = tomllib.loads(Path(__file__).with_name("pvecm.toml").read_text(encoding="utf-8"))
 _INACTIVE_SERVICE_STATES = (ServiceState.STOPPED, ServiceState.FREEZE, ServiceState.ERROR, ServiceState.REQUEST_START)
+
+
+def describe_missing_response(node: NodeSnapshot, now_ns: int) -> str:
+    """Return why the status commands print nothing on a node at the virtual time `now_ns`, or "" if they work."""
+    if node.is_powered_off:
+        return f"{node.info.name} doesn't respond, because it is powered off or booting."
+    if node.is_frozen:
+        return f"{node.info.name} doesn't respond."
+    is_stalled = find_process_stall(node, "pmxcfs", now_ns) is not None
+    return f"Status commands hang, because pmxcfs on {node.info.name} doesn't respond." if is_stalled else ""
 
 
 def render_pvecm_status(node: NodeSnapshot, quorum: QuorumChanged | None, tree: FileTree | None, now_s: int) -> str:

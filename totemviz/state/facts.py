@@ -394,7 +394,7 @@ def _read_quorum(state: ClusterState, node: NodeSnapshot) -> Fact:
         return Fact(Status.QUORUM_PENDING)
     if state.is_simulated and is_quorum_stale(state, node):
         return Fact(Status.QUORUM_PENDING)
-    if node.quorate is None or (node.state == "SILENT" and node.state_text != "cut off"):
+    if not node.is_quorum_known:
         return UNKNOWN_FACT
     is_mounted = state.has_pmxcfs and not node.pmxcfs_exit
     return _QUORATE if node.quorate else Fact(Status.NO_QUORUM, name="/etc/pve" if is_mounted else "")

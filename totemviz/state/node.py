@@ -354,6 +354,11 @@ class NodeSnapshot(msgspec.Struct):
         return self.blocked_since_ns >= 0 and self.state != "DOWN"
 
     @property
+    def is_quorum_known(self) -> bool:
+        """Whether `quorate` is known and still applies. It doesn't apply to a recorded node that might be down."""
+        return self.quorate is not None and (self.state != "SILENT" or self.state_text == "cut off")
+
+    @property
     def is_frozen(self) -> bool:
         """Whether the whole host is paused, including its guests."""
         return bool(self.waits) and any(wait.is_frozen for wait in self.waits.values())

@@ -58,6 +58,8 @@ def shows_quorum(node: Actual, text: str) -> bool:
 
 
 def shows_pmxcfs(node: Actual, text: str) -> bool:
+    if text == "synced within its partition" and False in node.quorum_verdicts:
+        text = "synced"
     modes = {"not in its CPG group": "START", "leaving its CPG group": "LEAVE", "syncing": "START_SYNC", "down": ""}
     return node.is_blocked("pmxcfs") or node.pmxcfs_mode == modes.get(text, text.upper().replace(" ", "_"))
 

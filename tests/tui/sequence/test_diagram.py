@@ -10,10 +10,12 @@ from xml.etree import ElementTree
 import pytest
 
 from tests.replay.exported_runs import export_run
+from tests.replay.recordings import DATA
 from tests.tui import mechanism_runs
 from tests.tui.cluster.situations import at, open_capture, seek, simulate
 from tests.tui.cluster.test_pictures import TextSnapshot
 from tests.tui.synthetic import B, Playable, Story, domino
+from tests.tui.timeline.situations import read_files
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.errors import UserError
 from totemviz.export.transcript import narrate_timeline
@@ -459,3 +461,11 @@ def test_isolated_pmxcfs_does_not_seem_to_have_caught_up() -> None:
     restart = do.RestartService(at=at(10), node=1, process="pmxcfs")
     texts = list_row_texts(simulate(13, do.CutLinks(at=at(2), nodes=(1,)), restart, nodes=2))
     assert "pmxcfs has no peers" in texts and "pmxcfs synced" not in texts
+
+
+@pytest.mark.slow
+def test_a_recorded_pause_has_a_row():
+    builder = RowBuilder(ClusterState())
+    builder.add_events(read_files([DATA / "faults/pause-two-nodes/pve1.pcap.gz"]).timeline)
+    paused = [row for row in builder.rows if 1 in row.lifelines and row.lifelines[1].state == "SILENT"]
+    assert [[*row.outcomes] for row in paused if row.text == "≈ stops responding"] == [[1]]

@@ -12,7 +12,7 @@ import msgspec
 from totemviz.corosync.vote_table import compute_majority
 from totemviz.narration.formatting import PACKET_LABELS, format_node, format_nodes
 from totemviz.narration.message_text import describe_message
-from totemviz.narration.status_commands import render_ha_manager_status
+from totemviz.narration.status_commands import describe_missing_response, render_ha_manager_status
 from totemviz.sim.interventions import (
     AnyIntervention,
     CutLinks,
@@ -223,6 +223,8 @@ class InterventionController:
 
     def _render_ha_status(self, nodeid: int) -> str:
         session, state = self.workspace.session, self.workspace.state
+        if reason := describe_missing_response(state.nodes[nodeid], session.cursor_time_ns):
+            return reason
         epoch_ns = state.run.effective_epoch_ns if state.run is not None else 0
         now_s = (epoch_ns + session.cursor_time_ns + state.nodes[nodeid].clock_ahead_ns) // SECOND
         return "\n".join(render_ha_manager_status(state.nodes[nodeid], state.files.get_tree(nodeid), now_s))

@@ -163,7 +163,7 @@ class EventListPage(ScrollingPage):
                 canvas.put_line(0, y, line, width)
         subject = index, center, is_indexed
         for y, row in enumerate(self.place_window(len(index), height, subject, center - height * 2 // 3)):
-            self._draw_row(canvas, y, timeline[index.get_event_id(row)], context, is_browsed=row == self.browsed_row)
+            self._draw_row(canvas, y, timeline[index.get_event_id(row)], context, is_browsed=row == center)
         return canvas
 
     def _draw_row(self, canvas: Canvas, y: int, event: Event, context: RenderContext, *, is_browsed: bool) -> None:

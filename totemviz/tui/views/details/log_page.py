@@ -63,14 +63,14 @@ class LogPage(EventListPage):
         return body.level not in (LogLevel.DEBUG, LogLevel.TRACE)
 
     def format_empty_message(self) -> str:
-        if self.render_context is not None and self.render_context.hides_cause:
-            return (
-                f"{format_node(self.render_context.state, self._node)} logged nothing."
-                if self._node
-                else "No node logged anything."
-            )
-        state = None if self.render_context is None else self.render_context.state
-        if state is not None and not (state.is_simulated or state.is_from_logs):
+        context = self.render_context
+        assert context is not None
+        name = format_node(context.state, context.selected_node) if context.selected_node else ""
+        if context.hides_cause:
+            return f"{name} logged nothing." if name else "No node logged anything."
+        if context.is_recording and name:
+            return f"The recording has no log messages from {name}."
+        if context.is_recording and not context.state.is_from_logs:
             return "A capture contains no log. To see one here, open the node's log together with the capture."
         return "The log is empty."
 

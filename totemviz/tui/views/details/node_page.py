@@ -212,14 +212,16 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
 
 
 def _describe_backlog(context: RenderContext, node: NodeSnapshot) -> str:
-    """Return how far a stalled pmxcfs has fallen behind, or "" if it hasn't."""
+    """Return how a stalled or inquorate pmxcfs can lag behind the cluster, or "" if its mode says enough."""
+    if node.quorate is False and node.dcdb_mode == "SYNCED" and "pmxcfs" not in node.waits:
+        return "synced within its partition"
     count = count_unapplied_changes(context.state, node) if find_process_stall(node, "pmxcfs", context.now_ns) else 0
     return f"{format_count(count, 'change')} behind" if count else ""
 
 
 def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     is_gone = node.pmxcfs_exit or (context.state.is_simulated and not node.pmxcfs_alive)
-    if node.quorate is None:
+    if not node.is_quorum_known:
         unknown = "?" if context.is_recording else "unknown"
         is_down = node.state == "DOWN" or (context.state.is_simulated and not node.state)
         lines = [_draw_field("quorum", "none without corosync" if is_down else unknown, Tone.DIM)]
@@ -291,14 +293,14 @@ def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
 def draw_status_commands(context: RenderContext, nodeid: int) -> list[Line]:
     """Return the styled lines that `ha-manager status` and `pvecm status` would print on a node at the cursor.
 
-    If the node is offline, the only line says that the node doesn't respond.
+    If the node or its pmxcfs doesn't respond, the only line says so.
     """
-    from totemviz.narration.status_commands import render_ha_manager_status, render_pvecm_status  # noqa: PLC0415 - needed only in challenges
+    from totemviz.narration import status_commands  # noqa: PLC0415 - needed only in challenges
 
     node = context.state.nodes[nodeid]
     name = node.info.name
-    if node.is_powered_off:
-        return [[(f" {name} doesn't respond, because it is powered off or booting.", Tone.TEXT)]]
+    if reason := status_commands.describe_missing_response(node, context.now_ns):
+        return [[(f" {reason}", Tone.TEXT)]]
     tree = context.state.files.get_tree(nodeid)
     last = find_last_event(context.timeline, "quorum_changed", nodeid, context.position)
     quorum = context.timeline[last].body if last is not None else None
@@ -306,8 +308,8 @@ def draw_status_commands(context: RenderContext, nodeid: int) -> list[Line]:
     now_s = (began_ns + context.now_ns + node.clock_ahead_ns) // SECOND
     assert isinstance(quorum, QuorumChanged | None)
     outputs = {
-        "ha-manager status": "\n".join(render_ha_manager_status(node, tree, now_s)),
-        "pvecm status": render_pvecm_status(node, quorum, tree, now_s),
+        "ha-manager status": "\n".join(status_commands.render_ha_manager_status(node, tree, now_s)),
+        "pvecm status": status_commands.render_pvecm_status(node, quorum, tree, now_s),
     }
     lines: list[Line] = []
     for command, text in outputs.items():

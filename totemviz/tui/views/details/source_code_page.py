@@ -306,7 +306,7 @@ class SourceCodePage(TextPage):
             :MAX_FUNCTIONS
         ]
         if not functions:
-            return [[(f" No function in totemviz produces the event {get_event_kind(event.body)}.", Tone.DIM)]]
+            return [[(f" There is no source code to show for the event {get_event_kind(event.body)}.", Tone.DIM)]]
         note = "This event was recorded on a real node. The code below is the equivalent in totemviz."
         lines: list[Line] = [[(" One of these functions produced the event.", Tone.DIM)]] if functions[1:] else []
         for function in functions:

@@ -393,6 +393,8 @@ class RowBuilder:
         """Show that a node ignores a token that was resent, duplicated, or delayed. Repetitions are folded."""
         if self._latest_arrival is None or self._latest_arrival.event_id != event.cause:
             return
+        if self._state.nodes[event.node].state == "SILENT":
+            return  # A capture shows that the packet arrived, but a hung corosync can't read it.
         row, _, is_repeated = self._latest_arrival
         name = format_node(self._state, event.node)
         if event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS:
@@ -455,6 +457,13 @@ def _label_pmxcfs_mode(state: ClusterState, event: ev.Event) -> Span | None:
     return "pmxcfs has no peers" if is_alone else f"pmxcfs {body.mode.lower()}", Tone.DIM
 
 
+def _label_recorded_stall(state: ClusterState, event: ev.Event) -> Span | None:
+    body: Any = event.body
+    if body.silence_kind != "stalled" or event.node not in body.nodes:
+        return None
+    return "stops responding" if state.is_from_logs else "≈ stops responding", Tone.PROBLEM
+
+
 def _label_finished_write(body: ev.WriteFinished) -> Span | None:
     if body.write <= 0:  # The HA services write all the time.
         return None
@@ -500,6 +509,7 @@ _FAULT_TYPES = ev.NodeFenced, ev.NodePoweredOff, ev.NodeBooted, ev.NicChanged, e
 _STATEFUL_LABELS: dict[type, Callable[[ClusterState, Event], Span | None]] = {
     **dict.fromkeys((totem.MembershipInstalled, corosync.QuorumChanged, *_FAULT_TYPES), _label_with_state),
     **dict.fromkeys((ev.FsyncStarted, ev.FsyncFinished, ev.ProcessBlocked), _label_wait),
+    ev.NodeSilent: _label_recorded_stall,
     pmxcfs.DfsmModeChanged: _label_pmxcfs_mode,
 }
 _LABELS: dict[type, Callable[[Any], Span | None]] = {
