@@ -1323,3 +1323,9 @@ def test_recovery_follows_from_the_lock_takeover_without_a_known_outage() -> Non
     drafts = derive_timeline_events(diagnosis).drafts
     cause = next(draft.cause for draft in drafts if getattr(draft.body, "new", "") == "recovery")
     assert cause is not None and isinstance(cause.body, LockExpired)
+
+
+def test_peer_without_a_log_is_not_assumed_to_run_after_a_token_timeout() -> None:
+    timeout = "00:35 pve1 corosync[5]: [TOTEM ] A processor failed, forming new configuration."
+    lines = timeout, *REMOVAL, "00:36 pve1 corosync[5]: [QUORUM] Members[1]: 1"
+    assert "≈ running" not in draw_lanes(replay(*lines)) + draw_cluster(replay(*lines), 0.5)

@@ -671,7 +671,7 @@ def test_an_lrm_takes_time_to_stop_before_its_downtime_begins() -> None:
 def test_a_write_that_a_failed_pmxcfs_never_sent_is_not_pending_elsewhere() -> None:
     session = play(make_varied_run(99090), 45)
     text = get_text(draw_scene(build_scene(RenderContext(session, 45 * SECOND)), 120, 22))
-    assert " write " in text.splitlines()[0] + text.splitlines()[1]
+    assert "│write " in text.splitlines()[0] + text.splitlines()[1]
     assert "pending" not in text
 
 

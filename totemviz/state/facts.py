@@ -379,9 +379,18 @@ def _read_running_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int)
         return _RUNNING
     if state.is_from_logs and not node.state and node.corosync_resumed_ns == node.state_since_ns >= 0:
         return _RUNNING  # It has logged the end of its pause.
-    if node.state in ("", "SILENT") or node.is_suspected(now_ns):
+    if node.state in ("", "SILENT") or node.is_suspected(now_ns) or might_have_stopped_token(state, node):
         return UNKNOWN_FACT
     return Fact(Status.RUNNING, is_inferred=True) if node.is_inferred else _RUNNING
+
+
+def might_have_stopped_token(state: ClusterState, node: NodeSnapshot) -> bool:
+    """Return whether a node is known only from the logs of its peers, which have lost the token for no known reason."""
+    if not (state.is_from_logs and node.is_inferred) or state.is_corosync_reporting(node.info.nodeid):
+        return False
+    peers = [state.nodes[nodeid] for nodeid in node.members if nodeid in state.nodes]
+    is_explained = any(peer.state in ("DOWN", "SILENT") for peer in peers)
+    return not is_explained and any(peer.state == "GATHER" and not peer.is_gather_unlogged for peer in peers)
 
 
 def _read_quorum(state: ClusterState, node: NodeSnapshot) -> Fact:

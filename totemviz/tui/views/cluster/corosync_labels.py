@@ -14,7 +14,7 @@ from totemviz.narration.formatting import (
     get_window_size,
 )
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import Status, read_corosync
+from totemviz.state.facts import Status, might_have_stopped_token, read_corosync
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, is_unheard_in_gather, list_possibly_gathering
 from totemviz.state.stall_detection import (
@@ -196,7 +196,7 @@ class CorosyncLabels:
                 status = create_label("has_token", Tone.TOKEN, "has the token", "has token", "token", solid=True)
                 # A capture doesn't show which stage a node has reached while it delays the token.
                 return status, NO_LABEL if node.is_suspected(self._now_ns) else self._label_stage(visit)
-        if self._state.is_from_logs:
+        if self._state.is_from_logs and not might_have_stopped_token(self._state, node):
             # Only a debug log shows every state, so a node that was operational might be in gather by now.
             status = create_label("corosync_logged", Tone.DIM, "≈ running" if node.is_inferred else "running")
             if self._nodeid in list_possibly_gathering(self._state, self._now_ns):
