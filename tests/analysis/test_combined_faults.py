@@ -315,7 +315,7 @@ def test_the_token_cards_of_a_split_cluster_name_the_nodes_that_they_concern():
     history = simulate(95, do.CutLinks(at=seconds(20), nodes=(1, 5, 6)), cluster=ClusterSpec(nodes=7), ha=ALL_SEVEN)
     cards = [" ".join(history.describe(step)) for step in history.steps if step.kind in ("token_lost", "token_timeout")]
     assert cards[:2] == ["token lost", "token timeout"]
-    assert cards[2:] == ["token lost for A", "token timeout on A"], "A is the last of the three to be reset"
+    assert cards[2:] == ["token lost for A", "token timeout on A before its reset"]
 
 
 def test_a_repaired_link_is_not_blamed_for_a_node_that_has_failed_since():
@@ -341,3 +341,10 @@ def test_a_lossy_link_that_goes_down_again_is_not_blamed_on_a_repaired_cut():
     failures = [event for event in changes if event.body.change == "down" and event.time_ns > seconds(10)]
     roots = (build_causal_chain(history.data.graph, event.id).steps[0].event for event in failures)
     assert {root.body.action for root in roots} == {"loss"}
+
+
+def test_a_start_without_quorum_names_the_earlier_fault_that_led_to_the_reset():
+    faults = do.FailSwitch(at=seconds(9), duration=seconds(38)), do.CutLinks(at=seconds(41), nodes=(1,))
+    history = simulate(145, *faults, do.RestoreLinks(at=seconds(39)), ha=HA)
+    lines = explain_event(history.timeline, history.data.chain.get_latest("quorum_lost").event_id)
+    assert any("switch" in line for line in lines)

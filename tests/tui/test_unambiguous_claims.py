@@ -612,7 +612,7 @@ def test_a_run_with_one_more_fault_does_not_have_the_same_events() -> None:
 
 def test_a_slow_write_is_blamed_on_a_link_that_the_token_uses() -> None:
     session = simulate(8, "delay delay=50ms at=3s", "write node=2 at=6s", ha=False)
-    assert "the link from C to A is slow" in explain_last(session, "write_finished")
+    assert "like all other links, the link from C to A is slow" in explain_last(session, "write_finished")
 
 
 def test_lane_of_a_node_continues_after_a_problem_that_leaves_it_online() -> None:

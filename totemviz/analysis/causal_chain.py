@@ -154,8 +154,16 @@ def build_causal_chain(graph: CausalGraph, event_id: int, max_steps: int = MAX_C
     actions = (one for one in between if getattr(one.body, "action", "") not in ROUTINE_ACTIONS)
     resets = graph.list_resets([step.event for step in steps])
     others = [*actions, *(reset for reset in resets if all(step.event.id != reset.id for step in steps))]
-    preconditions = (one for step in steps for one in graph.list_preconditions(step.event))
+    preconditions = _find_preconditions(graph, steps, resets)
     return CausalChain(tuple(steps), root_kind, _sort_events(others), _sort_events(preconditions))
+
+
+def _find_preconditions(graph: CausalGraph, steps: list[ChainStep], resets: list[ev.Event]) -> Iterator[ev.Event]:
+    """Yield the preconditions of the steps, and any fault before the chain that led to a reset of its last node."""
+    for step in steps:
+        yield from graph.list_preconditions(step.event)
+    roots = (graph.trace_back(reset.id)[-1][0] for reset in resets if reset.node == steps[-1].event.node)
+    yield from (root for root in roots if isinstance(root.body, ev.Intervened) and root.id < steps[0].event.id)
 
 
 def _sort_events(events: Iterable[ev.Event]) -> tuple[ev.Event, ...]:
@@ -479,8 +487,10 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
 
 
 def _describe_result_of_request(before: ev.Body, result: ev.Body) -> str:
-    """Describe why a write is refused, or why a restart or an outage ends only now, or return an empty string."""
+    """Describe why a request is refused, why it ends only now, or what else it affects, or return an empty string."""
     match before, result:
+        case ev.Intervened(action="delay" | "loss", arguments=arguments), ev.LinkChanged(cut=False):
+            return "" if any(map(arguments.get, ("nodes", "source", "target"))) else "like all other links, "
         case _, ev.WriteFinished(result=int(code)) if -code == Errno.EEXIST:
             has_rival = not isinstance(before, ev.WriteStarted)
             return (

@@ -523,7 +523,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES can't boot": reported(ev.BootStalled),
     "(?:switch|(?:NIC on|switch port for) NODES) (?:works again|had recovered)": list_link_changes,
     "(?:OTHERS)?(?P<qdevice>(?: and )?QDevice)? (?:isolated|split off)": list_partitions,
-    "NIC on NODES flaps": list_link_changes,
+    "NIC on NODES flaps(?: on all links)?": list_link_changes,
     r"link \d down, knet uses link (?P<link>\d)": reported(ev.HostLinkChanged, uses_link),
     r"link (?P<link>\d) up again": reported(
         ev.HostLinkChanged, lambda body, words: body.change == "up" and body.link == int(words["link"])
@@ -548,7 +548,7 @@ REPORTS: dict[str, Reporter] = {
         Report(event.time_ns, ()) for event in sample.list_events(totem.RetransmitChecked) for _seq in event.body.resent
     ],
     "token timeout": list_token_timeouts,
-    "token timeout on OTHERS": require_timeouts(list_token_timeouts),
+    "token timeout on OTHERS(?: before (?:its reset|their resets))?": require_timeouts(list_token_timeouts),
     "NODES removed(?: by OTHERS)?": list_removals,
     "NODES (?:loses its|lose) peers": lambda sample, _: [
         Report(time_ns, (*members,)) for time_ns, members, _failed in list_failures(sample)

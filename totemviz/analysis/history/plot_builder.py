@@ -73,6 +73,7 @@ class PlotBuilder:
         self._captured_requests: tuple[int, ...] = ()
         self._repeats = RepeatedMulticasts()
         self.handlers: Handlers = {
+            ev.NodeFenced: self._on_node_fenced,
             totem.TokenReleased: self._on_token_released,
             totem.RetransmitChecked: self._on_token_visit if data.is_simulation else self._on_recorded_check,
             totem.MessageSubmitted: self._on_message_submitted,
@@ -384,6 +385,15 @@ class PlotBuilder:
                 running = (nodeid for nodeid in ring if data.facts.state.nodes[nodeid].corosync_alive)
                 self._nodes_in_split.setdefault(cause, set()).update(running)
                 cause.detail = f"for {data.format_nodes(self._nodes_in_split[cause])}"
+
+    def _on_node_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:
+        """Reword a timeout whose card follows a shared card for several resets, but that preceded its nodes' resets."""
+        fenced = self._data.chain.by_event.get(event.id)
+        for step, nodes in self._nodes_in_split.items():
+            is_named = step.kind == "token_timeout" and step.detail and event.node in nodes
+            if is_named and fenced and fenced.time_ns < step.time_ns and nodes <= {*fenced.nodes}:
+                resets = "their resets" if len(nodes) > 1 else "its reset"
+                step.detail = f"on {self._data.format_nodes(nodes)} before {resets}"
 
     def _is_timeout_while_forming(self, event: ev.Event) -> bool:
         """Return whether a simulated token has timed out during a membership change, other than during a startup."""

@@ -508,6 +508,8 @@ class StepBuilder:
             self._link_choices[event.node] = self._link_choices[body.host] = event, body.link
         elif body.change == "down" and self._data.is_simulation:
             self._add_failure_of_lossy_link(event, body.host, body.link)
+            if body.link and (action := self._chain.find_causing_action(event)) and action.kind == "flap_link":
+                action.detail = "on all links"  # Otherwise, the failover would seem to have failed.
 
     def _add_failure_of_lossy_link(self, event: ev.Event, peer: int, link: int) -> None:
         """Add or repeat the step in which packet loss makes knet on a node mark a link as down."""
