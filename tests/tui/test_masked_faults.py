@@ -262,7 +262,7 @@ def test_a_pause_explains_a_slow_write_and_an_outdated_vote() -> None:
 
 def test_the_removal_of_a_resource_is_not_shown_as_a_change_of_another() -> None:
     screen = read_cluster(play(make_run(9, (8, "Run ha-manager", 1, "remove vm:120")), 9))
-    assert "vm: 120 removed" in screen
+    assert "vm:120 not in HA" in screen
     assert "vm: 110" not in screen
 
 
@@ -835,3 +835,14 @@ def test_a_slow_write_is_not_traced_to_a_quorum_that_was_never_lost() -> None:
     run = make_varied_run(154200)
     session = play(run._replace(actions=run.actions[:1]), 31)
     assert not any("has quorum" in line for line in read_explanation(session, "write_slow"))
+
+
+@pytest.mark.slow
+def test_a_flapping_nic_is_said_to_affect_redundant_links_too() -> None:
+    assert "NIC on B flaps on all links" in list_arrows(index_world(play(make_varied_run(142017), 12).world))
+
+
+@pytest.mark.slow
+def test_the_old_value_is_not_attributed_to_the_node_whose_write_has_failed() -> None:
+    screen = read_cluster(play(make_random_run(142036), 70))
+    assert "config_version: 3" in screen and "from A" not in screen

@@ -15,6 +15,8 @@ def format_value(value: WatchedValue) -> str:
     """Return a text such as `memory: 4096` or `onboot: 1 removed`, or "" if the file has no content or is unknown."""
     if value.presence is Presence.BINARY_FILE:
         return "(binary data)"
+    if value.is_removed_resource:  # The guest itself still exists.
+        return f"{value.text.replace(' ', '')} not in HA"
     return f"{value.text} removed" if value.presence is Presence.REMOVED else value.text
 
 

@@ -91,6 +91,11 @@ class WatchedValue(NamedTuple):
     writer: int = 0
     section: str = ""
 
+    @property
+    def is_removed_resource(self) -> bool:
+        """Whether the line was the heading of a guest's section in the HA configuration, and has been removed."""
+        return self.presence is Presence.REMOVED and bool(_GUEST_HEADING.fullmatch(self.text))
+
 
 def _is_binary(content: bytes) -> bool:
     text = content[:MAX_KEPT_BYTES].decode(errors="replace")

@@ -85,9 +85,16 @@ class ValueLabels:
                 solid=is_new and not notice,
                 value=value,
             ),
-            signature if writer else NO_LABEL,  # An imported file has no writer.
+            signature
+            if writer and not self._has_failed_to_write(writer)
+            else NO_LABEL,  # An imported file has no writer.
             notice,
         )
+
+    def _has_failed_to_write(self, nodeid: int) -> bool:
+        """Return whether a node's last write to the file has failed, so that the old value might seem to be new."""
+        writes = (write for write in reversed(self._state.writes.values()) if write.node == nodeid)
+        return next((write.failed for write in writes if self._watched and self._watched.matches(write.path)), False)
 
     def _has_same_value(self, nodeid: int, other: int) -> bool:
         ours, theirs = self._values[nodeid], self._values[other]
