@@ -11,7 +11,9 @@ from totemviz.session import disk_comparison
 from totemviz.session.disk_comparison import DiskComparison, DiskTrial, TrialOutcome, TrialResult
 from totemviz.session.jobs import run_job
 from totemviz.sim.host.threads import HostModel
+from totemviz.sim.storage.disk_profiles import get_profile
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.disk_comparison import screen
 from totemviz.tui.disk_comparison.renderer import draw_comparison, place_cards
 from totemviz.tui.disk_comparison.text import OUTCOME_LABELS, describe_progress, judge_selection
 from totemviz.tui.disk_comparison.trial_processes import run_trials_in_process
@@ -76,7 +78,7 @@ def judge(comparison: DiskComparison, result: TrialResult) -> tuple[str, str]:
         ("400", HEALTHY, "good enough as a system disk.", "writes to /etc/pve take up to 34 ms."),
         ("400", TrialResult(TrialOutcome.SLOW_WRITES, 4 * SECOND), "usable", "blocked for up to 4 s."),
         ("40.5", TrialResult(TrialOutcome.SLOW_WRITES, 4 * SECOND), "a poor", "doesn't measure the write speed"),
-        ("40.5", TrialResult(TrialOutcome.SLOW_WRITES, 4 * SECOND), "a poor", "Only the fsync rate is used"),
+        ("40.5", TrialResult(TrialOutcome.SLOW_WRITES, 4 * SECOND), "a poor", "only an estimate"),
         ("400", TrialResult(TrialOutcome.WATCHDOG_WARNING, 2 * SECOND), "not good", "almost fenced in 1 of 3 runs."),
         ("400", TrialResult(TrialOutcome.NODE_FENCED, 68 * SECOND), "not good", "blocked for more than 60 s,"),
         ("2128.05", HEALTHY, "good enough as a system disk if it really flushes", "flushes are being skipped"),
@@ -184,3 +186,26 @@ async def test_enter_in_a_burst_of_keys_does_not_wait_for_the_child_processes() 
         user.app.screen.run_worker(asyncio.Event().wait())  # A headless app starts no processes, so imitate one.
         await user.press("right", "enter")
         assert user.app.screen is user.simulator
+
+
+@pytest.mark.parametrize(
+    ("reads", "seek", "rate", "speed"),
+    [
+        (171.2, 9.84, 33.18, 90),
+        (480, 0.1, 33.18, 300),
+        (110, 0.8, 33.18, 12),
+        (28, 0.8, 70, 12),
+        (2000, 0.1, 900, 1000),
+    ],
+)
+def test_pasted_read_rate_and_seek_time_choose_the_write_speed(reads, seek, rate, speed) -> None:
+    comparison = DiskComparison()
+    text = f"BUFFERED READS:    {reads} MB/sec\nAVERAGE SEEK TIME: {seek} ms\nFSYNCS/SECOND:     {rate}"
+    comparison.set_custom_disk(*screen._parse_disk(text))
+    assert f"({rate} fsyncs/s, assuming {speed:,} MB/s)" in judge_selection(comparison)[0]
+    assert get_profile(comparison.selected.name) == comparison.selected, "a trial gets only the name"
+
+
+def test_a_rate_with_a_comma_is_rejected_because_of_the_comma() -> None:
+    with pytest.raises(ValueError, match="comma"):
+        screen._parse_disk("1,850")

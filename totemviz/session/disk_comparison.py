@@ -342,13 +342,16 @@ class DiskComparison:
         self._loops: dict[tuple[str, bool], FsyncBenchmark] = {}
         self._loop_clocks_ns: Counter[FsyncBenchmark] = Counter()
 
-    def set_custom_disk(self, rate: str) -> None:
+    def set_custom_disk(self, rate: str, disk_type: str = "") -> None:
         """Add the user's own disk to `profiles` and select it. It replaces any disk that was added this way before.
+
+        `disk_type` names the profile whose write speed is assumed. By default, it is the one with the closest rate.
 
         Raises:
             ValueError: `rate` isn't a valid FSYNCS/SECOND figure.
         """
-        self.selected, self.entered_rate = get_profile(f"{rate} fsyncs/s"), rate
+        self.selected = get_profile((f"{disk_type} at " if disk_type else "") + f"{rate} fsyncs/s")
+        self.entered_rate = rate
         self.profiles = _sort_by_speed(*DISK_PROFILES.values(), self.selected)
 
     def get_loop(self, profile: DiskProfile) -> FsyncBenchmark:

@@ -103,19 +103,25 @@ LOW_FSYNCS_PER_SECOND = 100
 HIGH_FSYNCS_PER_SECOND = 1_000
 """A higher rate takes a fast NVMe SSD or a protected cache. On any other disk, it means that flushes are skipped."""
 
-_FSYNC_RATE = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,9})?)(?: fsyncs/s)?")
+_MIN_HDD_SEEK_MS = 3
+_MAX_USB_2_MB_PER_SECOND = 45
+_FSYNC_RATE = re.compile(r"(?:(\S+) at )?([0-9]{1,9}(?:\.[0-9]{1,9})?)(?: fsyncs/s)?")
 
 
 def get_profile(name: str) -> DiskProfile:
     """Return the profile with this name. The name can also be the FSYNCS/SECOND figure that `pveperf` reports.
+
+    A name such as `hdd-2.5 at 33 fsyncs/s` also says which type of disk has that figure.
 
     Raises:
         ValueError: The name is unknown, or the figure is out of range.
     """
     if name in DISK_PROFILES:
         return DISK_PROFILES[name]
-    if (match := _FSYNC_RATE.fullmatch(name)) and 1 <= float(match[1]) <= MAX_FSYNCS_PER_SECOND:
-        return _create_profile(round(float(match[1])))
+    if (match := _FSYNC_RATE.fullmatch(name)) and 1 <= float(match[2]) <= MAX_FSYNCS_PER_SECOND:
+        disk_type = match[1] or ""
+        if not disk_type or disk_type in DISK_PROFILES:
+            return _create_profile(round(float(match[2])), disk_type)
     raise ValueError(
         f"unknown disk type {name!r}. Use one of {', '.join(DISK_PROFILES)}, or the FSYNCS/SECOND figure from "
         f"pveperf (1 to {MAX_FSYNCS_PER_SECOND})"
@@ -145,16 +151,28 @@ def find_similar_profile(fsync_per_second: int) -> DiskProfile:
     )
 
 
-def _create_profile(fsync_per_second: int) -> DiskProfile:
-    """Scale the latencies of the most similar disk to an fsync rate. The rate says nothing about the other fields."""
-    similar = find_similar_profile(fsync_per_second)
+def infer_disk_type(fsync_per_second: int, read_mb_per_second: float | None, seek_ms: float | None) -> str:
+    """Return the name of the profile that a read rate or seek time points to, or "" if the fsync rate must decide."""
+    if seek_ms is not None and seek_ms >= _MIN_HDD_SEEK_MS:
+        return "hdd-2.5"
+    if read_mb_per_second is None:
+        return ""
+    if read_mb_per_second <= _MAX_USB_2_MB_PER_SECOND:
+        return "usb-stick"
+    similar, ssd = find_similar_profile(fsync_per_second), DISK_PROFILES["sata-ssd"]
+    return ssd.name if similar.transfer_mb_per_second < ssd.transfer_mb_per_second <= read_mb_per_second else ""
+
+
+def _create_profile(fsync_per_second: int, disk_type: str) -> DiskProfile:
+    """Scale the latencies of a type of disk, or of the most similar one, to an fsync rate. Keep the other fields."""
+    similar = DISK_PROFILES.get(disk_type) or find_similar_profile(fsync_per_second)
     latencies_ns = {
         field: getattr(similar, field) * similar.fsync_per_second // fsync_per_second
         for field in ("sync_median_ns", "sync_p99_ns", "stall_min_ns", "stall_max_ns")
     }
     return msgspec.structs.replace(
         similar,
-        name=f"{fsync_per_second} fsyncs/s",
+        name=(f"{disk_type} at " if disk_type else "") + f"{fsync_per_second} fsyncs/s",
         title=f"Disk with {fsync_per_second:,} fsyncs/s",
         short_title="Your disk",
         fsync_per_second=fsync_per_second,

@@ -25,7 +25,7 @@ from textual.widgets import Static
 from totemviz.session.disk_comparison import DiskComparison
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario
-from totemviz.sim.storage.disk_profiles import MAX_FSYNCS_PER_SECOND, DiskProfile, find_profile_error
+from totemviz.sim.storage.disk_profiles import MAX_FSYNCS_PER_SECOND, DiskProfile, find_profile_error, infer_disk_type
 from totemviz.tui.commands.key_actions import format_action
 from totemviz.tui.disk_comparison.renderer import VERDICT_TONES, draw_comparison, place_cards
 from totemviz.tui.disk_comparison.text import ADVICE, NOTES, describe_progress, judge_selection
@@ -47,6 +47,8 @@ EVENT_LOOP_TURNS = 40
 """How often the event loop runs after each slice. Handling a key press takes many turns."""
 
 _PVEPERF_RATE = re.compile(r"FSYNCS/SECOND:\s*(\S+)")
+_PVEPERF_READS = re.compile(r"BUFFERED READS:\s*([0-9]+(?:\.[0-9]+)?) MB")
+_PVEPERF_SEEK = re.compile(r"AVERAGE SEEK TIME:\s*([0-9]+(?:\.[0-9]+)?) ms")
 
 
 class DiskTable(Widget):
@@ -209,17 +211,17 @@ class DiskScreen(Screen[Scenario | None]):
 
     def action_enter_rate(self) -> None:
         field = PromptField("Run pveperf on your node. Paste its output, or enter the FSYNCS/SECOND figure.")
-        self.app.push_screen(PromptDialog("Add your disk", [field], _parse_rate, "add"), self._add_disk)
+        self.app.push_screen(PromptDialog("Add your disk", [field], _parse_disk, "add"), self._add_disk)
 
     def on_paste(self, event: events.Paste) -> None:
         try:
-            self._add_disk(_parse_rate(event.text.strip()))
+            self._add_disk(_parse_disk(event.text.strip()))
         except ValueError as error:
             self.notify(str(error), severity="warning")
 
-    def _add_disk(self, rate: str | None) -> None:
-        if rate is not None:
-            self.comparison.set_custom_disk(rate)
+    def _add_disk(self, disk: tuple[str, str] | None) -> None:
+        if disk is not None:
+            self.comparison.set_custom_disk(*disk)
             self._restart()
             self._start_processes()
 
@@ -247,11 +249,16 @@ class DiskScreen(Screen[Scenario | None]):
     ]
 
 
-def _parse_rate(text: str) -> str:
-    """Return the FSYNCS/SECOND figure in the output of `pveperf`, or the text itself if it is such a figure."""
+def _parse_disk(text: str) -> tuple[str, str]:
+    """Return the fsync rate and the disk type, if any, from the output of `pveperf` or its FSYNCS/SECOND figure."""
     rate, *others = [match[1] for match in _PVEPERF_RATE.finditer(text)] or [text]
     if others:
         raise ValueError("Paste the output of only one run of pveperf.")
-    if find_profile_error(f"{rate} fsyncs/s"):
+    if "," in rate:
+        raise ValueError("The number can't contain a comma. Enter it like 1850 or 33.18.")
+    if not rate[:1].isdigit() or find_profile_error(f"{rate} fsyncs/s"):
         raise ValueError(f"Enter a number from 1 to {MAX_FSYNCS_PER_SECOND}, such as 250.")
-    return rate
+    reads, seek = (
+        float(found[1]) if (found := each.search(text)) else None for each in (_PVEPERF_READS, _PVEPERF_SEEK)
+    )
+    return rate, infer_disk_type(round(float(rate)), reads, seek)
