@@ -291,3 +291,17 @@ async def test_menu_refuses_an_offline_node_before_it_asks_for_a_value() -> None
         assert "Duration" not in user.text
         await user.press("left")
         assert "Start it first" not in user.text
+
+
+@pytest.mark.slow
+async def test_a_comparison_lists_every_action_that_is_in_only_one_branch() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        session.intervene(do.CutPower(node=3))
+        await user.command("undo")
+        await user.press("g", *"+1s", "enter")
+        session.intervene(do.CutPower(node=1))
+        await user.command("branches")
+        await user.press("up", "c")
+        assert "Actions that are in only one branch" in user.text
+        assert user.text.count(" s  you: ") == 2
+        assert " │ offline" in user.text

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 
 import msgspec
@@ -16,7 +17,7 @@ from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guest import GuestSnapshot
 from totemviz.state.node import STARTUP_NS, NodeSnapshot
 from totemviz.totem import effects as totem
-from totemviz.trace.events import Event
+from totemviz.trace.events import Event, Intervened
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
 
@@ -79,6 +80,20 @@ def compare_runs(first: Cursor, second: Cursor, time_ns: int) -> RunComparison:
         first_text, second_text = (_describe_node(state, nodeid) for state in states)
         rows.append(DiffRow(format_nodes(states[0], [nodeid]), first_text, second_text))
     return RunComparison(_find_diverging_events(first.timeline, second.timeline, time_ns), tuple(rows))
+
+
+def list_extra_actions(run: Timeline, other: Timeline, time_ns: int) -> list[Event]:
+    """Return the actions of the user or the scenario up to `time_ns` that are in `run` but not in `other`."""
+    ours, theirs = (
+        [
+            ((event.time_ns, event.body.text), event)
+            for event in timeline[: timeline.position_at(time_ns) + 1]
+            if isinstance(event.body, Intervened)
+        ]
+        for timeline in (run, other)
+    )
+    extra, events = Counter(key for key, _ in ours) - Counter(key for key, _ in theirs), dict(ours)
+    return [events[key] for key in extra.elements()]
 
 
 def _find_diverging_events(first: Timeline, second: Timeline, time_ns: int) -> tuple[Event | None, Event | None] | None:

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from itertools import zip_longest
+from itertools import permutations, zip_longest
 
 from totemviz.analysis.causal_chain import build_causal_chain
-from totemviz.analysis.diff import DiffRow, compare_nodes, compare_runs
+from totemviz.analysis.diff import DiffRow, compare_nodes, compare_runs, list_extra_actions
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.narration.event_text import describe_event, describe_intervention
 from totemviz.session.branches import Branch
 from totemviz.session.jobs import run_world_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.state.node import NodeSnapshot
+from totemviz.trace.events import Event
 from totemviz.tui.drawing.node_glyphs import get_node_letter, replace_node_ids
 from totemviz.tui.drawing.text import fit_text, wrap_text
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
@@ -192,17 +193,26 @@ class BranchController:
         comparison = compare_runs(first.cursor, second.cursor, now_ns)
         names = names or (self._format_name(first), self._format_name(second))
         lines = [*wrap_text(remark, width, len(remark)), ""] if remark else []
-        if comparison.first_difference is None:
+        extras = [
+            list_extra_actions(one.timeline, other.timeline, now_ns) for one, other in permutations((first, second))
+        ]
+        # The first difference must not seem to explain the effects of other actions.
+        if any(action not in (comparison.first_difference or ()) for actions in extras for action in actions):
+            lines.append("Actions that are in only one branch:")
+            for name, actions in zip(names, extras, strict=True):
+                lines += self._format_events(name, actions)
+        elif comparison.first_difference is None:
             lines.append("So far, both branches have the same events.")
         else:
             lines.append("The first event that differs:")
             for name, event in zip(names, comparison.first_difference, strict=True):
-                text = (
-                    f"{event.time_ns / 1e9:.6f} s  {describe_event(event, self.workspace.state)}" if event else "none"
-                )
-                lines += [f"  {name}", f"    {text}"]
+                lines += self._format_events(name, [event] if event else [])
         lines += ["", *format_comparison_table(comparison.rows, *names, width)]
         self.workspace.show_dialog(TextDialog(f"Comparison of two branches at {now_ns / 1e9:.6f} s", lines))
+
+    def _format_events(self, branch_name: str, events: list[Event]) -> list[str]:
+        lines = [f"    {event.time_ns / 1e9:.6f} s  {describe_event(event, self.workspace.state)}" for event in events]
+        return [f"  {branch_name}", *(lines or ["    none"])]
 
 
 def format_comparison_table(rows: tuple[DiffRow, ...], first: str, second: str, width: int) -> list[str]:
@@ -211,15 +221,15 @@ def format_comparison_table(rows: tuple[DiffRow, ...], first: str, second: str, 
     Rows that differ are marked with ≠. Long cells wrap onto the following lines.
     """
     label_width = min(MAX_LABEL_WIDTH, max((len(row.label) for row in rows), default=0))
-    value_width = (width - 2 - label_width - 2) // 2
-    lines = [f"  {fit_text('', label_width)} {fit_text(first, value_width)} {fit_text(second, value_width)}"]
+    value_width = (width - 2 - label_width - 4) // 2
+    lines = [f"  {fit_text('', label_width)} {fit_text(first, value_width)} │ {fit_text(second, value_width)}"]
     for row in rows:
         pairs = ((row.label, label_width), (row.first, value_width), (row.second, value_width))
         wrapped = zip_longest(*(wrap_text(text, size, MAX_CELL_ROWS) for text, size in pairs), fillvalue="")
         for number, texts in enumerate(wrapped):
             mark = "≠" if row.differs and not number else " "
-            cells = (
+            label, left, right = (
                 fit_text(text, size) for text, size in zip(texts, (label_width, value_width, value_width), strict=True)
             )
-            lines.append(f"{mark} {' '.join(cells)}".rstrip())
+            lines.append(f"{mark} {label} {left} │ {right}".rstrip())
     return lines
