@@ -142,3 +142,13 @@ def test_last_node_with_hung_disk_is_reported_as_fenced_once() -> None:
     headline = render_headline(cursor.state, 80 * SECOND)
     assert "can't boot while its disk hangs" in headline
     assert headline.count("fenced") == 1
+
+
+@pytest.mark.slow
+def test_the_end_of_a_delay_does_not_read_like_a_fault() -> None:
+    cursor, headlines = Cursor(simulate_demo("4-backup-night")), []
+    for event in cursor.timeline:
+        if isinstance(event.body, Intervened) and event.body.action == "delay":
+            cursor.move_to(event.id)
+            headlines.append(render_headline(cursor.state))
+    assert ["back to normal" in headline for headline in headlines] == [False, True]

@@ -26,7 +26,7 @@ from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_node, format_sentence
 from totemviz.narration.templates import load_templates, render_template
 from totemviz.state.cluster import ClusterState
-from totemviz.trace.events import Event
+from totemviz.trace.events import NORMAL_DELAY_NS, Event, Intervened
 
 _UNNAMED_NODE = re.compile(r"^(?:nodes? (?=\d)|this node)")
 _TEMPLATES = {
@@ -85,7 +85,11 @@ class EventOccurred(Statement, frozen=True):
 
     def render_sentences(self, state: ClusterState) -> list[str]:
         labels = [format_node(state, nodeid) for nodeid in state.nodes]
-        return [format_sentence(describe_event(self.event, state), labels)]
+        text, body = describe_event(self.event, state), self.event.body
+        fields = body.arguments if isinstance(body, Intervened) else {}
+        if (fields.get("delay"), fields.get("jitter")) == (NORMAL_DELAY_NS, 0):
+            text += " (back to normal)"
+        return [format_sentence(text, labels)]
 
 
 class EventRecalled(Statement, frozen=True):
