@@ -621,3 +621,14 @@ def test_ring_of_a_join_is_resolved_from_its_sequence_number(tmp_path: Path) -> 
     assert gathered
     assert all(body.ring_id.rep for body in gathered)
     assert str(RingId(0, 9)) == "…:9"
+
+
+def test_a_hung_node_discards_no_duplicate_token(tmp_path: Path) -> None:
+    capture = CaptureBuilder(tmp_path / "a")
+    for time_ms in (0, 900):
+        capture.send(time_ms, 3, [1], make_token(3, 10))
+    capture.send(1500, 1, [2], make_token(1, 11))
+    capture.send(1600, 3, [1], make_token(3, 10))
+    capture.send(1700, 2, [1], HoldCancel(2, 0, RING))
+    capture.send(1701, 1, [2, 3], HoldCancel(1, 0, RING))
+    assert len(find_bodies(capture.load(), TokenIgnored)) == 1, "only the one after the hang"

@@ -310,7 +310,10 @@ class NodeObserver:
         if token.ring_id != self._ring:
             self._add_after(event, TokenIgnored(token.ring_id, token.token_seq, "other ring"), event)
         elif seq_lte(token.token_seq, self._token_in):
-            self._add_after(event, TokenIgnored(token.ring_id, token.token_seq, "duplicate"), event)
+            # A node that has sent no token since the original arrived might be hung, and then it reads nothing.
+            since_ns = self.open_visit_since_ns or event.time_ns
+            if event.time_ns - since_ns < TIMER_TOLERANCE_NS or (self._passed and self._passed.time_ns > since_ns):
+                self._add_after(event, TokenIgnored(token.ring_id, token.token_seq, "duplicate"), event)
         else:
             self._token_in, self._facts.last_token_received_ns = token.token_seq, event.time_ns
             if self._state != RECOVERY:
