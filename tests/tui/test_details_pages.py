@@ -246,3 +246,10 @@ def test_status_commands_get_no_answer_from_a_paused_pmxcfs(process: str):
     session = simulate(5, do.PauseProcess(at=at(2), node=1, process=process, duration=at(9)), nodes=1)
     text = str(draw_status_commands(RenderContext(session, session.now_ns), 1))
     assert "doesn't respond" in text and "quorum OK" not in text
+
+
+def test_the_node_page_says_only_that_a_node_in_an_unknown_state_was_removed():
+    session = Session(load_recording([KNET]).timeline)
+    session.cursor.move_to(0)
+    session.cursor.state.nodes[1].state_text = "removed"
+    assert "state removed" in " ".join(read_node_page(session, 1).split())

@@ -575,3 +575,9 @@ def test_a_forecast_gives_no_time_to_act_before_its_fault():
     history = simulate(22, do.CutLinks(at=START, nodes=(2,)), ha=HA)
     assert "within" in show(history).steps[0][-1].detail
     assert "within" not in show(history, at_s=4).steps[0][-1].detail
+
+
+def test_a_lane_tooltip_marks_an_inferred_time():
+    tooltips = [spot.tooltip for spot in draw_timeline(show(read_history(EXPIRY)), 120, 35).canvas.hotspots]
+    assert any("\nsince ≈ 10:01:05" in tooltip for tooltip in tooltips)
+    assert any("\nsince 10:" in tooltip for tooltip in tooltips)

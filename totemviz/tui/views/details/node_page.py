@@ -183,6 +183,8 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     state_name, tone = node_glyphs.draw_state_name(node)
     text = "stopped" if node.state_text in CLEAN_EXIT_REASONS else node.state_text
     reason = f": {GATHER_REASONS.get(text, text)}" if text and node.state != "OPERATIONAL" else ""
+    if reason and not node.state:
+        state_name, reason = GATHER_REASONS.get(text, text), ""
     since = f", for {_format_running_time(max(0, now_ns - node.state_since_ns))}"
     is_inherited = node.state == "OPERATIONAL" and node.is_ring_inherited
     if state.is_from_logs or node.is_inferred or is_inherited or not node.state:  # It might have begun earlier.

@@ -123,7 +123,7 @@ class LanePainter:
             else:
                 self._labels.append(_Label(span, y, state.labels, Tone.FAINT))
             if state.labels and span.since_ns != BEGINNING_NS and surface.data.has_times:
-                since = surface.scene.format_time(span.since_ns - surface.run.origin_ns)
+                since = "≈ " * state.inferred + surface.scene.format_time(span.since_ns - surface.run.origin_ns)
                 region = Region(surface.left + span.start, y, span.end - span.start, 1)
                 surface.canvas.hotspots.append(Hotspot(region, tooltip=f"{row.name}: {state.labels[0]}\nsince {since}"))
 
