@@ -404,7 +404,7 @@ def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterSt
     other = "the HA master's lock" if body.lock_name == "ha_manager_lock" else f"the lock {body.path}"
     lock = f"{format_host(state, owner)}'s HA lock" if owner else other
     if body.age_s == ev.UNKNOWN:
-        return f"{lock} has expired, so {node} can take it"
+        return f"{node} finds that {lock} had already expired"
     expired, event = f"{node} finds that {lock} has expired", state.last_event
     timer = state.nodes[event.node] if event and event.body == body else None
     is_late = owner and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS

@@ -210,12 +210,24 @@ class HaRules(WatchdogRules):
         return self._find_end_of_renewals(self.timeline[failure], renewed_ns) if is_late_reset else failure
 
     def _also_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Iterator[int]:
-        """Find the election of the HA master, if a simulated agent lock had expired long before a master noticed."""
-        if self._is_found_late(event, body) and not self._is_requested_by_owner(event, body):
+        """Find the election of the HA master, if an agent lock had expired long before a master noticed."""
+        if not self._is_simulated:
+            yield from self._find_logged_wait(event, body)[:1]
+        elif self._is_found_late(event, body) and not self._is_requested_by_owner(event, body):
             elected = self._find_latest(ev.HaStateChanged, [_MASTER_KEY], event, body.age_s * SECOND)
             installed = self._find_previous(totem.MembershipInstalled, event.node, event)
             if elected >= 0 and self.timeline[elected].node in self.timeline[installed].body.members:
                 yield elected  # The master of another partition has no effect on this copy of the lock.
+
+    def _find_logged_wait(self, event: Event, body: pmxcfs.LockExpired) -> list[int]:
+        """If a logged HA master missed a node in its first round, list its election and the end of its fence delay."""
+        fence = self._find_latest(ev.HaStateChanged, [(body.agent_host, "fence")], event, HA_DELAY_NS)
+        if fence < 0:
+            return []
+        keys = [(name, "master") for name, nodeid in self._node_ids.items() if nodeid == event.node]
+        window_ns = (FENCE_DELAY_S + 2 * ROUND_S) * SECOND
+        elected = self._find_latest(ev.HaStateChanged, keys, self.timeline[fence], window_ns)
+        return [elected, fence] if elected > event.cause else []
 
     def _is_found_late(self, event: Event, body: pmxcfs.LockExpired) -> bool:
         """Return whether a simulated agent lock expired long ago, and no clock was set in the meantime."""
@@ -232,6 +244,8 @@ class HaRules(WatchdogRules):
 
         That is the boot of the lock's own node, or else the end of the master's fence delay or stall.
         """
+        if not self._is_simulated:
+            return self._find_logged_wait(event, body)[1:]
         if not self._is_found_late(event, body):
             return []
         name = body.agent_host
