@@ -499,7 +499,11 @@ class _Network:
         is_shared = (
             peer in self._witnesses
             or state.is_simulated
-            or (not state.is_from_logs and are_all_links_down(state, nodeid, peer))
+            # If neither node has another failed link, the fault can be at either end.
+            or (
+                (not state.is_from_logs or len(faults[peer]) == len(peers) == 1)
+                and are_all_links_down(state, nodeid, peer)
+            )
             for peer in peers
             if not self._is_to_blame(faults, peer)
         )

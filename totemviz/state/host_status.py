@@ -36,10 +36,11 @@ def is_lock_renewal_failing(node: NodeSnapshot) -> bool:
     return node.ha_lock == "lost" and node.lrm_state in ("active", "maintenance")
 
 
-def are_renewals_in_doubt(node: NodeSnapshot, threat: FenceCause | None) -> bool:
+def are_renewals_in_doubt(node: NodeSnapshot, threat: FenceCause | None, now_ns: int) -> bool:
     """Return whether a node might have stopped renewing its HA lock without logging that."""
     lacks_pmxcfs = node.dcdb_mode in ("ERROR", "LEFT") or bool(node.pmxcfs_exit)
-    return threat is not None or node.state in ("SILENT", "DOWN") or lacks_pmxcfs
+    is_cut_off = node.get_silence(now_ns) == "cut off" and not (node.state == "OPERATIONAL" and node.quorate)
+    return threat is not None or node.state in ("SILENT", "DOWN") or lacks_pmxcfs or is_cut_off
 
 
 def is_lock_overdue(node: NodeSnapshot, threat: FenceCause | None, now_ns: int) -> bool:

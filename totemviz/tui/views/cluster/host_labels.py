@@ -429,7 +429,7 @@ class HostLabels:
         if (
             self._node.ha_lock == "held"
             and self._state.is_from_logs
-            and (is_countdown_implied or are_renewals_in_doubt(self._node, self._threat))
+            and (is_countdown_implied or are_renewals_in_doubt(self._node, self._threat, self._now_ns))
         ):
             return create_label("lock_logged", Tone.TEXT, "might not be renewed", "at risk")
         if self._node.ha_lock != "held" or self._node.ha_lock_renewed_ns < 0:
