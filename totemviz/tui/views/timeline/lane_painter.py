@@ -13,7 +13,7 @@ from rich.cells import cell_len
 from textual.geometry import Region
 
 from totemviz.analysis.history.state_lanes import BEGINNING_NS, LaneSeverity, LaneState, SpecialLaneState
-from totemviz.state.facts import Component, FactKey
+from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.watchdog import URGENT_NS
 from totemviz.tui.drawing.canvas import Hotspot
 from totemviz.tui.drawing.palette import Blend, Paint, Tone
@@ -115,7 +115,7 @@ class LanePainter:
                 if fill_above and state.mark is SpecialLaneState.HOST_OFFLINE:
                     self._fill(y - 1, span, Tone.DIM, 0.16)
             elif state.is_line:
-                self._draw_line(y, row, span)
+                self._draw_line(y, row, span, before)
             elif before is not None and before.state.is_problem and self._is_unrecorded(span):
                 self._labels.append(_Label(span, y, _UNKNOWN_LABELS, Tone.DIM))
             elif self._is_unrecorded(span) and row.spans[1:]:  # A blank would look like a state of its own.
@@ -130,10 +130,13 @@ class LanePainter:
     def _is_unrecorded(self, span: LaneSegment) -> bool:
         return span.state.severity is LaneSeverity.UNKNOWN and not self._surface.data.is_simulation
 
-    def _draw_line(self, y: int, row: LaneRow, span: LaneSegment) -> None:
+    def _draw_line(self, y: int, row: LaneRow, span: LaneSegment, before: LaneSegment | None) -> None:
         surface, character = self._surface, "─" if span.state.severity is LaneSeverity.HEALTHY else "╌"
         for start, end in surface.split_at_cursor(span.start, span.end):
             surface.put(start, y, character * (end - start), surface.shade(Tone.SUCCESS, 0.4, start))
+        if before and before.state.fact and before.state.fact.status is Status.OTHER_LINKS_UP:
+            # Without a boundary, the exception would seem to last as long as the line.
+            surface.put(span.start, y, "▏", surface.shade(Tone.SUCCESS, 0.8, span.start))
         is_group_of_guests = span.state.mark is SpecialLaneState.RUNNING and len(row.keys) > 1
         labels = ("running",) if is_group_of_guests else _list_labels(span.state)
         is_connecting = span.state.mark is SpecialLaneState.CONNECTING
