@@ -67,6 +67,7 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
     "N lost their corosync link to each other, and the membership then split": ("has a failed link", 0, DETECTION_S),
     "N split off from the other nodes": (_LOSES_PEERS, 0, 2 * DETECTION_S),
     "corosync reported that N had left and rejoined": ("is removed", 0, 0),
+    "N (each )?lost contact with the other nodes, and the membership then split": ("loses peers", 0, 2 * DETECTION_S),
     "N (all )?lost contact with (N|each other|the other nodes)": ("loses peers", 0, 2 * DETECTION_S),
     "N (briefly )?lost quorum": (f"quorum no_quorum, quorate: False, {DEAD}, {STOPPED}", 0, 0),
     "N left the membership, and the log doesn't show whether .*": ("is removed, leaves", 0, 2 * DETECTION_S),

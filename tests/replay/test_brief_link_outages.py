@@ -162,6 +162,10 @@ SUMMARIES = {
         fail_at_random(90) + cut(102) + time_out(104) + form(108, "1 2", "left: 3", "3")
     ),
     r"node 3 rejoined\. In addition, at 10:02:10, several corosync links": remove(90) + fail_at_random(130),
+    r"^At 10:01:30, several .* loss\. In addition, at about 10:02:05": fail_at_random(90) + time_out(129) + resume(130),
+    r"^At about 10:01:30, pve1 lost contact with the other nodes, and the membership then split": (
+        cut(90, 96, "23") + time_out(92) + form(98, "1 2", "left: 3", "3") + form(99, change="joined: 3")
+    ),
     r"link 0 on pve1 went down repeatedly": cut(90, 93, "23") + cut(98, 101, "23") + cut(106, 109, "23"),
 }
 
@@ -348,3 +352,9 @@ def test_unchanged_membership_is_caused_by_its_own_token_timeout() -> None:
     *_, formed = (event for event in timeline if isinstance(event.body, MembershipInstalled))
     cause = timeline[CausalGraph(timeline).find_causes(formed)[0].event_id]
     assert formed.time_ns - cause.time_ns == 3 * SECOND
+
+
+def test_link_that_only_one_node_reports_is_down_at_both_ends() -> None:
+    lanes = read_history(*write(interrupt(90))).data.lanes
+    for node in (1, 3):
+        assert any(state.is_problem for state in lanes[FactKey(node, Component.NETWORK)].states)

@@ -431,6 +431,21 @@ def test_lock_is_in_doubt_after_pmxcfs_has_failed() -> None:
     assert "might not be renewed" in draw_cluster(run.open_logs(run.nodes).timeline, 84, 200)
 
 
+def test_lock_of_an_isolated_master_is_in_doubt_and_its_takeover_waits_for_a_new_master() -> None:
+    history = read_run(3, 210, "partition nodes=1 at=20s")
+    takeover = next(step for step in history.steps if step.kind == "lock_expired")
+    text = " ".join(explain_event(history.timeline, takeover.event_id))
+    assert re.search(r"becomes .*master.*fencing.*had already expired", text), text
+    assert all("might not be renewed" in draw_cluster(history.timeline, at_s, 200) for at_s in (21, 25))
+
+
+def test_stop_precedes_the_loss_of_quorum_that_it_causes() -> None:
+    run = export(3, 130, "partition nodes=1,3 at=20.9s", "stop_services node=1 at=45.9s", "heal at=60.9s")
+    logs = run.open_logs(run.nodes)
+    assert "stopped cleanly. pve3 lost quorum" in summarize_incident(logs.diagnosis)
+    assert re.search(r"except to pve1 ─+│─", draw_lanes(logs.timeline))
+
+
 def test_node_without_a_log_is_reachable_after_it_rejoins() -> None:
     history = read_run(3, 10, "partition nodes=1 at=20s", "heal at=35s", only=3)
     assert history.data.lanes[FactKey(1, Component.NETWORK)].states[-1].labels[0] == "reachable from pve3"
@@ -792,7 +807,7 @@ def test_lost_lock_outlasts_the_removal_of_a_node_without_corosync() -> None:
 
 def test_lock_is_in_doubt_as_soon_as_corosync_exits() -> None:
     history = replay_faults(3, 15, "kill node=3 process=corosync at=20s")
-    assert are_renewals_in_doubt(fold(history.timeline).nodes[3], None)
+    assert are_renewals_in_doubt(fold(history.timeline).nodes[3], None, history.timeline[-1].time_ns)
 
 
 @pytest.mark.parametrize(("log", "text"), [(3, "pmxcfs isn't running on pve3"), (1, "has left its CPG group")])

@@ -95,8 +95,7 @@ def summarize_incident(diagnosis: Diagnosis) -> str:
     stops = [] if chain is None else _find_later_stops(diagnosis, chain)
     ring = _find_final_recovery(diagnosis, chain, stops)
     if chain is not None:
-        happened = _describe_incident(diagnosis, chain, stops, ring, reported)
-        separate = _describe_separate_failure(diagnosis, chain, ring, reported)
+        happened, separate = _describe_failures(diagnosis, chain, stops, ring, reported)
     elif diagnosis.history.logs.file_stats or any(not finding.is_current for finding in diagnosis.events):
         happened = _describe_minor_events(diagnosis)
     sentences = [
@@ -118,7 +117,13 @@ def summarize_incident(diagnosis: Diagnosis) -> str:
 
 
 def _describe_incident(
-    diagnosis: Diagnosis, chain: IncidentChain, stops: Sequence[Finding], final: RingChange | None, reported: _Reported
+    diagnosis: Diagnosis,
+    chain: IncidentChain,
+    stops: Sequence[Finding],
+    final: RingChange | None,
+    reported: _Reported,
+    *,
+    opening: str = "",
 ) -> str:
     """Describe the failures, stops, and recoveries in time order. The `final` recovery has a sentence of its own."""
     history, recurrences = diagnosis.history, _find_recurrences(diagnosis, chain)
@@ -140,6 +145,7 @@ def _describe_incident(
     # Sort a stop before failures in the same second, because the stop probably caused them.
     early = [stop for stop in stops if stop.began_ns <= last_ns]
     start = int(not early or steps[0][0].type.is_fault)  # A fault can be logged after its effects.
+    early += [each for each in chain.cause if each.kind == "node_left_in_order"]
     steps[start:] = sorted(
         steps[start:], key=lambda step: min(each.began_ns - (each in early) * SECOND for each in step)
     )
@@ -147,7 +153,7 @@ def _describe_incident(
     later = [step for step in steps[1:] if min(finding.began_ns for finding in step) > last_ns]
     prelude = sorted(filter(None, [*prelude, before]), key=lambda step: step[0].began_ns)
     main = [step for step in (*prelude, *steps) if step and step not in later]
-    sentences = [_describe_in_sequence(diagnosis, main)]
+    sentences = [_describe_in_sequence(diagnosis, main, opening)]
     reported += [*main, *(recurrences[-1:] if is_series else ()), *later]
     if is_series:
         sentences.append(_describe_in_sequence(diagnosis, recurrences[-1:]))
@@ -162,16 +168,25 @@ def _describe_incident(
     return " ".join(filter(None, [*sentences, _describe_in_sequence(diagnosis, later)]))
 
 
-def _describe_separate_failure(
-    diagnosis: Diagnosis, chain: IncidentChain, final: RingChange | None, reported: _Reported
-) -> str:
-    """Describe the worst failure or fault that isn't part of the incident, and the recovery from it, or return ""."""
+def _describe_failures(
+    diagnosis: Diagnosis, chain: IncidentChain, stops: Sequence[Finding], final: RingChange | None, reported: _Reported
+) -> tuple[str, str]:
+    """Return the text about the incident, and the text about the worst failure or fault that isn't part of it.
+
+    A separate fault shortly before the incident opens the first text instead.
+    """
+    incident = _describe_incident(diagnosis, chain, stops, final, reported)
     described = [finding for step in reported for finding in step]
     if (worst := find_separate_failure(diagnosis, chain, described)) is None:
-        return ""
+        return incident, ""
     steps = [[worst], *find_recoveries(diagnosis, [[worst]], final, described)]
     reported += steps
-    return _describe_in_sequence(diagnosis, steps, "In addition, " if worst.type.is_fault else "Separately, ")
+    opening = "In addition, " if worst.type.is_fault else "Separately, "
+    is_first = all(NO_TIME < steps[-1][0].time_ns < each.began_ns for each in described)
+    if is_first and is_same_incident(worst, chain.first):
+        incident = _describe_incident(diagnosis, chain, stops, final, [], opening=opening)
+        return f"{_describe_in_sequence(diagnosis, steps)} {incident}", ""
+    return incident, _describe_in_sequence(diagnosis, steps, opening)
 
 
 def _find_earlier_failures(diagnosis: Diagnosis, first: Finding, described: Sequence[Finding]) -> list[Finding]:

@@ -16,6 +16,7 @@ from totemviz.diagnosis.incident.time_windows import (
     SAME_MOMENT_S,
     SETTLING_S,
     get_failure_detection_s,
+    get_link_spread_s,
     get_membership_change_s,
     get_partition_window_s,
     get_timeouts_ms,
@@ -266,6 +267,19 @@ def _list_lost_peers(history: LogHistory, host: HostLog, ring: RingChange, *, la
     for entry in lines.find_within(since_ns, 0, (ring.time_ns - since_ns) / SECOND):
         (peers.discard if entry.template in catalog.LINK_UP else peers.add)(entry.values[0])
     return peers & (((ring.members or frozenset()) - ring.joined) | ring.gone)
+
+
+def find_total_outage(history: LogHistory, ring: RingChange) -> list[LogEntry]:
+    """Return the link failures before a change if every log shows the loss of all peers at once, or else []."""
+    downs: list[LogEntry] = []
+    for host in history.hosts:
+        before_s = (ring.time_ns - _find_start_of_change_ns(history, host, ring)) / SECOND
+        lines = host.select(*catalog.NO_ACTIVE_LINKS).find_within(ring.time_ns, before_s, 0)
+        if len({line.values[0] for line in lines}) < max(2, len(history.ids) - 1):
+            return []
+        downs += lines
+    downs.sort(key=lambda line: line.time_ns)
+    return downs if downs[-1].time_ns - downs[0].time_ns <= get_link_spread_s(history) * SECOND else []
 
 
 def has_working_links(history: LogHistory, host: HostLog, ring: RingChange, gone: frozenset[str]) -> bool:

@@ -19,6 +19,7 @@ from totemviz.diagnosis.incident.rules.membership.departures import (
     did_node_keep_running,
     estimate_detection_delay_ms,
     find_only_failed_link,
+    find_total_outage,
     find_unclean_leavers,
     has_working_links,
     is_in_minority,
@@ -76,12 +77,15 @@ def detect_partition(history: LogHistory) -> Iterator[Finding]:
 def _make_link_finding(
     history: LogHistory, host: HostLog, ring: RingChange, gone: frozenset[str], alive: frozenset[str]
 ) -> Finding:
-    """Create the finding for a split that followed the failure of only some links. It blames no node."""
+    """Create the finding for a split that doesn't match the links that failed. It blames no node."""
     values: dict[str, FindingValue | None] = {"observer": [host.name], "others": gone}
     since_ms = estimate_detection_delay_ms(history, host, ring, gone)
     if downs := find_only_failed_link(history, host, ring):
         values["ends"] = sorted(down.node for down in downs)
         since_ms = max(since_ms, *((ring.time_ns - down.time_ns) / MS for down in downs))
+    elif downs := find_total_outage(history, ring):
+        values["disconnected"] = sorted({down.node for down in downs})
+        since_ms = max(since_ms, (ring.time_ns - downs[0].time_ns) / MS)
     else:
         since_ns = ring.time_ns - get_membership_change_s(history) * SECOND
         has_restart = any(log.has_restarted_between(since_ns, ring.time_ns) for log in history.hosts)
