@@ -59,7 +59,9 @@ def test_fencing_is_not_blamed_on_a_loss_of_quorum_that_was_over() -> None:
     run = simulate(3, 80, "partition nodes=3 at=10s", "heal at=28s", "kill node=3 process=pmxcfs at=50s", ha=True)
     summary = summarize(run)
     assert re.search(r"regained quorum. At \S+ pmxcfs wasn't running on pve3. At \S+ pve3 was fenced", summary)
-    assert re.match(r"At \S+ pve3 lost quorum. At \S+ pve3 regained quorum", summary)
+    assert re.match(
+        r"At about \S+ pve3 was isolated [^.]+. At \S+ pve3 lost quorum. At \S+ pve3 regained quorum", summary
+    )
     assert "pve3 HA lock regained" in list_cards(run.open_logs(run.nodes))
 
 

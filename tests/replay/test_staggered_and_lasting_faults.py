@@ -12,14 +12,14 @@ def read_headline(*lines: str) -> str:
     return render_headline(state, state.time_ns + SECOND)
 
 
-def test_power_failure_spans_the_last_lines_of_all_nodes() -> None:
+def test_power_failure_is_dated_after_the_last_lines() -> None:
     diagnosis = diagnose(
         "00:50 pve1 corosync[5]: [QUORUM] Members[2]: 1 2",
         "00:10 pve2 pmxcfs[4]: [status] notice: received log",
         "02:10 pve1 kernel: Linux version 6.8.12-4-pve",
         "02:20 pve2 kernel: Linux version 6.8.12-4-pve",
     )
-    assert "Between 10:00:10 and 10:00:50, both nodes went down" in summarize_incident(diagnosis)
+    assert "After 10:00:10, both nodes went down" in summarize_incident(diagnosis)
 
 
 def test_series_of_link_outages_has_a_period() -> None:

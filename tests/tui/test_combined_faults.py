@@ -579,7 +579,7 @@ def test_a_timeout_after_a_freeze_is_not_dated_by_that_of_another_node() -> None
     faults = "loss nodes=5 percent=55 at=10s", "pause node=2 process=host duration=25s at=24s"
     session = simulate(50, *faults, nodes=5, seed=31)
     steps = (step for step in index_world(session.world).steps if step.kind == "token_timeout")
-    assert [step.detail for step in steps if 24 * SECOND < step.time_ns < 49 * SECOND] == [""]
+    assert [step.detail for step in steps if 24 * SECOND < step.time_ns < 49 * SECOND] == ["on C"]
 
 
 def test_a_move_after_a_failed_start_is_not_blamed_on_the_earlier_migration() -> None:

@@ -189,7 +189,7 @@ def test_a_daemon_that_blocks_again_immediately_is_not_shown_as_running() -> Non
     session.advance(20 * SECOND)
     assert re.search(r"pmxcfs \S* +blocked", read_cluster(session))
     assert "now: running" not in read_timeline(session)
-    assert re.search("resumes +blocked *\n", read_timeline(session))
+    assert re.search("resumes +4 ▶ +blocked *\n", read_timeline(session))
 
 
 def test_ownership_is_at_risk_while_two_partitions_have_quorum() -> None:

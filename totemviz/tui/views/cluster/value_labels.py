@@ -85,9 +85,8 @@ class ValueLabels:
                 solid=is_new and not notice,
                 value=value,
             ),
-            signature
-            if writer and not self._has_failed_to_write(writer)
-            else NO_LABEL,  # An imported file has no writer.
+            # An imported file has no writer.
+            signature if writer and not self._has_failed_to_write(writer) else NO_LABEL,
             notice,
         )
 
