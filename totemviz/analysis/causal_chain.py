@@ -67,7 +67,7 @@ _REBOOT_STAGES = {
     "booted": "{nodes} boot{s}",
     "rejoined": "{nodes} rejoin{s} the cluster",
 }
-"""The kinds of cards that the text mentions even if its chain takes another path."""
+"""The wording for each kind of reboot card. The text mentions these cards even if they aren't in the causal chain."""
 
 
 class ChainStep(msgspec.Struct, frozen=True):
@@ -256,7 +256,7 @@ def narrate_chain(
             # A simultaneous action is shown as an aside, because it would otherwise seem to cause the next step.
             elif event_id in cause_ids and not (event_id in remarks and action.time_ns == before.time_ns):
                 yield action, _describe_other_cause(action, cursor, state, roles.get(event_id, ""))
-            else:  # The outcome depends on it, but the next step might not.
+            else:  # The outcome depends on this action, but the next step might not.
                 yield action, f"(meanwhile, {describe_event(action, state)}; {remarks[event_id]})"
         yield from ((None, f"({note})") for note in _describe_survival(step.event, chain.preconditions, state))
         if step.collapsed:
@@ -284,7 +284,7 @@ def _describe_start_of_chain(chain: CausalChain, cause_ids: Collection[int]) -> 
 
 
 def _mention_actions(actions: list[ev.Event], state: ClusterState) -> dict[int, str]:
-    """Describe the actions between two steps by event ID, or only count them if there are too many."""
+    """Map event IDs to descriptions of the actions between two steps. If there are too many, give only a count."""
     if len(actions) > MAX_LISTED_ACTIONS:
         return {actions[0].id: f"there were {len(actions)} other actions"}
     return {action.id: describe_event(action, state) for action in actions}
@@ -297,7 +297,7 @@ def _collect_other_causes(chain: CausalChain, cause_ids: Collection[int]) -> set
 
 
 def describe_omitted_cards(chain: CausalChain, history: History, state: ClusterState) -> dict[int, str]:
-    """Describe the stages of a simulated reboot that the cards show but a chain lacks, by event ID."""
+    """Map event IDs to descriptions of the simulated reboot stages that have a card but aren't in the chain."""
     events = *(step.event for step in chain.steps), *chain.other_actions, *chain.preconditions
     narrated = {history.data.chain.by_event.get(event.id) for event in events}
     return {

@@ -72,7 +72,7 @@ _RECORDED_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
     ),
     "quorum": lambda node: _NODE_VALUE_FORMATTERS["quorum"](node) if node.is_quorum_known else UNKNOWN_VALUE,
 }
-"""The same for the values that a recording can show. In a recording, a missing value doesn't indicate a failure."""
+"""Functions that format the values that a recording can show. A missing value doesn't indicate a failure."""
 
 
 def format_node_values(state: ClusterState, nodeid: int) -> dict[str, str]:

@@ -220,7 +220,10 @@ class HaRules(WatchdogRules):
                 yield elected  # The master of another partition has no effect on this copy of the lock.
 
     def _find_logged_wait(self, event: Event, body: pmxcfs.LockExpired) -> list[int]:
-        """If a logged HA master missed a node in its first round, list its election and the end of its fence delay."""
+        """Return the IDs of a logged HA master's election and its decision to fence the lock's owner, or [].
+
+        They count only if the fence delay began at about the time of the election.
+        """
         fence = self._find_latest(ev.HaStateChanged, [(body.agent_host, "fence")], event, HA_DELAY_NS)
         if fence < 0:
             return []

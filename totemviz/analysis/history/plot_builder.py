@@ -342,7 +342,7 @@ class PlotBuilder:
             self._uncaptured_waits_ns[event.node] = since_ns
 
     def _is_being_reset(self, event: ev.Event) -> bool:
-        """Return whether the reset of a simulated node is due, as at the end of a freeze, so an event has no effect."""
+        """Return whether the watchdog reset of a simulated node is already due, for example when a freeze ends."""
         watchdog = self._data.facts.state.nodes[event.node].watchdog if self._data.is_simulation else None
         return watchdog is not None and watchdog.state == "expired" and 0 <= watchdog.reset_ns <= event.time_ns
 
@@ -387,7 +387,10 @@ class PlotBuilder:
                 cause.detail = f"for {data.format_nodes(self._nodes_in_split[cause])}"
 
     def _on_node_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:
-        """Reword a timeout whose card follows a shared card for several resets, but that preceded its nodes' resets."""
+        """Add "before its reset" to a token timeout's card if the order of the cards suggests the opposite.
+
+        That happens if several resets share one card, which has the time of the first reset.
+        """
         fenced = self._data.chain.by_event.get(event.id)
         for step, nodes in self._nodes_in_split.items():
             is_named = step.kind == "token_timeout" and step.detail and event.node in nodes

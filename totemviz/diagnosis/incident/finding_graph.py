@@ -225,7 +225,7 @@ class FindingGraph:
         if not any(sign.finding.kind == "pmxcfs_missing" for sign in lasting):
             # Quorum might have returned too briefly for an update.
             lasting += [sign for sign in ended if sign.finding.kind == "quorum_lost"]
-        else:  # A missing pmxcfs is enough, so a fault that appears only after the reset isn't needed.
+        else:  # The pmxcfs outage explains the reset, so ignore faults that began after the reset.
             lasting = [sign for sign in lasting if sign.finding.began_ns <= warned_ns + WARNING_TO_RESET_NS]
         return self._select_timely(lasting, update_ns) or [_Sign(each.time_ns, each) for each in own]
 

@@ -173,7 +173,7 @@ def _describe_failures(
 ) -> tuple[str, str]:
     """Return the text about the incident, and the text about the worst failure or fault that isn't part of it.
 
-    A separate fault shortly before the incident opens the first text instead.
+    If a separate fault occurred shortly before the incident, the first text begins with it, and the second is empty.
     """
     incident = _describe_incident(diagnosis, chain, stops, final, reported)
     described = [finding for step in reported for finding in step]
@@ -387,7 +387,7 @@ def _find_last_onset(history: LogHistory, findings: Sequence[Finding]) -> Findin
     For a lasting problem, a disk fault, or repeated exits, the result is a copy with only the last line of evidence.
     """
     if findings[0].kind == "power_lost" and not findings[0].case:
-        return findings[0]  # The nodes went down after their last lines, not between them.
+        return findings[0]  # The nodes lost power only after the last lines in their logs.
     is_repeated = findings[0].kind == "corosync_gave_up" and "times" in findings[0].values
     if is_repeated or findings[0].kind in (*_LASTING_KINDS, "disk_fault"):
         lines = (line for each in findings for line in each.evidence if line.process == each.evidence[0].process)

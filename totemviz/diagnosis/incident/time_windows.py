@@ -75,7 +75,7 @@ def get_failure_detection_s(history: LogHistory) -> float:
 
 
 def get_link_spread_s(history: LogHistory) -> float:
-    """Return how far apart knet can notice the links that one fault took down. Each link has its own ping timer."""
+    """Return the maximum time between knet's reports of links that failed together. Each has its own ping timer."""
     return get_failure_detection_s(history) / 3
 
 

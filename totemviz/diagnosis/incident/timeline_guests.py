@@ -129,7 +129,7 @@ def _add_undated_recoveries(episodes: EpisodeBuilder) -> None:
 
 
 def _find_takeover(episodes: EpisodeBuilder, node: str, since_ns: int, effect: DraftEvent) -> DraftEvent | None:
-    """Return the last takeover of a node's HA lock between a time and its effect, or None."""
+    """Return the last takeover of a node's HA lock between `since_ns` and the event `effect`, or None."""
     path = f"priv/lock/ha_agent_{node}_lock"
     takeovers = reversed(select_draft_events_between(episodes.by_kind["node_fenced"], since_ns, effect.time_ns))
     return next((each for each in takeovers if isinstance(each.body, LockExpired) and each.body.path == path), None)

@@ -310,7 +310,7 @@ class NodeObserver:
         if token.ring_id != self._ring:
             self._add_after(event, TokenIgnored(token.ring_id, token.token_seq, "other ring"), event)
         elif seq_lte(token.token_seq, self._token_in):
-            # A node that has sent no token since the original arrived might be hung, and then it reads nothing.
+            # A node that hasn't passed on the original token might be hung, so it might not read the duplicate.
             since_ns = self.open_visit_since_ns or event.time_ns
             if event.time_ns - since_ns < TIMER_TOLERANCE_NS or (self._passed and self._passed.time_ns > since_ns):
                 self._add_after(event, TokenIgnored(token.ring_id, token.token_seq, "duplicate"), event)

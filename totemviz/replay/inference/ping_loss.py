@@ -1,6 +1,6 @@
 """Measurement of packet loss from the knet pings that a capturing node sends.
 
-An outage takes consecutive pings unless it is very brief. Random loss takes single pings, and lets single ones through.
+Unless an outage is very brief, it drops several pings in a row. With random loss, lost and answered pings are mixed.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from totemviz.units import SECOND
 _MAX_LOST_IN_A_ROW = 10
 """A longer series is an outage. Even with 40% loss in each direction, only 1% of the series are longer."""
 _MAX_CHANCE = 0.005
-"""A node is blamed only if evenly spread loss is less likely than this to spare all other links."""
+"""A node is blamed only if the probability that only its links lost pings by chance is below this value."""
 
 
 class _Link(NamedTuple):
@@ -79,14 +79,14 @@ class PingLossMeter:
                     yield period
 
     def _might_be_flapping(self, period: LossyPeriod) -> bool:
-        """Return whether brief outages of one node, or of the same links each time, would have taken the same pings."""
+        """Return whether brief outages of one node, or of the same links each time, could explain the lost pings."""
         bursts = [*split_at_gaps(period.pings, self._token_ns * 5 // 8)]  # This is 2.5 ping intervals.
         links = {frozenset(frozenset(ping.link[:2]) for ping in burst) for burst in bursts}
         are_brief = all(burst[-1].time_ns - burst[0].time_ns < self._token_ns * 0.45 for burst in bursts)
         return are_brief and (len(links) == 1 or period.suspect != UNKNOWN)
 
     def _is_random(self, series: Sequence[Sequence[LostPing]]) -> bool:
-        """Return whether single pings were lost or got through at times that one brief event can't cover."""
+        """Return whether isolated losses or isolated replies span too much time to be due to one brief outage."""
         times_ns = [each[0].time_ns for each in series if len(each) == 1]
         for earlier, later in pairwise(series):
             if (later[0].link, later[0].serial) == (earlier[-1].link, earlier[-1].serial + 2):
@@ -103,7 +103,7 @@ def _split_into_series(pings: Sequence[LostPing]) -> list[list[LostPing]]:
 
 
 def _find_suspect(pings: Sequence[LostPing], links: Collection[_Link]) -> int:
-    """Return the only node that the lost pings have in common, if the other `links` weren't spared by chance."""
+    """Return the one node that all lost pings have in common, or `UNKNOWN` if that might be a coincidence."""
     links = {*links, *(ping.link for ping in pings)}
     common = set.intersection(*({ping.link.source, ping.link.target} for ping in pings))
     shares = {node: sum(node in (link.source, link.target) for link in links) / len(links) for node in common}

@@ -302,7 +302,7 @@ class QuorumObserver:
         is_brief = self._is_brief(node, ring_id, time_ns)
         if following is None or self._facts.get_previous_rings(following.ring_id).get(node) != ring_id:
             if counted is None and following and not following.flags and membership.members == (node,):
-                counted = False  # It later lacks quorum with at least as many votes, so `two_node` isn't set.
+                counted = False  # The node later lacks quorum with no fewer votes, so `two_node` isn't set.
             return None if is_brief and not counted else counted
         was_quorate = self._was_quorate(following)
         if counted is False and is_brief and (was_quorate or self._qdevice_votes):

@@ -272,7 +272,7 @@ class TokenDelayDetector:
                     continue
                 if not period.includes(time_ns, self._token_ns // 2):
                     if body.silence_kind == "kept" and period.includes(time_ns, 4 * self._token_ns):
-                        # Light loss can miss many pings in a row, so the period might be longer.
+                        # With light loss, many pings in a row can get through, so the period might be longer.
                         found[index] = CaptureAnomaly(time_ns, until_ns, replace(body, silence_kind="one of them"))
                     continue
                 is_brief = body.silence_kind in ("silent", "cut off") and 0 < body.lasted_ns < 1.5 * self._token_ns

@@ -68,8 +68,8 @@ class MergedLogs(msgspec.Struct):
         absent_at_start: The IDs or addresses of the nodes that were outside the membership when a capture began.
         captured_ids: The IDs of the nodes in a capture that accompanies the logs.
         has_captured_reload: Whether a capture shows a reload of corosync.conf, which might have changed the timeouts.
-        rewinds: The lines in which chrony set a clock back, and before which the times were moved back to match.
-        unlogged_rewinds: For each other backward step, the last line before it and its minimum size.
+        rewinds: The lines in which chrony set a clock back. Earlier timestamps have been moved back to match.
+        unlogged_rewinds: For each unlogged backward clock step, the preceding line and the step's minimum size in ns.
     """
 
     entries: list[LogEntry]
@@ -197,7 +197,7 @@ def _fill_node_names(entries: list[LogEntry], file_stats: list[ParseStats]) -> N
 
 
 def _assign_boot_markers(entries: list[LogEntry]) -> None:
-    """Give each boot marker without a node that of the nearest entry in its file, or of the earlier one in a tie."""
+    """If a boot marker has no node, use the node of the nearest entry in its file. In a tie, use the earlier entry."""
     for index, marker in enumerate(entries):
         if marker.template == BOOT_MARKER and not marker.node:
             nearby = (each for each in entries[max(0, index - 1) : index + 2] if each.node and each.file == marker.file)
@@ -234,7 +234,10 @@ def read_clock_step_ns(entry: LogEntry) -> int:
 
 
 def _undo_backward_steps(entries: list[LogEntry]) -> list[LogEntry]:
-    """Move back the lines of a boot that would be sorted after a backward clock step, and return those steps."""
+    """Keep lines in order across backward clock steps, and return the lines that report the corrected steps.
+
+    The earlier timestamps of the same boot are moved back by the size of the step.
+    """
     earlier: dict[_ClockSource, list[LogEntry]] = defaultdict(list)
     steps = []
     for entry in entries:
@@ -250,7 +253,7 @@ def _undo_backward_steps(entries: list[LogEntry]) -> list[LogEntry]:
 
 
 def _undo_unlogged_step(entries: list[LogEntry]) -> list[tuple[LogEntry, int]]:
-    """Move forward the lines after a backward clock step, and return the line before it and its minimum size, or [].
+    """Move the timestamps after an unlogged backward clock step forward. Return [(line before, minimum step)] or [].
 
     Lines can be pasted in any order, so the only proof is a higher ring ID with an earlier time from the same process.
     """

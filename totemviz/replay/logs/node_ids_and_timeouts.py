@@ -96,7 +96,7 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
 
 
 def _list_healthy_members(history: LogHistory, unnamed: list[str]) -> list[str]:
-    """Return the hosts that took part in a membership, and that can only be listed members that never failed."""
+    """Return the hosts that took part in a membership and whose possible IDs all belong to nodes that never failed."""
     listed = {node for host in history.hosts for ring in host.rings for node in ring.members or ()}
     healthy = listed - _find_failed_ids(history)
     signs = (*catalog.TOKEN_LATE, *catalog.TOKEN_LOST, *catalog.LINK_DOWN, *catalog.PMXCFS_MEMBERS)

@@ -57,7 +57,7 @@ def _had_lost_quorum(host: HostLog, end: UncleanReboot, within_s: float) -> bool
 
 
 def _was_without_membership(host: HostLog, end: UncleanReboot) -> bool:
-    """Return whether the log breaks off shortly after a token timeout that no new membership follows."""
+    """Return whether the log stops shortly after a token timeout, before a new membership forms."""
     timeouts = host.select(*catalog.TOKEN_LOST, *catalog.TOKEN_LOST_BEFORE_31)
     ring = host.rings.find_last_before(end.last.time_ns + 1)
     recent = timeouts.find_within(end.last.time_ns, HA_LOCK_S, 0)

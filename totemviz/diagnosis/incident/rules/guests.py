@@ -366,7 +366,10 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
 
 
 def _begins_with_reset(history: LogHistory, outage: GuestOutage) -> bool:
-    """Return whether an outage is dated by a watchdog reset. HA doesn't notice a crash during the countdown."""
+    """Return whether an outage is measured from a watchdog reset.
+
+    The node might have crashed earlier in the countdown without HA noticing.
+    """
     host = history.find_host(outage.original_node)
     resets = find_watchdog_resets(host) if host is not None else []
     return any(reset.time_ns == outage.since_ns for reset in resets)
@@ -403,7 +406,7 @@ def _classify_outage(history: LogHistory, outage: GuestOutage) -> str:
 
 
 def _might_clock_have_jumped(history: LogHistory, outage: GuestOutage) -> bool:
-    """Return whether a clock that dates a recovered guest's outage might have jumped shortly before."""
+    """Return whether a clock jump near a guest's recovery might have made the measured downtime wrong."""
     masters = (history.find_host(line.node) for line in outage.evidence if line.template in catalog.GUEST_RECOVERED)
     loops = (
         host.select(*catalog.HA_SLOW_LOOP).find_within(outage.recovered_ns, INCIDENT_S, 0) for host in masters if host

@@ -353,7 +353,7 @@ def find_token_delayed_by_link(history: LogHistory, down_ns: int) -> LogEntry | 
     """Return the late token that dates the failure of a link, which knet noticed only at `down_ns`, or None."""
     delays = history.iter_entries(TOKEN_DELAYED)
     recent = [entry for entry in delays if 0 <= down_ns - entry.time_ns <= REACTION_S * SECOND]
-    is_only_delay = len({entry.time_ns for entry in recent}) == 1  # Each possible holder has an entry.
+    is_only_delay = len({entry.time_ns for entry in recent}) == 1  # Possible token holders share a timestamp.
     return recent[0] if is_only_delay and recent[0].values[0] in ("lost", "one of them") else None
 
 

@@ -28,7 +28,7 @@ from totemviz.units import MS, SECOND
 _SYMPTOMS = ("node_unreachable", "link_flapping", "links_interrupted", "mtu_shrank", "mtu_discovery_failed")
 """A lost probe looks like a smaller MTU to knet (`threads_pmtud.c: _handle_check_link_pmtud`)."""
 _MIN_LINKS_TO_BLAME = 3
-"""Even if all links lose packets, fewer ones often have a node in common. Each end of a link counts separately."""
+"""With fewer failed links, a node is often common to all of them by chance. Each end of a link counts separately."""
 _RESTART_CASES = ("crashed", "new_process", "restarted_in_capture")
 
 

@@ -91,7 +91,7 @@ class ValueLabels:
         )
 
     def _has_failed_to_write(self, nodeid: int) -> bool:
-        """Return whether a node's last write to the file has failed, so that the old value might seem to be new."""
+        """Return whether a node's last write to the watched file has failed."""
         writes = (write for write in reversed(self._state.writes.values()) if write.node == nodeid)
         return next((write.failed for write in writes if self._watched and self._watched.matches(write.path)), False)
 

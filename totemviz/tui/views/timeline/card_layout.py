@@ -188,8 +188,8 @@ def arrange_key(cards: list[StepCard], width: int, max_rows: int) -> list[list[S
     """Return the rows of the key, which lists the texts of the folded `cards` in at most `width` columns.
 
     Each entry has its column in `x`. If the entries need more than `max_rows` rows, the least important are left out.
-    The worst outcomes and the user's actions are left out last. Next come the causes that a card names by their
-    numbers, and the steps without which the problem on an open card would seem to last. The rest follow their `rank`.
+    The worst outcomes and the user's actions have the highest priority. Next come the causes that a card refers to by
+    number, failed commands, and the steps that end a problem on an open card. Within each group, `rank` decides.
     """
     entries = [replace(part) for card in cards for part in card.folded]
     needed = {cause.step for card in cards for cause in card.named_causes}

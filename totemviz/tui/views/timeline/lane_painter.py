@@ -135,7 +135,7 @@ class LanePainter:
         for start, end in surface.split_at_cursor(span.start, span.end):
             surface.put(start, y, character * (end - start), surface.shade(Tone.SUCCESS, 0.4, start))
         if before and before.state.fact and before.state.fact.status is Status.OTHER_LINKS_UP:
-            # Without a boundary, the exception would seem to last as long as the line.
+            # Mark where the previous state ends, because its label would otherwise seem to apply to the whole line.
             surface.put(span.start, y, "▏", surface.shade(Tone.SUCCESS, 0.8, span.start))
         is_group_of_guests = span.state.mark is SpecialLaneState.RUNNING and len(row.keys) > 1
         labels = ("running",) if is_group_of_guests else _list_labels(span.state)

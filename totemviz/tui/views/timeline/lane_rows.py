@@ -551,7 +551,7 @@ def _get_shape(row: LaneRow, *, is_exact: bool = True) -> _Shape:
 
 
 def _can_stand_for(row: LaneRow, other: LaneRow) -> bool:
-    """Return whether a row is also true of another run, including the states between and after its problems."""
+    """Return whether a row matches the row of another run, including the states between and after its problems."""
     ours, theirs = ([span.state.fact for span in each.spans if span.state.is_line] for each in (row, other))
     return ours == theirs and _are_alike(_get_shape(row, is_exact=False), _get_shape(other, is_exact=False))
 

@@ -66,7 +66,10 @@ FIRST_DATED_S = 366 * 86_400
 
 
 def _get_max_shift(card: StepCard) -> int:
-    """Return how far a number can move. A wide number of a recovery would displace the label of a short outage."""
+    """Return how many columns a card's badge can move.
+
+    A wide badge for a recovery can't move, because it would displace the label of a short outage.
+    """
     return 0 if card.step.type.role is StepRole.SUCCESS and len(card.badge) > 1 else MAX_BADGE_SHIFT
 
 
@@ -220,7 +223,7 @@ class PanelRenderer:
         first = min(max(0, self.surface.scene.scroll), hidden)
         hint = LaneRow([], [], name=f"{'↕' if 0 < first < hidden else '↑' if first else '↓'} {hidden} more")
         shown = rows[first : first + len(rows) - hidden]
-        shown[-1:] = [replace(row, is_last=True) for row in shown[-1:]]  # Only a last row says why a node is offline.
+        shown[-1:] = [replace(row, is_last=True) for row in shown[-1:]]  # A node's last row shows why it's offline.
         return [*shown, *([hint] if excess < len(rows) else [])], []
 
     def _draw_rows(self, y: int, rows: list[LaneRow], detail: DetailLevel) -> int:

@@ -90,7 +90,7 @@ def choose_plots(surface: RunCanvas, steps: Sequence[IncidentStep]) -> list[Plot
     # In an explanation, a peak would seem to be an effect of the few steps that are shown.
     if measure(QUEUE) >= LONG_QUEUE and surface.scene.explanation is None:
         plots.append(QUEUE)
-    if not any(surface.scene.steps):  # In only one of two runs, these plots would look like a difference.
+    if not any(surface.scene.steps):  # If only one run had these plots, the runs would seem to differ.
         plots += [plot for plot in (WRITES, MESSAGES) if plot not in plots and measure(plot)]
     return plots
 
@@ -363,7 +363,7 @@ class TokenPlot:
         for wait_ns, (start_ns, end_ns) in zip(self._waits_ns, self._columns, strict=True):
             # A wait can begin before a reload and end after it.
             times_ns = end_ns - 1, start_ns - wait_ns, end_ns - 1 - wait_ns
-            # A log shows only waits that turn out to be late.
+            # A log shows a wait only if the token was late.
             is_late = wait_ns > (0 if is_log else max(map(self._get_normal_wait_ns, times_ns)))
             timeouts_ns = [*map(self._get_timeout_ns, times_ns)]
             # A node that has a longer timeout than the others, or had one when its timer started, is only waiting.

@@ -288,12 +288,15 @@ def has_working_links(history: LogHistory, host: HostLog, ring: RingChange, gone
 
 
 def _shows_all_links(host: HostLog, ring: RingChange) -> bool:
-    """Return False for an excerpt, in which a link that is never mentioned might have failed too."""
+    """Return whether the input would show every link failure, as a capture or a log that includes a startup does."""
     return ring.entries[0].channel == CAPTURE_CHANNEL or host.starts.find_last_before(ring.time_ns) is not None
 
 
 def find_only_failed_link(history: LogHistory, host: HostLog, ring: RingChange) -> list[LogEntry]:
-    """Return a line from each of two nodes that lost only each other before a change removed one of them, or []."""
+    """If only one pair of nodes lost contact, return the line in which each node reports that.
+
+    Return [] unless the membership change removed exactly one of the two nodes.
+    """
     since_ns = _find_start_of_change_ns(history, host, ring)
     members = ((ring.members or frozenset()) - ring.joined) | ring.gone
     first: dict[tuple[str, str], LogEntry] = {}
