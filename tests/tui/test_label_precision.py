@@ -355,4 +355,4 @@ def test_a_relocated_guest_is_not_said_to_leave_the_node_at_which_it_has_arrived
 def test_a_resync_accounts_for_every_update_that_the_leader_logs() -> None:
     session = combined.simulate(21.5, "restart_service node=3 process=pmxcfs downtime=15s at=6s", ha=True)
     logged = re.findall(r"sent all \((\d+)\)", "".join(line.log.text for line in iter_log_lines(session.timeline)))
-    assert f"sent its version and {int(logged[-1]) - 1} entries" in read_cluster(session)
+    assert f"sent its version number and {int(logged[-1]) - 1} entries" in read_cluster(session)

@@ -212,14 +212,14 @@ class HaRules(WatchdogRules):
     def _also_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Iterator[int]:
         """Find the election of the HA master, if an agent lock had expired long before a master noticed."""
         if not self._is_simulated:
-            yield from self._find_logged_wait(event, body)[:1]
+            yield from self._find_election_and_fence(event, body)[:1]
         elif self._is_found_late(event, body) and not self._is_requested_by_owner(event, body):
             elected = self._find_latest(ev.HaStateChanged, [_MASTER_KEY], event, body.age_s * SECOND)
             installed = self._find_previous(totem.MembershipInstalled, event.node, event)
             if elected >= 0 and self.timeline[elected].node in self.timeline[installed].body.members:
                 yield elected  # The master of another partition has no effect on this copy of the lock.
 
-    def _find_logged_wait(self, event: Event, body: pmxcfs.LockExpired) -> list[int]:
+    def _find_election_and_fence(self, event: Event, body: pmxcfs.LockExpired) -> list[int]:
         """Return the IDs of a logged HA master's election and its decision to fence the lock's owner, or [].
 
         They count only if the fence delay began at about the time of the election.
@@ -248,7 +248,7 @@ class HaRules(WatchdogRules):
         That is the boot of the lock's own node, or else the end of the master's fence delay or stall.
         """
         if not self._is_simulated:
-            return self._find_logged_wait(event, body)[1:]
+            return self._find_election_and_fence(event, body)[1:]
         if not self._is_found_late(event, body):
             return []
         name = body.agent_host

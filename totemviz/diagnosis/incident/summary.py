@@ -259,12 +259,12 @@ def _describe_possible_clock_jump(diagnosis: Diagnosis) -> str:
     for step in history.logs.rewinds[:1]:
         return (
             f"At {format_time(step)}, the clock on {format_nodes(history, [step.node])} was set back by "
-            f"{format_duration_ms(-read_clock_step_ns(step) / MS)}, and its earlier times are converted to match."
+            f"{format_duration_ms(-read_clock_step_ns(step) / MS)}, and its earlier timestamps were adjusted."
         )
     for last, by_ns in history.logs.unlogged_rewinds[:1]:
         return (
             f"After {format_time(last)}, the clock on {format_nodes(history, [last.node])} was set back by at least "
-            f"{format_duration_ms(by_ns / MS)}. Its later times are moved forward, but might still be too early."
+            f"{format_duration_ms(by_ns / MS)}. Its later timestamps were adjusted, but might still be too early."
         )
     for jump in find_uncorrected_clock_jumps(history):
         if times_ns and min(times_ns) < jump.time_ns < max(times_ns):

@@ -74,7 +74,7 @@ def get_failure_detection_s(history: LogHistory) -> float:
     return (timeouts_ms["token"] + timeouts_ms["consensus"]) / 1000
 
 
-def get_link_spread_s(history: LogHistory) -> float:
+def get_link_detection_window_s(history: LogHistory) -> float:
     """Return the maximum time between knet's reports of links that failed together. Each has its own ping timer."""
     return get_failure_detection_s(history) / 3
 

@@ -8,7 +8,7 @@ from totemviz.corosync.effects import DaemonExited
 from totemviz.diagnosis.incident.finding import Finding
 from totemviz.diagnosis.incident.rules.links import find_token_delayed_by_link
 from totemviz.diagnosis.incident.templates import format_nodes, render_finding
-from totemviz.diagnosis.incident.time_windows import REACTION_S, SAME_MOMENT_S, SETTLING_S, get_link_spread_s
+from totemviz.diagnosis.incident.time_windows import REACTION_S, SAME_MOMENT_S, SETTLING_S, get_link_detection_window_s
 from totemviz.diagnosis.incident.timeline_episodes import (
     CardText,
     EpisodeBuilder,
@@ -63,12 +63,12 @@ def add_packet_loss(episodes: EpisodeBuilder, finding: Finding) -> None:
     symptoms = episodes.events.find_stated(finding.evidence, RetransmitChecked)
     for entry in finding.evidence:
         if entry.template == TOKEN_DELAYED:
-            symptoms.append(_add_lost_token(episodes, entry))
+            symptoms.append(_add_token_delay(episodes, entry))
     for symptom in symptoms:
         symptom.cause = card
 
 
-def _add_lost_token(episodes: EpisodeBuilder, entry: LogEntry) -> DraftEvent:
+def _add_token_delay(episodes: EpisodeBuilder, entry: LogEntry) -> DraftEvent:
     """Add a late token that a capture shows. In the timeline, the capture's own event takes its place."""
     holders = tuple(map(int, entry.values[1].split()))
     lost = ev.NodeSilent(holders, "one of them" if holders else "lost", ev.UNKNOWN, entry.time_ns, entry.time_ns)
@@ -80,7 +80,7 @@ def add_link_failure(episodes: EpisodeBuilder, finding: Finding) -> None:
     if (delay := find_token_delayed_by_link(episodes.history, finding.time_ns)) is None:
         episodes.add_card(finding)
         return
-    lost = [_add_lost_token(episodes, delay)] if delay.values[0] == "lost" else []
+    lost = [_add_token_delay(episodes, delay)] if delay.values[0] == "lost" else []
     for card in episodes.create_cards(finding, delay):
         card.time_ns -= 1
         episodes.add_episode(finding, [card, *lost])
@@ -118,7 +118,7 @@ def add_link_outage(episodes: EpisodeBuilder, finding: Finding) -> None:
         for card in episodes.by_finding.get(finding, ()):
             if card.time_ns >= delay.time_ns:  # knet notices a failure late.
                 card.time_ns, card.inferred = delay.time_ns - 1, True
-            _add_lost_token(episodes, delay).cause = card
+            _add_token_delay(episodes, delay).cause = card
 
 
 def _add_unreachable_node(episodes: EpisodeBuilder, finding: Finding) -> None:
@@ -188,7 +188,7 @@ def _name_both_ends(episodes: EpisodeBuilder, finding: Finding) -> CardText | No
         ends = {other.writer for other in nearby}
         links = [episodes.history.resolve_names((other.writer, *other.nodes)) for other in nearby]
         spread_s = (nearby[-1].time_ns - nearby[0].time_ns) / SECOND if nearby else 0
-        is_staggered = spread_s > get_link_spread_s(episodes.history)
+        is_staggered = spread_s > get_link_detection_window_s(episodes.history)
         if len(ends) > 2 and (is_staggered or not frozenset.intersection(*links)):
             return _SEVERAL_LINKS
         if len(ends) != 2 or episodes.history.resolve_names(node for each in nearby for node in each.nodes) != ends:

@@ -18,7 +18,7 @@ from totemviz.units import SECOND
 
 _MAX_LOST_IN_A_ROW = 10
 """A longer series is an outage. Even with 40% loss in each direction, only 1% of the series are longer."""
-_MAX_CHANCE = 0.005
+_MAX_COINCIDENCE_PROBABILITY = 0.005
 """A node is blamed only if the probability that only its links lost pings by chance is below this value."""
 
 
@@ -107,5 +107,5 @@ def _find_suspect(pings: Sequence[LostPing], links: Collection[_Link]) -> int:
     links = {*links, *(ping.link for ping in pings)}
     common = set.intersection(*({ping.link.source, ping.link.target} for ping in pings))
     shares = {node: sum(node in (link.source, link.target) for link in links) / len(links) for node in common}
-    suspects = [node for node, share in shares.items() if share ** len(pings) < _MAX_CHANCE]
+    suspects = [node for node, share in shares.items() if share ** len(pings) < _MAX_COINCIDENCE_PROBABILITY]
     return suspects[0] if len(suspects) == 1 else UNKNOWN

@@ -138,7 +138,9 @@ def judge_selection(comparison: DiskComparison) -> tuple[str, str]:
     if (idle := comparison.results.get(DiskTrial(profile.name, HostModel.MEASURED, backup=False))) is not None:
         reasons.append(f"When idle, {_describe_results([idle])}. Most writes need no fsync.")
     if is_custom:
-        reasons.append("pveperf doesn't measure the write speed, which matters most here, so it is only an estimate.")
+        reasons.append(
+            "pveperf doesn't measure the write speed, which matters most here, so the result is only an estimate."
+        )
     return f"{title}: {_VERDICT_CLAUSES[verdict]}{condition}.", " ".join(reasons)
 
 

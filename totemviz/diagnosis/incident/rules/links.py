@@ -24,7 +24,7 @@ from totemviz.diagnosis.incident.time_windows import (
     SERIES_S,
     SETTLING_S,
     get_failure_detection_s,
-    get_link_spread_s,
+    get_link_detection_window_s,
     get_membership_change_s,
 )
 from totemviz.logcatalog.matcher import catalog
@@ -275,7 +275,7 @@ def _make_unreachable_finding(history: LogHistory, host: HostLog, lost: dict[str
     """Create the finding for peers that a node couldn't reach."""
     lines = sorted(lost.values(), key=lambda entry: entry.time_ns)
     case = "packets_ignored" if all(entry.template in catalog.NOT_REACHABLE_YET for entry in lines) else ""
-    is_simultaneous = lines[-1].time_ns - lines[0].time_ns <= get_link_spread_s(history) * SECOND
+    is_simultaneous = lines[-1].time_ns - lines[0].time_ns <= get_link_detection_window_s(history) * SECOND
     return make_finding(
         _select_affected_nodes(history, host, lost, lines[0]) if is_simultaneous else sorted(lost),
         lines,

@@ -233,7 +233,7 @@ class LaneRows:
         """Return the lanes that have a problem, and whose rows look the same in another run."""
         theirs = {frozenset(row.keys): row for row in other._list_all_rows()}
         pairs = ((row, theirs.get(frozenset(row.keys))) for row in self._list_all_rows() if row.has_problem)
-        return {key for row, twin in pairs if twin is not None and _can_stand_for(row, twin) for key in row.keys}
+        return {key for row, twin in pairs if twin is not None and _matches_row(row, twin) for key in row.keys}
 
     def generalize_waits(self) -> None:
         """Say only that blocked processes wait for the disk, because the call that blocks can differ between runs."""
@@ -550,7 +550,7 @@ def _get_shape(row: LaneRow, *, is_exact: bool = True) -> _Shape:
     return [_Stretch(problem, first.start, first.since_ns) for problem, first in firsts]
 
 
-def _can_stand_for(row: LaneRow, other: LaneRow) -> bool:
+def _matches_row(row: LaneRow, other: LaneRow) -> bool:
     """Return whether a row matches the row of another run, including the states between and after its problems."""
     ours, theirs = ([span.state.fact for span in each.spans if span.state.is_line] for each in (row, other))
     return ours == theirs and _are_alike(_get_shape(row, is_exact=False), _get_shape(other, is_exact=False))

@@ -16,7 +16,7 @@ from totemviz.diagnosis.incident.time_windows import (
     SAME_MOMENT_S,
     SETTLING_S,
     get_failure_detection_s,
-    get_link_spread_s,
+    get_link_detection_window_s,
     get_membership_change_s,
     get_partition_window_s,
     get_timeouts_ms,
@@ -279,7 +279,7 @@ def find_total_outage(history: LogHistory, ring: RingChange) -> list[LogEntry]:
             return []
         downs += lines
     downs.sort(key=lambda line: line.time_ns)
-    return downs if downs[-1].time_ns - downs[0].time_ns <= get_link_spread_s(history) * SECOND else []
+    return downs if downs[-1].time_ns - downs[0].time_ns <= get_link_detection_window_s(history) * SECOND else []
 
 
 def has_working_links(history: LogHistory, host: HostLog, ring: RingChange, gone: frozenset[str]) -> bool:

@@ -57,7 +57,7 @@ def _describe_updates(state: ClusterState, sync: FileSync) -> list[str]:
     start = f"{format_node(state, sync.leader)} {'sends' if sync.finished_ns < 0 else 'sent'}"
     count = f"{sync.update_count} {'entry' if sync.update_count == 1 else 'entries'}"
     # The log of pmxcfs counts the version as one more update.
-    total = f"its version and {count}" if len({*sync.versions.values()}) > 1 else count
+    total = f"its version number and {count}" if len({*sync.versions.values()}) > 1 else count
     named = [f"{start} {each}: {', '.join(sync.updates)}" for each in (total, count)]
     return [*(named if len(sync.updates) == sync.update_count else ()), f"{start} {total}.", f"{start} {count}."]
 
