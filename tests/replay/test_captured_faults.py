@@ -360,3 +360,8 @@ def test_explanation_does_not_deny_an_earlier_cause_that_the_cards_show() -> Non
     chain, cause_ids = build_causal_chain(history.graph, event_id), history.find_cause_ids(event_id)
     assert min(cause_ids) < chain.first.id
     assert not any("no earlier cause" in text for _, text in narrate_chain(chain, Cursor(history.timeline), cause_ids))
+
+
+def test_packet_loss_does_not_explain_an_outage_after_a_full_recovery() -> None:
+    arrows = replay("loss-then-switch-down", has_logs=True).arrows
+    assert {"packet_loss > token_timeout", "node_isolated pve1 pve2 pve3"} <= {*arrows}

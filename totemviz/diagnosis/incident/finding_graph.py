@@ -346,7 +346,9 @@ class FindingGraph:
         if cause.kind == "packet_loss" and effect.kind in _RING_FAILURES and earlier is not None:
             # Severe packet loss is logged continuously. A capture shows it only while there is a ring.
             since_ns = earlier.time_ns - REACTION_S * SECOND
-            if self._history.logs.captured_ns is None or self._history.find_full_ring(since_ns, effect.began_ns):
+            if self._history.find_full_ring(since_ns, effect.began_ns):
+                reach_s = REACTION_S  # The cluster had recovered, so a failure after a quiet period is a new fault.
+            elif self._history.logs.captured_ns is None:
                 reach_s = get_window_s("failure_detection", self._history)
         if isinstance(update := effect.values.get("last_update"), TimeRelativeToEntry):
             simultaneous = signs.find_within(effect.time_ns, SAME_MOMENT_S, SAME_MOMENT_S)
