@@ -356,3 +356,7 @@ def test_a_resync_accounts_for_every_update_that_the_leader_logs() -> None:
     session = combined.simulate(21.5, "restart_service node=3 process=pmxcfs downtime=15s at=6s", ha=True)
     logged = re.findall(r"sent all \((\d+)\)", "".join(line.log.text for line in iter_log_lines(session.timeline)))
     assert f"sent its version number and {int(logged[-1]) - 1} entries" in read_cluster(session)
+
+
+def test_a_rebooted_node_with_a_full_disk_is_not_just_waiting_for_its_lock() -> None:
+    assert "but the disk there is full" in read_headline(play(make_varied_run(143034), 188))
