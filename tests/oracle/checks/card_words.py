@@ -207,6 +207,9 @@ def list_failed_syncs(sample: Sample, _words: re.Match[str]) -> list[Report]:
 
 def list_link_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List when the links of a flapping NIC or a failed switch were cut or restored. Each time counts once."""
+    downs = {event.body.link for event in sample.list_events(ev.HostLinkChanged) if event.body.change == "down"}
+    if "on all links" in words[0] and len(downs) < 2:
+        return []
     owners: dict[int, set[int]] = {}
     named_action = "flap_link" if "NIC" in words[0] else "fail_switch"
     added = {(event.time_ns, event.node) for event in sample.list_events(ev.NodeAdded)}
@@ -466,6 +469,10 @@ def require_timeouts(reporter: Reporter) -> Reporter:
 
     def list_reports(sample: Sample, words: re.Match[str]) -> list[Report]:
         timed_out = {report.owners[0] for report in list_token_timeouts(sample, words)}
+        if " before " in words[0]:
+            resets_ns = {event.node: event.time_ns for event in sample.list_events(ev.NodeFenced)}
+            reports = list_token_timeouts(sample, words)
+            timed_out = {each.owners[0] for each in reports if each.time_ns < resets_ns.get(each.owners[0], -1)}
         named = parse_nodes(sample, words["others"]) or ()
         return reporter(sample, words) if timed_out.issuperset(named) else []
 

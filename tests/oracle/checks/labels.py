@@ -421,6 +421,13 @@ def list_heartbeats(shown: Shown, link: int, ends: frozenset[int] | None = None)
     return [heartbeats[nodeid][peer][link].is_up for nodeid, peer in pairs if ends is None or {nodeid, peer} <= ends]
 
 
+def has_no_failed_path(shown: Shown) -> bool:
+    """Return whether a link is up between all members. A node can join while its links are still coming up."""
+    starts = (event for event in shown.sample.list_events(ev.ProcessStarted) if event.body.process == "corosync")
+    recent = {event.node for event in starts if shown.sample.now_ns - event.time_ns < 5 * SECOND}
+    return all(list_heartbeats(shown, shown.value, frozenset(shown.sample.actual.keys() - recent)))
+
+
 def shows_failed_paths(shown: Shown) -> bool:
     """Return whether a link is down on each path that is marked, and on all paths that the label's words cover."""
     paths = {frozenset((node.nodeid, peer)) for node in shown.running for peer in {*node.ring.members} - {node.nodeid}}
@@ -639,8 +646,8 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "link_duplicates": blames_right_links("duplicate_percent"),
     "link_slow": blames_right_links("delay_ns"),
     "knet_down": shows_failed_paths,
-    "knet_link": lambda shown: all(list_heartbeats(shown, shown.value)),
-    "knet_active": lambda shown: all(list_heartbeats(shown, shown.value)) and is_link_in_use(shown),
+    "knet_link": has_no_failed_path,
+    "knet_active": lambda shown: has_no_failed_path(shown) and is_link_in_use(shown),
     "qdevice": lambda shown: shown.nodes[0].host.qdevice._server.powered and shown.numbers == [1],
     "qdevice_offline": lambda shown: not shown.nodes[0].host.qdevice._server.powered,
     "qdevice_unused": lambda shown: shown.node.ring is None and shown.node.is_powered != ("offline" in shown.text),
