@@ -988,7 +988,7 @@ def test_lines_keep_their_order_if_chrony_sets_the_clock_back() -> None:
         *(f"04:20 {line}" for line in RETURN),
     )
     assert [entry.line for entry in diagnosis.history.logs.entries] == [1, 2, 3, 4, 5, 6]
-    assert "was set back by 2 min, and its earlier times are converted" in summarize_incident(diagnosis)
+    assert "was set back by 2 min, and its earlier timestamps were adjusted" in summarize_incident(diagnosis)
 
 
 def test_downtime_is_not_measured_across_an_uncorrected_clock_jump() -> None:

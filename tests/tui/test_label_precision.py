@@ -359,4 +359,4 @@ def test_a_resync_accounts_for_every_update_that_the_leader_logs() -> None:
 
 
 def test_a_rebooted_node_with_a_full_disk_is_not_just_waiting_for_its_lock() -> None:
-    assert "but the disk there is full" in read_headline(play(make_varied_run(143034), 188))
+    assert "The disk fault on A might still prevent the start" in read_headline(play(make_varied_run(143034), 188))

@@ -487,9 +487,8 @@ def _find_impairment(node: NodeSnapshot, daemon: str, now_ns: int) -> GuestWait 
     is_recent = node.corosync_alive and now_ns - node.corosync_started_ns < MAX_STARTUP_NS
     is_starting = is_recent and node.pmxcfs_alive and node.dcdb_mode in ("", "START") and not stalled
     has_failed = node.dcdb_mode == "ERROR" or node.is_pmxcfs_disconnected
-    needs_lock = is_lrm and node.ha_lock != "held"  # Taking the lock is a write, so waiting for it won't help.
     applies = {
-        RecoveryObstacle.DISK: is_hung or ((has_failed or needs_lock) and node.disk_fault in ("full", "io_error")),
+        RecoveryObstacle.DISK: is_hung or (has_failed and node.disk_fault in ("full", "io_error")),
         RecoveryObstacle.PMXCFS_START: is_starting,
         RecoveryObstacle.PMXCFS: bool(stalled & {"corosync", "pmxcfs"}) or not node.replicates_files,
         RecoveryObstacle.SYNCING: node.dcdb_mode != "SYNCED",

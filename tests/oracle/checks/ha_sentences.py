@@ -619,6 +619,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA tries to start <guests> only a limited number of times": has_last_start_failed,
     "(?:To start <guests>, )?<nodes> must wait until (?:its|their) HA locks? expires?"
     r"(?: \((?:(?P<low>\d+) to )?<seconds> of 120 s elapsed\))?": waits_for_own_lock,
+    "The disk fault on <nodes> might still prevent the start": lambda claim: (
+        not {"full", "io_error"}.isdisjoint(claim.node.disk_faults)
+    ),
     "(?:To start <guests>, )?HA needs a master, but the manager lock hasn't expired yet": (
         lambda claim: is_master_missing(claim) and claim.is_manager_lock_fresh
     ),
