@@ -266,7 +266,7 @@ def test_views_use_the_time_zone_of_the_logs_as_the_summary_does(tmp_path: Path)
 def test_description_of_the_catch_up_counts_entries_as_the_cluster_view_does() -> None:
     recording = find_recording("catch-up")
     (count,) = re.findall(r"\d+ entries", recording.look_for)
-    assert f"sent {count}" in draw_cluster(open_files(recording.directory).timeline, 21.1)
+    assert f"sent its version number and {count}" in draw_cluster(open_files(recording.directory).timeline, 21.1)
 
 
 def test_heavy_loss_that_hides_a_ring_causes_no_false_claims() -> None:
