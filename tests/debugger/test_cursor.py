@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 
+from tests.debugger.states import state
 from totemviz.debugger import cursor as cursor_module
 from totemviz.debugger.cursor import Cursor, StepUnit
 from totemviz.sim.interventions import KillProcess, WriteFile
@@ -16,21 +17,6 @@ from totemviz.totem.effects import MembershipInstalled, PacketDelivered
 from totemviz.totem.states import MembershipState
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND, Duration
-
-
-def state(view: ClusterState) -> dict[str, object]:
-    """Everything a view says, down to the journeys."""
-    hidden = {"write_tracker", "multicasts", "nodes", "deliveries", "files"}
-    said: dict[str, object] = {key: repr(value) for key, value in vars(view).items() if key not in hidden}
-    messages = view.multicasts.copy()  # they change with the view
-    said["messages"] = messages.messages, messages.hops
-    said["nodes"] = repr(view.nodes)
-    said["write_tracker"] = repr(
-        {key: value for key, value in vars(view.write_tracker).items() if key != "_unshared_writes"}
-    )
-    said["deliveries"] = repr([view.deliveries.conflict, *map(view.deliveries.list_deliveries, view.nodes)])
-    said["files"] = vars(view.files.copy()) | {"replicas": [*map(view.files.get_tree, view.nodes)]}
-    return said
 
 
 def folded(timeline: Timeline, position: int) -> ClusterState:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-from pathlib import Path
 from random import Random
 
 import pytest
 
+from tests.diagnosis.lint_cases import DATA, WARNING_CASES, make_conf_text
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
 from totemviz.diagnosis.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.diagnosis.lint.quorum_rules import calculate_votes
@@ -19,7 +19,6 @@ from totemviz.sim.scenario import Scenario, StartSpec
 from totemviz.sim.world import World
 from totemviz.units import SECOND, Duration
 
-DATA = Path(__file__).parents[1] / "corosync" / "data"
 FILES = ("lab-3-nodes-udpu", "proxmox-5-nodes", "old-habits")
 
 
@@ -30,22 +29,6 @@ LMS = "device {;model: net;net {;algorithm: lms;};}"
 def make_conf(votes: list[int], totem: str = "", quorum: str = "", links: int = 2) -> CorosyncConf:
     """Return the parsed form of `make_conf_text`."""
     return parse(make_conf_text(votes, totem, quorum, links), "c")
-
-
-def make_conf_text(votes: list[int], totem: str = "", quorum: str = "", links: int = 2) -> str:
-    """Return a corosync.conf for nodes n1, n2, and so on, with the given votes.
-
-    `totem` and `quorum` are extra lines for those sections, separated by semicolons.
-    """
-    nodes = "".join(
-        f"node {{\nname: n{number}\nnodeid: {number}\nquorum_votes: {count}\n"
-        + "".join(f"ring{link}_addr: 10.0.{link}.{number}\n" for link in range(links))
-        + "}\n"
-        for number, count in enumerate(votes, 1)
-    )
-    totem, quorum = totem.replace(";", "\n"), quorum.replace(";", "\n")
-    head = f"totem {{\nversion: 2\nconfig_version: 1\nsecauth: on\n{totem}\n}}\n"
-    return f"{head}nodelist {{\n{nodes}}}\nquorum {{\nprovider: corosync_votequorum\n{quorum}\n}}\n"
 
 
 @pytest.mark.parametrize("name", FILES)
@@ -107,11 +90,6 @@ def test_quorum_and_tolerated_failures(votes: list[int], quorum: str, needed: in
 
 
 NEW_COEFFICIENT = "token_coefficient: 125"
-WARNING_CASES = [
-    ([*map(int, votes.split())], totem, quorum, expected)
-    for line in (Path(__file__).with_name("lint_cases.txt")).read_text(encoding="utf-8").splitlines()[2:]
-    for votes, totem, quorum, *expected in [map(str.strip, line.split("|"))]
-]
 
 
 @pytest.mark.parametrize(("votes", "totem", "quorum", "expected"), WARNING_CASES)

@@ -11,7 +11,7 @@ from random import Random
 import msgspec
 import pytest
 
-from tests.diagnosis.test_lint import DATA, WARNING_CASES, make_conf_text
+from tests.diagnosis.lint_cases import DATA, WARNING_CASES, make_conf_text
 from tests.interop.namespaces import QNETD_HOST_NUMBER, run_in_namespaces
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
 from totemviz.corosync.conf_parser import ConfSection, format_tree

@@ -21,7 +21,7 @@ import apsw
 from totemviz.corosync.effects import ConfchgReason, CpgConfchg, CpgDelivered, CpgError, CpgMember
 from totemviz.pmxcfs.corosync_conf import LocalCorosyncConfFile, parse_config_version
 from totemviz.pmxcfs.daemon import Pmxcfs
-from totemviz.pmxcfs.database import Database
+from totemviz.pmxcfs.database import Database, DatabaseError
 from totemviz.pmxcfs.effects import CpgCall, DiskIo, FuseReply, PmxcfsExited
 from totemviz.pmxcfs.process_context import PmxcfsQuirks
 from totemviz.pmxcfs.status import ClusterInfo, ClusterNode
@@ -347,3 +347,10 @@ def deliver(bus: PmxcfsBus, nodeid: int, payload: bytes, sender: tuple[int, int]
 
 def state_message(type_: int, payload: bytes = b"", version: int = 1, epoch: Epoch = EPOCH) -> bytes:
     return encode_message(StateMessage(type_, version, 0, epoch, payload))
+
+
+def fail_writes(bus: PmxcfsBus, nodeid: int) -> None:
+    def write(change):
+        raise DatabaseError("disk I/O error")
+
+    bus.daemon(nodeid)._database.write = write

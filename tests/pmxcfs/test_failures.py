@@ -4,7 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from tests.pmxcfs.bus import PmxcfsBus, deliver, open_database, output_positions, start_cluster, state_message
+from tests.pmxcfs.bus import (
+    PmxcfsBus,
+    deliver,
+    fail_writes,
+    open_database,
+    output_positions,
+    start_cluster,
+    state_message,
+)
 from totemviz.corosync.effects import CpgError
 from totemviz.pmxcfs.daemon import DCDB_CLIENT, Pmxcfs
 from totemviz.pmxcfs.database import DatabaseError
@@ -160,13 +168,6 @@ def test_node_never_rejoins_after_seeing_newer_protocol(tmp_path):
 
 
 # Disk failures
-
-
-def fail_writes(bus: PmxcfsBus, nodeid: int) -> None:
-    def write(change):
-        raise DatabaseError("disk I/O error")
-
-    bus.daemon(nodeid)._database.write = write
 
 
 def test_failed_write_stops_node_permanently(tmp_path):

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.pmxcfs.bus import open_database, output_positions, start_cluster
-from tests.pmxcfs.test_failures import fail_writes
+from tests.pmxcfs.bus import fail_writes, open_database, output_positions, start_cluster
 from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import PmxcfsExited
 from totemviz.pmxcfs.memdb import Memdb

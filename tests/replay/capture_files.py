@@ -5,6 +5,7 @@ from __future__ import annotations
 import gzip
 import hmac
 import io
+import struct
 from collections.abc import Iterable
 from pathlib import Path
 from typing import TypeAlias
@@ -12,6 +13,7 @@ from typing import TypeAlias
 import dpkt
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
+from tests.replay.recordings import KNET
 from totemviz.replay.capture.crypto import CIPHER_KEY_SIZES
 from totemviz.trace.events import DatagramReceived, DatagramSent, RunStarted
 from totemviz.trace.timeline import Timeline
@@ -86,3 +88,23 @@ def build_udp_packet(source: int, target: int, data: bytes, port: int = PORT) ->
     datagram = dpkt.udp.UDP(sport=PORT, dport=port, ulen=8 + len(data), data=data)
     addresses = {"src": bytes([10, 77, 0, source]), "dst": bytes([10, 77, 0, target])}
     return bytes(dpkt.ip.IP(**addresses, p=17, len=28 + len(data), data=datagram))
+
+
+KEY = bytes(range(128))
+
+
+def write_encrypted_capture(
+    path: Path,
+    cipher: str = "aes256",
+    digest: str = "sha256",
+    keys: tuple[bytes, ...] = (KEY,) * 4,
+    salt_prefix: bytes = b"",
+    source: Path = KNET,
+) -> Path:
+    """Write an encrypted copy of an unencrypted capture. `keys` holds each node's key, by node ID."""
+    frames = []
+    for time_s, frame in read_frames(source):
+        data = encrypt_packet(frame[42:], keys[frame[29]], cipher, digest, salt_prefix)
+        lengths = struct.pack(">H", 28 + len(data)), struct.pack(">H", 8 + len(data))
+        frames.append((time_s, frame[:16] + lengths[0] + frame[18:38] + lengths[1] + frame[40:42] + data))
+    return write_frames(path, frames)

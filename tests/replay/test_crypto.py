@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import bz2
 import lzma
-import struct
 import zlib
 from pathlib import Path
 
@@ -13,7 +12,7 @@ import lzallright
 import pytest
 import zstandard
 
-from tests.replay.capture_files import encrypt_packet, read_frames, write_frames
+from tests.replay.capture_files import KEY, read_frames, write_encrypted_capture, write_frames
 from tests.replay.recordings import COLDBOOT, DATA, KNET, TRACES, needs_lab_recordings
 from totemviz.errors import UserError
 from totemviz.export.pcapng import write_capture
@@ -22,8 +21,6 @@ from totemviz.replay.capture.crypto import CIPHER_KEY_SIZES, Keyring
 from totemviz.replay.capture.decrypted_export import iter_decrypted_packets
 from totemviz.replay.capture_loader import Recording, load_recording
 from totemviz.totem import wire
-
-KEY = bytes(range(128))
 
 # Pairs of (datagram, decrypted knet packet) from real nodes (corosync 3.1.7, libknet 1.25) that used KEY.
 VECTORS = {
@@ -92,23 +89,6 @@ def test_decompressed_size_is_limited() -> None:
     assert len(knet.decompress(zlib.compress(bytes(10**7)), 1)) == knet.MAX_MESSAGE_SIZE
     with pytest.raises(knet.KnetError, match="unknown knet compression model"):
         knet.decompress(b"", 9)
-
-
-def write_encrypted_capture(
-    path: Path,
-    cipher: str = "aes256",
-    digest: str = "sha256",
-    keys: tuple[bytes, ...] = (KEY,) * 4,
-    salt_prefix: bytes = b"",
-    source: Path = KNET,
-) -> Path:
-    """Write an encrypted copy of an unencrypted capture. `keys` holds each node's key, by node ID."""
-    frames = []
-    for time_s, frame in read_frames(source):
-        data = encrypt_packet(frame[42:], keys[frame[29]], cipher, digest, salt_prefix)
-        lengths = struct.pack(">H", 28 + len(data)), struct.pack(">H", 8 + len(data))
-        frames.append((time_s, frame[:16] + lengths[0] + frame[18:38] + lengths[1] + frame[40:42] + data))
-    return write_frames(path, frames)
 
 
 def encode_events(recording: Recording) -> list[bytes]:

@@ -11,9 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.commands import run_totemviz
-from tests.replay.capture_files import build_udp_packet, read_frames, write_frames
+from tests.replay.capture_files import KEY, build_udp_packet, read_frames, write_encrypted_capture, write_frames
 from tests.replay.recordings import DATA, KNET
-from tests.replay.test_crypto import KEY, write_encrypted_capture
 from totemviz.corosync.conf import load
 from totemviz.diagnosis.incident.finding import FINDING_TYPES
 from totemviz.errors import UserError

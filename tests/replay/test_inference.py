@@ -20,6 +20,7 @@ from tests.replay.capture_files import (
     write_node_capture,
 )
 from tests.replay.recordings import COLDBOOT, DATA, KNET
+from tests.replay.timelines import check_timeline, find_membership_events, list_memberships
 from tests.sim.runs import run_cluster, seconds
 from totemviz.analysis.causal_chain import build_causal_chain
 from totemviz.analysis.causal_graph import CausalGraph
@@ -50,10 +51,8 @@ from totemviz.totem.effects import (
 from totemviz.totem.wire import HoldCancel, Join, Mcast, MergeDetect, Token
 from totemviz.trace.events import (
     UNKNOWN,
-    CaptureEnded,
     DatagramReceived,
     DatagramSent,
-    Event,
     HostLinkChanged,
     NodeSilent,
     ProcessStarted,
@@ -63,18 +62,6 @@ from totemviz.trace.timeline import Timeline
 
 KILL = DATA / "kill-pve1.pcap.gz"
 MS = 1_000_000
-
-
-def find_membership_events(recording: Recording, node: int) -> list[Event]:
-    return [event for event in recording.timeline if isinstance(event.body, MembershipInstalled) and event.node == node]
-
-
-def list_memberships(recording: Recording, node: int) -> list[tuple[str, tuple[int, ...]]]:
-    return [
-        (membership.ring_id, membership.members)
-        for membership in recording.summary.memberships
-        if membership.node == node
-    ]
 
 
 # Real captures
@@ -273,36 +260,6 @@ def test_recording_is_consistent_and_deterministic(paths: list[Path]) -> None:
     recording = load_recording(paths)
     check_timeline(recording)
     assert load_recording(paths).timeline.digest() == recording.timeline.digest()
-
-
-def check_timeline(recording: Recording) -> None:
-    timeline = recording.timeline
-    new_by_cause: Counter[int] = Counter()
-    last_ns = 0
-    for number, event in enumerate(timeline):
-        assert event.id == number
-        assert event.cause < number
-        assert event.time_ns >= last_ns
-        last_ns = event.time_ns
-        body = event.body
-        if isinstance(body, DatagramSent):
-            assert wire.decode(body.data).encode() == body.data
-            new_by_cause[event.cause] += 1
-        elif not isinstance(body, DatagramReceived | CaptureEnded):
-            assert event.inferred
-    for event in timeline:
-        body = event.body
-        if isinstance(body, MessagesMulticast):
-            # The token's message count must equal the number of multicasts during the visit.
-            assert new_by_cause[event.id] == body.count
-            checked = timeline[event.cause]
-            received = timeline[checked.cause]
-            assert isinstance(checked.body, RetransmitChecked)
-            assert isinstance(received.body, TokenReceived)
-            assert new_by_cause[checked.id] == len(checked.body.resent)
-        elif isinstance(body, TokenPassed) and event.cause >= 0:
-            received = timeline[timeline[timeline[event.cause].cause].cause].body
-            assert body.token_seq == received.token_seq + 1
 
 
 def test_names_and_timeouts_come_from_corosync_conf() -> None:

@@ -10,25 +10,16 @@ import calendar
 import datetime
 import gzip
 import re
-from collections import defaultdict
-from collections.abc import Hashable
 from functools import cached_property
-from itertools import pairwise, product
-from math import inf
-from operator import itemgetter
 from pathlib import Path
 
 import pytest
 
 from tests.diagnosis import diagnose_logs
-from tests.replay.captured_runs import Viewpoint
-from tests.replay.exported_runs import ExportedRun, Period, Truth, name_fact
-from tests.replay.read_back_captures import judge_views
 from tests.replay.recordings import TRACES, find_unencrypted_captures, needs_lab_recordings
-from tests.replay.test_inference import check_timeline, find_membership_events, list_memberships
+from tests.replay.timelines import check_timeline, find_membership_events, list_memberships
+from tests.replica_export.databases import read_recorded_rows, read_rows
 from tests.replica_export.replica import export_database
-from tests.replica_export.test_export import read_recorded_rows, read_rows
-from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.lessons.recordings import list_recordings
 from totemviz.replay.capture.crypto import Keyring
@@ -47,7 +38,6 @@ LARGE_DIRECTORIES = {path.parent for path in find_unencrypted_captures() if path
 DIRECTORIES = sorted({path.parent for path in find_unencrypted_captures()} - LARGE_DIRECTORIES)
 """The small recordings. The others take minutes, and `python -m tests.conformance` checks them."""
 WITH_DATABASES = [folder for folder in DIRECTORIES if (folder / "config-pve1.db").exists()]
-WITH_FAULTS = [folder for folder in DIRECTORIES if folder.name in ("c-kill", "e-partition")]
 EXAMPLES = [recording.directory for recording in list_recordings()]
 HEALTHY_RECORDINGS = re.compile(r"[ab]-|k-two-links|n-coldboot-busy")
 
@@ -152,67 +142,6 @@ def test_merged_captures_give_the_same_memberships(lab: LabRecording) -> None:
     check_timeline(lab.merged)
     for node, alone in lab.nodes.items():
         assert list_memberships(lab.merged, node) == list_memberships(alone, node)
-
-
-LOGGED_CLAIMS = (
-    *("corosync running", "corosync stopped", "quorum ", "membership complete", "membership incomplete"),
-    *("membership split", "membership forming", "RingFormed", "MembershipForming", "NodesOffline", "AllNodesDown"),
-    *("ClusterPartitioned", "NodesWithoutQuorum", "HalfOfNodesRemain", "corosync_restarted", "removed", "left"),
-    *("joined", "rejoined", "quorum_lost", "quorum_regained"),
-)
-"""The lanes, statements, and cards of `read_back_captures` that corosync's debug log can confirm."""
-
-CONDITIONS_BY_TEXT = {
-    "starting up": {"corosync": "corosync running", "": "starts"},
-    "exiting normally": {"corosync": "corosync stopped", "quorum": "", "members": "", "state": ""},
-    "SIGKILL": {"corosync": "corosync killed", "quorum": "", "members": "", "state": ""},
-    "entering GATHER": {"state": "is forming: True"},
-    "entering OPERATIONAL": {"state": "", "": "installs"},
-    "within the primary": {"quorum": "quorum quorate"},
-    "within the non-primary": {"quorum": "quorum no_quorum"},
-}
-"""What each line says about its node. A condition replaces the last one with the same key, and "" marks a moment."""
-
-
-def read_truth(lab: LabRecording, year: int) -> ExportedRun:
-    """Return what the logs and the notes of an experiment say about each node. The times are Unix times."""
-    periods: defaultdict[tuple[Hashable, str], list[Period]] = defaultdict(list)
-    notes = read_text(lab.folder / "timeline.txt")
-    for node in lab.nodes:
-        lines = [(float(at), "SIGKILL") for at in re.findall(rf"(?m)^(\S+) .*SIGKILL to corosync on pve{node}", notes)]
-        for stamp, text in re.findall(r"(?m)^(\w+ +\d+ [\d:.]+) (.*)", "".join(map(read_text, lab.find_logs(node)))):
-            if "A new membership" in text or "leave message" in text or any(map(text.count, CONDITIONS_BY_TEXT)):
-                lines.append((parse_log_time(stamp, year).replace(tzinfo=datetime.UTC).timestamp(), text))
-        changes, members = defaultdict(list), set[int]()
-        for time_s, text in sorted(lines, key=itemgetter(0)):
-            members = set() if "starting up" in text else members
-            for key, name in next((each for words, each in CONDITIONS_BY_TEXT.items() if words in text), {}).items():
-                changes[key].append((time_s, name))
-            if match := re.search(r"was formed\. Members(?: joined:([ \d]+))?(?: ?left:([ \d]+))?", text):
-                joined, left = parse_ids(match[1]), parse_ids(match[2])
-                members = members - {*left} | {*joined}
-                changes["members"].append((time_s, name_fact("members", tuple(members))))
-                for owner, name in (*product(joined, ["joins"]), *product(left, ["leaves"])):
-                    periods[owner, name].append((time_s, time_s))
-            elif "Failed to receive the leave message" in text:
-                periods[node, "loses peers"].append((time_s, time_s))
-                for owner in parse_ids(text.rpartition(":")[2]):
-                    periods[owner, "is removed"].append(periods[owner, "leaves"].pop())
-        for key, entries in changes.items():
-            for (start_s, name), (end_s, _) in pairwise([*entries, (inf, "")]):
-                periods[node, name].append((start_s, end_s if key else start_s))
-    return ExportedRun(ClusterOptions(), 0, {}, [], lambda: Truth(dict(periods), []))
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("lab", list_lab_cases(WITH_FAULTS), indirect=True, ids=lambda folder: folder.name)
-def test_views_agree_with_the_logs_from_each_viewpoint(lab: LabRecording) -> None:
-    year = datetime.datetime.fromtimestamp(lab.merged.timeline[0].body.epoch_ns // SECOND, datetime.UTC).year
-    truth, false = read_truth(lab, year), {}
-    for nodes, recording in (*(((node,), each) for node, each in lab.nodes.items()), ((*lab.nodes,), lab.merged)):
-        claims = judge_views(truth, Viewpoint(nodes, 0, inf, tolerance_s=0.25), recording.timeline)
-        false |= {(nodes, claim): times_s[0] for claim, times_s in claims.items() if claim.startswith(LOGGED_CLAIMS)}
-    assert false == {}
 
 
 def get_membership_times(timeline: Timeline) -> dict[tuple[int, str, tuple[int, ...]], int]:

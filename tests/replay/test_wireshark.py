@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 
 from tests.commands import run_totemviz
+from tests.replay.capture_files import KEY, write_encrypted_capture
 from tests.replay.recordings import COLDBOOT, DATA
-from tests.replay.test_crypto import KEY, write_encrypted_capture
 from totemviz.replay.capture import knet
 from totemviz.replay.capture.decrypted_export import DISSECTOR_PATH
 from totemviz.replay.capture.pcap import Capture, CapturedDatagram, merge_captures

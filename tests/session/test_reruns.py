@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.tui.harness import drive
-from tests.tui.test_combined_faults import simulate
+from tests.tui.sessions import simulate
 from totemviz.analysis.causal_chain import find_last_event
 from totemviz.analysis.counterfactuals import ActionEffect, Outage, find_ruled_out_actions, find_topic
 from totemviz.session import reruns

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from tests.debugger.test_cursor import state
+from tests.debugger.states import state
 from tests.tui.cluster.situations import at, simulate
 from totemviz.analysis.causal_chain import find_last_event
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario

@@ -19,8 +19,8 @@ import msgspec
 
 from tests.ha.recorded import format_table as ha_table
 from tests.sim.qdevice_cases import format_table as device_table
+from tests.sim.recorded_logs import get_comparable_lines, get_recorded_lines
 from tests.sim.runs import find_events, make_lab_cluster, run_cluster, run_lab_cluster, seconds
-from tests.sim.test_recorded_logs import get_comparable_lines, get_recorded_lines
 from totemviz.pmxcfs.effects import ChangeQueued
 from totemviz.sim import interventions as do
 from totemviz.sim.host.host import COROSYNC_DELAY_NS

@@ -6,8 +6,8 @@ from typing import Literal
 
 import pytest
 
+from tests.sim.database_rows import get_tree_rows
 from tests.sim.runs import find_events, run_cluster, seconds
-from tests.sim.test_database_export import get_tree_rows
 from totemviz.corosync.effects import DaemonExited
 from totemviz.pmxcfs.effects import DfsmModeChanged
 from totemviz.pmxcfs.linux_errno import Errno

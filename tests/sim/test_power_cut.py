@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.sim.database_rows import get_tree_rows, read_rows
 from tests.sim.runs import find_events, seconds
-from tests.sim.test_database_export import get_tree_rows, read_rows
 from totemviz.pmxcfs.effects import ChangeCommitted
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutPower, PauseProcess, StartNode, WriteFile

@@ -6,7 +6,7 @@ from itertools import groupby
 
 import pytest
 
-from tests.state.test_guarantees import CROSSED, PATH, Run, at, lose_a_write, write
+from tests.state.runs import CROSSED, PATH, Run, at, lose_a_write, write
 from tests.tui.cluster.situations import TESTS, open_files
 from totemviz.lessons.recordings import find_recording
 from totemviz.narration.message_text import describe_message, label_message

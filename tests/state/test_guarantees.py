@@ -2,100 +2,27 @@
 
 from __future__ import annotations
 
-from functools import cache
 from itertools import groupby
 from pathlib import Path
-from typing import Any
 
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from tests import invariants
-from tests.invariants.order import TotalOrder
+from tests.state.runs import CROSSED, FILES, ORDER, OWNER, PATH, UNSHARED, WRITES, Run, at, edit, lose_a_write, write
 from totemviz.narration.statements.quorum import WritesLost, report_lost_writes
-from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
 from totemviz.sim import interventions as do
-from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf, load_scenario
+from totemviz.sim.scenario import ClusterSpec, HaSpec, load_scenario
 from totemviz.sim.world import World
 from totemviz.state import deliveries, files
 from totemviz.state.cluster import ClusterState
-from totemviz.state.guarantees import Guarantee, Status, Verdict, check_guarantees
-from totemviz.state.watched_line import read_watched_value
-from totemviz.totem.config import Rules
+from totemviz.state.guarantees import Status, Verdict, check_guarantees
 from totemviz.trace import events as ev
-from totemviz.units import SECOND, Duration
 
 RECORDINGS = Path(__file__).parents[2] / "lessons/recordings"
-PATH = "nodes/pve1/qemu-server/100.conf"
-ORDER, FILES, WRITES, OWNER = Guarantee
 
 
-def at(seconds: float) -> Duration:
-    return Duration(round(seconds * SECOND))
-
-
-def write(seconds: float, node: int, memory: int) -> do.WriteFile:
-    return do.WriteFile(at=at(seconds), node=node, path=PATH, content=f"memory: {memory}\n")
-
-
-def edit(seconds: float, node: int, memory: int) -> do.WriteInPlace:
-    return do.WriteInPlace(at=at(seconds), node=node, path=PATH, content=f"memory: {memory}\n")
-
-
-class Run:
-    """A finished simulation, with each change of a guarantee's status in `history`."""
-
-    def __init__(self, seconds: float, *actions: Any, without: str = "", **options: Any) -> None:
-        rules = Rules(**({without: False} if without else {}))
-        scenario = Scenario(interventions=(write(2, 1, 1024), *actions), rules=rules, **options)
-        self.world, self.state = World(scenario, build_cluster_conf(scenario)), ClusterState()
-        self.world.run_until(at(seconds))
-        self.history: dict[Guarantee, list[Status]] = {guarantee: [] for guarantee in Guarantee}
-        for event in self.world.timeline:
-            self.state.apply(event)
-            self.verdicts = check_guarantees(self.state)
-            for guarantee, (status, *_) in self.verdicts.items():
-                if self.history[guarantee][-1:] != [status]:
-                    self.history[guarantee].append(status)
-
-    @property
-    def ever_broken(self) -> set[Guarantee]:
-        return {guarantee for guarantee, statuses in self.history.items() if Status.BROKEN in statuses}
-
-    def read_real_files(self) -> dict[int, dict[str, bytes]]:
-        """Return the files that each running pmxcfs really has."""
-        return {
-            nodeid: {path: entry.data for path, entry in host.pmxcfs.memdb.walk()}
-            for nodeid, host in self.world.hosts.items()
-            if host.pmxcfs is not None
-        }
-
-    def check_against_the_simulation(self) -> None:
-        real = self.read_real_files()
-        # A node that lacks a write is behind, even if that write changed only the version of a file.
-        entries = [list(host.pmxcfs.memdb.walk()) for host in self.world.hosts.values() if host.pmxcfs is not None]
-        hosts, changes = self.world.hosts, (TreeLoaded, ChangeApplied, ChangeCommitted)
-        last = {event.node: event.body.version for event in self.world.timeline if isinstance(event.body, changes)}
-        versions = {host.pmxcfs.memdb.version for host in hosts.values() if host.pmxcfs is not None}
-        stopped = [nodeid for nodeid, host in hosts.items() if host.pmxcfs is None and host.processes.powered]
-        versions = versions or {last[each] for each in stopped}  # Without any pmxcfs, only the databases are compared.
-        are_same = all(tree == entries[0] for tree in entries) and all(versions == {last[each]} for each in stopped)
-        assert (self.verdicts[FILES].status is Status.HOLDING) == are_same
-        if self.verdicts[FILES].status is Status.BROKEN:
-            assert any(tree != other for tree in real.values() for other in real.values())
-        violations = invariants.check(self.world.timeline, numbers=[TotalOrder.number])
-        assert (self.verdicts[ORDER].status is Status.BROKEN) == bool(violations)
-        for nodeid, tree in real.items():
-            assert read_watched_value(self.state, nodeid).text == tree.get(PATH, b"").decode().strip()
-        for lost in self.state.files.lost_writes:
-            assert self.state.writes[lost.write].result >= 0
-            assert all(tree.get(lost.path) != lost.content for tree in real.values())
-
-
-CROSSED = do.SetLinkDelay(at=at(2.9), source=3, target=2, delay=at(0.0004)), edit(3, 3, 8192), edit(3, 1, 4096)
 DROPPED = do.DropMessage(at=at(3), target=3), edit(3, 1, 4096)
-UNSHARED = write(3, 1, 2048), do.DropMessage(at=at(3.0002)), do.CutPower(at=at(3.00045), node=1)
 SPLIT = do.CutLinks(at=at(3), nodes=(3,)), edit(12, 1, 4096), edit(13, 3, 8192), edit(14, 3, 6144)
 
 
@@ -125,11 +52,6 @@ def test_a_missing_rule_breaks_a_guarantee_that_the_rule_keeps(rule, actions, br
     assert Status.PENDING in protected.history[FILES]
     attacked.check_against_the_simulation()
     protected.check_against_the_simulation()
-
-
-@cache
-def lose_a_write() -> Run:
-    return Run(30, *UNSHARED, do.StartNode(at=at(20), node=1))
 
 
 def test_headline_reports_a_write_that_only_a_failed_node_had():

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from tests.state.test_file_trees import make_busy_world
+from tests.state.runs import make_busy_world
 from totemviz.debugger.cursor import Cursor
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel

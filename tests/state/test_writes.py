@@ -1,14 +1,9 @@
 """Tests the progress of writes when a node adopts another node's tree, and when they become durable."""
 
-import pytest
-
-from tests.narration.test_headline import simulate_demo
-from tests.oracle.runner import take_samples
-from tests.oracle.runs import make_busy_run
 from tests.sim.runs import run_cluster, seconds
+from tests.state.runs import simulate_demo
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.headline import render_headline
-from totemviz.pmxcfs.effects import ChangeApplied
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, CutPower, RestoreLinks, RunHaManager, StartNode, WriteFile
 from totemviz.sim.scenario import HaSpec
@@ -71,14 +66,3 @@ def test_node_that_was_offline_during_a_write_has_not_lost_it():
     change = cursor.state.writes[1].changes[-1]
     assert 2 not in change.applied
     assert not change.is_lost_on(2)
-
-
-@pytest.mark.slow
-def test_each_node_has_its_own_version_of_a_postponed_change():
-    """In this run, node 5 sends changes while it synchronizes, and node 1 applies a later one of them first."""
-    *_, sample = take_samples(make_busy_run(130056)._replace(duration_s=13, step_share=0))
-    change = next(write for write in sample.state.writes.values() if write.path == "5186").changes[0]
-    events = (event for event in sample.list_events(ChangeApplied) if event.body.operation == change.operation)
-    versions = {event.node: event.body.version for event in events if event.body.path == "5186"}
-    assert versions[1] != versions[5]
-    assert {node: change.get_version(node) for node in versions} == versions

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from totemviz.api.run import create_simulation
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.debugger.conditions import compile_condition
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
@@ -26,4 +28,14 @@ def partition() -> Simulation:
     session.intervene(CutLinks(nodes=(4, 5)))
     stop = compile_condition("node(5).votes == 2 and every(mode == SYNCED)", build_node_infos(session.world.conf))
     run_job(session.run_until_job(stop, 30 * SECOND))
+    return session
+
+
+def simulate(
+    until_s: int, *faults: str, nodes: int = 3, qdevice: bool = False, ha: bool | None = None, seed: int | None = None
+) -> Simulation:
+    """Return a simulation at the time `until_s`. The faults have the syntax of `totemviz run --fault`."""
+    options = ClusterOptions(nodes=nodes, qdevice=qdevice, ha=ha, seed=seed, fault=faults)
+    session = create_simulation(*build_scenario(options))
+    session.advance(until_s * SECOND)
     return session

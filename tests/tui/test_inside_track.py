@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.tui.harness import drive
-from tests.tui.test_lessons import finish_phase, open_lesson
+from tests.tui.lesson_player import finish_phase, open_lesson
 from totemviz.lessons.paper_scenarios import PAPER_LESSON, load_quirk_scenarios
 from totemviz.tui.app import TotemvizApp
 

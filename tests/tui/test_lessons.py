@@ -10,55 +10,21 @@ from textual.widgets import OptionList
 
 from tests.lessons.course_terms import find_terms, list_defined_terms
 from tests.tui.harness import User, drive
+from tests.tui.lesson_player import finish_phase, open_lesson
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import CHALLENGE_LESSON
 from totemviz.lessons.progress import ProgressStore
-from totemviz.lessons.quiz import CHOICE_KEYS
 from totemviz.lessons.runner import LessonRun, Phase
-from totemviz.lessons.task_solver import choose_answers, wait_for_task_job
+from totemviz.lessons.task_solver import wait_for_task_job
 from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK, TRACKS
 from totemviz.session.jobs import run_job
-from totemviz.tui.app import TotemvizApp
 from totemviz.tui.lesson.text import build_lesson_text
 from totemviz.tui.views.names import Page
 from totemviz.units import SECOND
 
 FIRST_TRACK = TRACKS["protocol"].lessons
 MAX_PRESSES, MAX_WAIT_NS = 15, 80 * SECOND
-
-
-def open_lesson(name: str) -> TotemvizApp:
-    return TotemvizApp(on_start=lambda app: app.simulator.lessons.start(find_lesson(name)))
-
-
-async def answer_question(user: User) -> None:
-    """Guess a prediction, or give the right answer to a question that must be answered correctly."""
-    run = user.workspace.lesson
-    question = run.question
-    if run.phase is Phase.PREDICT:
-        numbers = range(len(question.choices)) if question.is_ordering else [0 if question.choices else 10**9]
-    else:
-        numbers = choose_answers(run, True)
-    if question.choices:
-        await user.press(*(CHOICE_KEYS[number] for number in numbers))
-    else:
-        await user.submit(f"{numbers[0] / 1e6:.3f} ms")
-
-
-async def finish_phase(user: User) -> None:
-    """Answer the question, continue, or ask for hints until the lesson does the task."""
-    run = user.workspace.lesson
-    before = run.progress_key
-    if run.question is not None:
-        await answer_question(user)
-    elif user.simulator.lessons.can_advance:
-        await user.press("enter")
-    else:
-        for _ in range(len(run.step.hints) + 2):
-            if run.progress_key == before:
-                await user.press("h")
-    assert run.progress_key != before, user.text
 
 
 def assert_prompt_is_visible(user: User) -> None:

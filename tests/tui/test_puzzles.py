@@ -13,7 +13,7 @@ from syrupy.assertion import SnapshotAssertion
 from tests.lessons.solutions import LEVELS, SOLUTIONS
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
-from tests.tui.test_screens import matches
+from tests.tui.snapshots import matches
 from totemviz.lessons.puzzles.game import Game, Phase
 from totemviz.lessons.puzzles.goals import Goal
 from totemviz.lessons.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, AllowedMoves, Level

@@ -8,12 +8,12 @@ from types import SimpleNamespace
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
-from syrupy.extensions.single_file import SingleFileSnapshotExtension, WriteMode
 from textual import timer
 
-from tests.tui.harness import User, drive
+from tests.tui.harness import drive
+from tests.tui.lesson_player import open_lesson
 from tests.tui.sessions import started
-from tests.tui.test_lessons import open_lesson
+from tests.tui.snapshots import matches
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.sim.interventions import WriteFile
 from totemviz.tui.app import TotemvizApp
@@ -22,17 +22,6 @@ from totemviz.tui.screens import start
 from totemviz.tui.settings import Settings
 
 ALL_SIZES = pytest.mark.parametrize("size", [(45, 30), (80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
-
-
-class TextSnapshot(SingleFileSnapshotExtension):
-    """Stores each screen in its own text file."""
-
-    file_extension = "txt"
-    _write_mode = WriteMode.TEXT
-
-
-def matches(user: User, snapshot: SnapshotAssertion, name: str) -> bool:
-    return bool(f"{user.text}\n" == snapshot(name=name, extension_class=TextSnapshot))
 
 
 @ALL_SIZES

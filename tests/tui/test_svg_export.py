@@ -8,7 +8,7 @@ import pytest
 from tests.commands import run_totemviz
 from tests.tui.harness import drive
 from tests.tui.sessions import started
-from tests.tui.test_svg_renderer import read_visible_text
+from tests.tui.svg_text import read_visible_text
 from totemviz.cli.svg_export import VIEWS
 from totemviz.lessons.catalog import find_lesson
 from totemviz.session.simulation import Simulation

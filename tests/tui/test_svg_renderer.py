@@ -1,34 +1,16 @@
 """Tests of the SVG renderer, which evaluate the generated CSS as a browser would."""
 
-import re
-from xml.etree import ElementTree
-
 import pytest
 from rich.segment import Segment
 from rich.style import Style
 
+from tests.tui.svg_text import read_visible_text
 from totemviz.tui.svg.glyph_paths import build_glyph_paths
 from totemviz.tui.svg.renderer import Frame, render_svg
-
-SVG = "{http://www.w3.org/2000/svg}"
 
 
 def create_frame(*lines: str, duration_s: float = 1.0) -> Frame:
     return Frame([[Segment(line)] for line in lines], duration_s)
-
-
-def read_visible_text(svg: str, percent: float | None = None) -> list[str]:
-    """Return the texts that are visible at a point of the animation, or in the still image if `percent` is None."""
-    texts = []
-    for group in ElementTree.fromstring(svg).findall(f"{SVG}g"):
-        visibility = group.get("visibility", "visible")
-        if percent is not None and group.get("class"):
-            keyframes = re.search(rf"@keyframes {group.get('class')}\{{(.*?\}})\}}", svg)[1]
-            steps = re.findall(r"([\d.]+)%\{visibility:(\w+)\}", keyframes)
-            visibility = ["hidden", *(value for start, value in steps if float(start) <= percent)][-1]
-        if visibility == "visible":
-            texts += group.iter(f"{SVG}text")
-    return [text.text for text in sorted(texts, key=lambda text: (int(text.get("y")), int(text.get("x"))))]
 
 
 FRAMES = [create_frame("title", "one"), create_frame("title", "two", duration_s=2), create_frame("title", "one")]

@@ -244,8 +244,8 @@ def generate_database(rng: Random) -> bytes:
 @lru_cache
 def load_log_samples() -> list[bytes]:
     """Return a short log for each kind of finding, and one line in each log format."""
-    from tests.diagnosis.incident.test_kinds import CASES
-    from tests.replay.logs.test_formats import FORMATS
+    from tests.replay.logs.formats import FORMATS
+    from tests.untrusted_input.short_logs import CASES
 
     stories = sorted((TESTS / "diagnosis" / "incident" / "golden").glob("*.log"))
     kinds = ["\n".join(lines) for _, _, lines in CASES.values()]

@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import gzip
 import json
-import tomllib
 from pathlib import Path
 
 import pytest
 
+from tests.replay.logs.formats import FORMATS
 from totemviz.replay.logs import NO_TIME, LogEntry, LogError, read_logs
 from totemviz.units import SECOND
 
 TEXT = "[QUORUM] Members[3]: 1 2 3"
 EXPECTED_MATCH = ("Members[{}]: {}", ("3", "1 2 3"))
 TIME_NS = 1_793_953_998 * SECOND  # November 6, 2026, 08:33:18
-
-FORMATS = tomllib.loads(Path(__file__).with_name("formats.toml").read_text(encoding="utf-8"))
 
 
 def parse_logs(tmp_path: Path, *texts: str) -> list[LogEntry]:

@@ -19,6 +19,11 @@ from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, StartSpec, buil
 from totemviz.totem import effects as totem
 from totemviz.totem.config import Rules
 from totemviz.trace import events as ev
+from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.views.cluster.narration_bar import fit_sentences, narrate
+from totemviz.tui.views.cluster.revealable_layers import ALL_LAYERS
+from totemviz.tui.views.cluster.scene_builder import build_scene
+from totemviz.tui.views.cluster.scene_renderer import draw_scene
 from totemviz.units import SECOND, Duration
 
 TESTS = Path(__file__).parents[2]
@@ -160,3 +165,10 @@ SITUATIONS: dict[str, Callable[[], Session]] = {
     "capture": lambda: open_capture(2.2),
     "logs": open_logs,
 }
+
+
+def render(context: RenderContext, size: tuple[int, int], layers=ALL_LAYERS) -> str:
+    """Return the narration and the picture as they look without color."""
+    canvas = draw_scene(build_scene(context, layers), *size, flat=True)
+    narration = [line for line, _ in fit_sentences(narrate(context, layers), size[0] - 4, 2 if size[0] > 60 else 4)]
+    return "\n".join([*narration, *(canvas.get_text(y).rstrip() for y in range(canvas.height))]).rstrip() + "\n"

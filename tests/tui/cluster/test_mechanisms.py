@@ -11,7 +11,8 @@ import pytest
 
 from tests.tui import mechanism_runs
 from tests.tui.cluster.mechanism_situations import SITUATIONS, go_to
-from tests.tui.cluster.test_pictures import TextSnapshot, render
+from tests.tui.cluster.situations import render
+from tests.tui.snapshots import TextSnapshot
 from totemviz.state.kept_copies import CopyStatus, get_copy_status
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.panels import order_log

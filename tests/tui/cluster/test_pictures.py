@@ -11,9 +11,18 @@ from itertools import product
 
 import pytest
 from rich.cells import cell_len
-from syrupy.extensions.single_file import SingleFileSnapshotExtension, WriteMode
 
-from tests.tui.cluster.situations import CUT, SITUATIONS, at, seek, simulate, start_write, write_in_large_cluster
+from tests.tui.cluster.situations import (
+    CUT,
+    SITUATIONS,
+    at,
+    render,
+    seek,
+    simulate,
+    start_write,
+    write_in_large_cluster,
+)
+from tests.tui.snapshots import TextSnapshot
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
@@ -23,8 +32,7 @@ from totemviz.trace.timeline import Timeline
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.cluster.layout import lay_out_cards
-from totemviz.tui.views.cluster.narration_bar import fit_sentences, narrate
-from totemviz.tui.views.cluster.revealable_layers import ALL_LAYERS, SHOW_NAMES, resolve_layers
+from totemviz.tui.views.cluster.revealable_layers import SHOW_NAMES, resolve_layers
 from totemviz.tui.views.cluster.scene import TokenMotion
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
@@ -32,22 +40,10 @@ from totemviz.tui.views.cluster.scene_renderer import draw_scene
 LARGE, SMALL, PHONE, LESSON = (120, 26), (80, 20), (45, 30), (80, 14)
 
 
-class TextSnapshot(SingleFileSnapshotExtension):
-    file_extension = "txt"
-    _write_mode = WriteMode.TEXT
-
-
 @cache
 def get_context(situation: str) -> RenderContext:
     session = SITUATIONS[situation]()
     return RenderContext(session, session.cursor_time_ns)
-
-
-def render(context: RenderContext, size: tuple[int, int], layers=ALL_LAYERS) -> str:
-    """Return the narration and the picture as they look without color."""
-    canvas = draw_scene(build_scene(context, layers), *size, flat=True)
-    narration = [line for line, _ in fit_sentences(narrate(context, layers), size[0] - 4, 2 if size[0] > 60 else 4)]
-    return "\n".join([*narration, *(canvas.get_text(y).rstrip() for y in range(canvas.height))]).rstrip() + "\n"
 
 
 @pytest.mark.parametrize(

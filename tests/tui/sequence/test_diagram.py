@@ -9,14 +9,12 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.replay.exported_runs import export_run
 from tests.replay.recordings import DATA
 from tests.tui import mechanism_runs
 from tests.tui.cluster.situations import at, open_capture, seek, simulate
-from tests.tui.cluster.test_pictures import TextSnapshot
+from tests.tui.snapshots import TextSnapshot
 from tests.tui.synthetic import B, Playable, Story, domino
 from tests.tui.timeline.situations import read_files
-from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.errors import UserError
 from totemviz.export.transcript import narrate_timeline
 from totemviz.narration.headline import render_headline
@@ -334,13 +332,6 @@ def test_an_idle_ring_leaves_room_for_the_drops_of_several_seconds_ago():
     session = simulate(14, do.DropToken(at=at(8.2), count=3), nodes=5, ha=True)
     lines = read_lines(draw(session, len(session.timeline) - 1, (100, 25)))
     assert sum("✕" in line for line in lines) == 3
-
-
-def test_events_of_a_node_that_is_added_later_are_not_attributed_to_the_first_node() -> None:
-    run = export_run(ClusterOptions(nodes=3, fault=("add_node at=21s",), seed=1), 6)
-    timeline = run.open_logs(run.nodes).timeline
-    lines = read_lines(draw(Session(timeline), timeline.position_at(10 * SECOND), (120, 30)))
-    assert any("new node: corosync starts" in line for line in lines)
 
 
 def test_hidden_messages_precede_the_laps_that_count_them_and_include_all_ha_locks():

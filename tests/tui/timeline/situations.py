@@ -17,6 +17,8 @@ from totemviz.session.jobs import run_job
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.palette import Blend
 from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.units import SECOND
 
@@ -109,3 +111,20 @@ def get_scene(situation: str) -> TimelineScene:
     history = simulate(16, do.CutLinks(at=seconds(6), nodes=(1, 2)), cluster=ClusterSpec(nodes=5))
     history.data.names = {node: f"proxmox-frankfurt-{node:02}" for node in history.data.names}
     return show(history)
+
+
+def get_text(canvas: Canvas) -> str:
+    return "\n".join(canvas.get_text(y).rstrip() for y in range(canvas.height)).rstrip() + "\n"
+
+
+def get_tints(canvas: Canvas) -> str:
+    """Return the first letter of the tone of each tinted background. A capital letter is a strong tint."""
+
+    def get_letter(x: int, y: int) -> str:
+        _, background = canvas.get_cell(x, y)
+        if not isinstance(background, Blend):
+            return " "
+        return background.tint.name[0] if background.share > 0.3 else background.tint.value[0]
+
+    rows = ("".join(get_letter(x, y) for x in range(canvas.width)).rstrip() for y in range(canvas.height))
+    return "\n".join(rows).rstrip() + "\n"

@@ -11,9 +11,8 @@ import pytest
 
 from tests.analysis.histories import index_world, list_arrows, run_demo, simulate
 from tests.sim.runs import find_events, seconds
-from tests.tui.cluster.test_pictures import TextSnapshot
-from tests.tui.timeline.situations import HA, SITUATIONS, get_scene, read_files, show
-from tests.tui.timeline.test_pictures import get_text, get_tints
+from tests.tui.snapshots import TextSnapshot
+from tests.tui.timeline.situations import HA, SITUATIONS, get_scene, get_text, get_tints, read_files, show
 from totemviz.analysis.causal_chain import explain_event
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep

@@ -14,37 +14,28 @@ from rich.cells import cell_len
 
 from tests.analysis.histories import DEMOS, run_demo, simulate, start_demo
 from tests.sim.runs import seconds
-from tests.tui.cluster.test_pictures import TextSnapshot
-from tests.tui.timeline.situations import CASES, SITUATIONS, get_scene, read_capture, read_files, show
+from tests.tui.snapshots import TextSnapshot
+from tests.tui.timeline.situations import (
+    CASES,
+    SITUATIONS,
+    get_scene,
+    get_text,
+    get_tints,
+    read_capture,
+    read_files,
+    show,
+)
 from totemviz.analysis.history import History
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.drawing.canvas import Canvas
-from totemviz.tui.drawing.palette import Blend
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.tui.views.timeline.time_axis import TimeAxis, fit_axis_to_incident
 from totemviz.tui.views.timeline.viewport import Viewport
 from totemviz.units import SECOND
 
 LARGE, SMALL, PHONE, STRIP = (120, 35), (80, 20), (45, 24), (120, 8)
-
-
-def get_text(canvas: Canvas) -> str:
-    return "\n".join(canvas.get_text(y).rstrip() for y in range(canvas.height)).rstrip() + "\n"
-
-
-def get_tints(canvas: Canvas) -> str:
-    """Return the first letter of the tone of each tinted background. A capital letter is a strong tint."""
-
-    def get_letter(x: int, y: int) -> str:
-        _, background = canvas.get_cell(x, y)
-        if not isinstance(background, Blend):
-            return " "
-        return background.tint.name[0] if background.share > 0.3 else background.tint.value[0]
-
-    rows = ("".join(get_letter(x, y) for x in range(canvas.width)).rstrip() for y in range(canvas.height))
-    return "\n".join(rows).rstrip() + "\n"
 
 
 @pytest.mark.parametrize(

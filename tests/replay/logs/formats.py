@@ -1,0 +1,8 @@
+"""One log line in every supported format."""
+
+from __future__ import annotations
+
+import tomllib
+from pathlib import Path
+
+FORMATS = tomllib.loads(Path(__file__).with_name("formats.toml").read_text(encoding="utf-8"))
