@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from tests.replay.recordings import DATA
-from totemviz.replay.capture_loader import load_recording
+from tests.recording.recordings import DATA
+from totemviz.recording.capture_loader import load_recording
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, Scenario, StartSpec, build_cluster_conf
 from totemviz.sim.world import World

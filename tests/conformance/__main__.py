@@ -13,7 +13,7 @@ from tests.conformance.table import find_captures, shadow_capture
 from totemviz.cli.options import authkey_option
 from totemviz.cli.output import print_json, print_line
 from totemviz.errors import UserError
-from totemviz.replay.capture.crypto import Keyring
+from totemviz.recording.packets.crypto import Keyring
 
 MAX_LISTED_DIFFERENCES = 20
 MIN_MATCH_PERCENT = 99.5

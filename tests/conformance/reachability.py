@@ -11,11 +11,11 @@ from unittest.mock import patch
 import msgspec
 
 from tests.conformance.node_traffic import MAX_RESPONSE_NS, NodeTraffic, get_ring_seq
-from totemviz.replay.capture.crypto import Keyring
-from totemviz.replay.capture_loader import load_recording
-from totemviz.replay.inference.event_builder import EventBuilder
-from totemviz.replay.inference.link_state import LinkObserver
-from totemviz.replay.inference.node_silences import FOREVER_NS
+from totemviz.recording.capture_loader import load_recording
+from totemviz.recording.observers.event_builder import EventBuilder
+from totemviz.recording.observers.link_state import LinkObserver
+from totemviz.recording.observers.node_silences import FOREVER_NS
+from totemviz.recording.packets.crypto import Keyring
 from totemviz.totem.config import RING_SEQ_STEP, TotemConfig
 from totemviz.trace.events import HostLinkChanged
 from totemviz.trace.timeline import Timeline

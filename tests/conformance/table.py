@@ -1,6 +1,6 @@
 """Generation of the conformance table: `python -m tests.conformance.table > assets/docs/accuracy/conformance.md`.
 
-The table covers the complete captures in `tests/replay/data`, and every capture in the directory `shared/traces` next
+The table covers the complete captures in `tests/recording/data`, and every capture in the directory `shared/traces` next
 to the repository.
 """
 
@@ -15,9 +15,9 @@ import msgspec
 from tests.conformance.compare import ShadowResult, find_capturing_node, shadow_ring
 from tests.conformance.reachability import load_complete_capture
 from tests.conformance.services import ServiceResult, shadow_services
-from tests.replay.recordings import DATA, TRACES
+from tests.recording.recordings import DATA, TRACES
 from totemviz.corosync.conf import load
-from totemviz.replay.capture.crypto import Keyring
+from totemviz.recording.packets.crypto import Keyring
 
 TABLE = Path(__file__).parents[2] / "assets/docs/accuracy/conformance.md"
 RECORDINGS = (
@@ -29,7 +29,7 @@ RECORDINGS = (
     "loss-knet-pve2",
     "loss-knet-pve3",
 )
-"""The complete captures in `tests/replay/data`.
+"""The complete captures in `tests/recording/data`.
 
 In `delay-kill` (corosync 3.1.7), the one-way delay is 50 ms, every node sends messages, node 2 is killed and restarted,
 and node 1 shuts down cleanly. In `loss-knet`, pmxcfs writes on every node while the network loses 8% (pve2) or 15%

@@ -17,10 +17,10 @@ from tests.conformance.reachability import load_complete_capture
 from tests.conformance.services import shadow_services
 from tests.conformance.table import RECORDINGS, TABLE, format_row, list_all_captures
 from tests.conformance.table import shadow_capture as both_shadowed
-from tests.replay.capture_files import read_frames, write_capture_tail, write_frames, write_node_capture
-from tests.replay.recordings import DATA, needs_lab_recordings
+from tests.recording.capture_files import read_frames, write_capture_tail, write_frames, write_node_capture
+from tests.recording.recordings import DATA, needs_lab_recordings
 from totemviz.corosync.cpg import CpgService
-from totemviz.replay.capture_loader import load_recording
+from totemviz.recording.capture_loader import load_recording
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, NetworkSpec, Scenario, build_cluster_conf

@@ -17,8 +17,8 @@ from totemviz.diagnosis.report import render_json, render_markdown, render_text
 from totemviz.errors import UserError
 from totemviz.export.pcapng import write_capture
 from totemviz.logcatalog.matcher import TEMPLATES_BY_PROGRAM
-from totemviz.replay.capture.crypto import Keyring
-from totemviz.replay.capture.decrypted_export import iter_decrypted_packets
+from totemviz.recording.packets.crypto import Keyring
+from totemviz.recording.packets.decrypted_export import iter_decrypted_packets
 from totemviz.session.input_loading import InputOpener
 
 PRIVATE_INPUTS = Path(__file__).with_name("private_inputs")

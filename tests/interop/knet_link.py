@@ -5,9 +5,9 @@ from __future__ import annotations
 import struct
 from collections import defaultdict
 
-from tests.replay.capture_files import encrypt_packet
-from totemviz.replay.capture import knet
-from totemviz.replay.capture.crypto import Keyring
+from tests.recording.capture_files import encrypt_packet
+from totemviz.recording.packets import knet
+from totemviz.recording.packets.crypto import Keyring
 
 HEADER = struct.Struct(">BBHHHBBBBBB")
 FRAGMENT_BYTES = 1397

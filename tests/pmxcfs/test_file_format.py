@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.replay.recordings import DATA
+from tests.recording.recordings import DATA
 from tests.replica_export.databases import run_export_tool
 from tests.sim.runs import run_cluster, seconds
 from totemviz.sim.interventions import WriteFile

@@ -12,8 +12,8 @@ from tests.replica_export.replica import export_database
 from totemviz.cli.options import authkey_option, force_option
 from totemviz.cli.output import print_line
 from totemviz.fileio.atomic import check_output_path, write_atomic
-from totemviz.replay.capture.crypto import Keyring
-from totemviz.replay.capture_loader import load_recording
+from totemviz.recording.capture_loader import load_recording
+from totemviz.recording.packets.crypto import Keyring
 
 
 @click.command()

@@ -8,7 +8,7 @@ import sqlite3
 from pathlib import Path
 
 from tests.commands import run_test_command
-from tests.replay.recordings import DATA
+from tests.recording.recordings import DATA
 from tests.replica_export.__main__ import export as export_tool
 
 CAPTURE, CONF = DATA / "partition-pmxcfs-pve3.pcap.gz", DATA / "partition-pmxcfs.conf"

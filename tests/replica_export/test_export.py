@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.replay.capture_files import read_frames, write_frames, write_node_capture
-from tests.replay.recordings import DATA
+from tests.recording.capture_files import read_frames, write_frames, write_node_capture
+from tests.recording.recordings import DATA
 from tests.replica_export.databases import CAPTURE, CONF, read_recorded_rows, read_rows, run_export_tool
 from tests.replica_export.replica import export_database
 from tests.sim.runs import run_cluster, seconds
 from totemviz.corosync.conf import dump
-from totemviz.replay.capture_loader import load_recording
+from totemviz.recording.capture_loader import load_recording
 from totemviz.sim.interventions import CutPower, KillProcess, StartNode, WriteFile
 from totemviz.sim.storage.initial_database import CONFIG_DB
 

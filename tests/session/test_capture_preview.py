@@ -5,8 +5,8 @@ from threading import enumerate as threads
 
 import pytest
 
-from tests.replay.capture_files import read_frames, write_frames
-from tests.replay.recordings import DATA
+from tests.recording.capture_files import read_frames, write_frames
+from tests.recording.recordings import DATA
 from totemviz.session.input_loading import InputOpener
 from totemviz.session.session import Session
 from totemviz.trace.events import NodeSilent
@@ -29,8 +29,8 @@ def test_partial_capture_opens_at_the_anomaly_and_keeps_its_position(
     full_session = _open_session(path)
     monkeypatch.setattr("totemviz.session.capture_preview.LARGE_CAPTURE_BYTES", 0)
     monkeypatch.setattr("totemviz.session.capture_preview.ANOMALY_CONTEXT_NS", 0)
-    monkeypatch.setattr("totemviz.replay.capture_loader._BATCH_SIZE", 50)
-    monkeypatch.setattr("totemviz.replay.capture.pcap._PROGRESS_INTERVAL_FRAMES", 10)
+    monkeypatch.setattr("totemviz.recording.capture_loader._BATCH_SIZE", 50)
+    monkeypatch.setattr("totemviz.recording.packets.pcap._PROGRESS_INTERVAL_FRAMES", 10)
     assert _open_session(path, load_fully=True).timeline.digest() == full_session.timeline.digest()
     session = _open_session(path)
     assert session.cursor.event is not None and isinstance(session.cursor.event.body, NodeSilent)

@@ -8,9 +8,9 @@ from threading import Event
 
 import pytest
 
-from tests.replay.recordings import COLDBOOT
-from totemviz.replay.capture import pcap
-from totemviz.replay.inference import event_builder
+from tests.recording.recordings import COLDBOOT
+from totemviz.recording.observers import event_builder
+from totemviz.recording.packets import pcap
 from totemviz.session.input_loading import InputOpener
 from totemviz.session.jobs import run_job
 from totemviz.session.thread_job import run_in_thread

@@ -23,7 +23,7 @@ from totemviz.sim.scenario import ClusterSpec
 from totemviz.sim.world import World
 from totemviz.totem.effects import Log
 
-CONF = Path(__file__).parents[1] / "replay" / "data" / "partition-pmxcfs.conf"
+CONF = Path(__file__).parents[1] / "recording" / "data" / "partition-pmxcfs.conf"
 DOMAINS = ("main", "dcdb", "status", "confdb", "quorum")
 QUORUM = "quorum flag"
 

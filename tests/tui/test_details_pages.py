@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from tests.replay.recordings import KNET, SHIPPED
+from tests.recording.recordings import KNET, SHIPPED
 from tests.tui.cluster.situations import at, simulate
 from tests.tui.mechanism_runs import lose_a_message
 from totemviz.analysis.diff import compare_nodes
 from totemviz.analysis.value_origins import iter_cluster_wide_value_origins
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.pmxcfs.tree_entry import EntryType, TreeEntry
-from totemviz.replay.capture_loader import load_recording
+from totemviz.recording.capture_loader import load_recording
 from totemviz.session.input_loading import InputOpener
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do

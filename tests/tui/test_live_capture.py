@@ -13,10 +13,10 @@ from threading import Thread
 
 import pytest
 
-from tests.replay.capture_files import write_capture_tail
+from tests.recording.capture_files import write_capture_tail
 from tests.tui.harness import drive
-from totemviz.replay.capture.pcap import CaptureError
-from totemviz.replay.capture_loader import CaptureLoader, load_recording
+from totemviz.recording.capture_loader import CaptureLoader, load_recording
+from totemviz.recording.packets.pcap import CaptureError
 from totemviz.session import live_capture
 from totemviz.session.live_capture import LiveSession
 from totemviz.trace.events import NodeSilent
@@ -24,7 +24,7 @@ from totemviz.trace.timeline import Timeline
 from totemviz.tui.app import TotemvizApp
 from totemviz.units import MS, SECOND
 
-DATA = Path(__file__).parents[1] / "replay" / "data"
+DATA = Path(__file__).parents[1] / "recording" / "data"
 KILL = DATA / "delay-kill-pve1.pcap.gz"
 
 

@@ -51,7 +51,7 @@ class FuzzTarget(NamedTuple):
 def load_pcap_samples() -> list[bytes]:
     """Return the first frames of captures from real clusters."""
     samples = []
-    for path in sorted((TESTS / "replay" / "data").glob("*.pcap.gz"))[:5]:
+    for path in sorted((TESTS / "recording" / "data").glob("*.pcap.gz"))[:5]:
         data, offset = gzip.decompress(path.read_bytes()), 24
         order = "<" if data[:1] in b"\xd4\x4d" else ">"
         for _ in range(FRAMES_PER_SAMPLE):
@@ -65,7 +65,7 @@ def load_pcapng_samples() -> list[bytes]:
     """Return the pcap samples converted to pcapng."""
     from totemviz.export.pcapng import write_capture
     from totemviz.fileio.input_streams import InputSource
-    from totemviz.replay.capture.decrypted_export import iter_decrypted_packets
+    from totemviz.recording.packets.decrypted_export import iter_decrypted_packets
 
     path, samples = Path(f"sample-{os.getpid()}.pcapng"), []
     for data in load_pcap_samples():

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests.commands import run_totemviz
-from tests.replay.capture_files import write_encrypted_capture
+from tests.recording.capture_files import write_encrypted_capture
 from tests.web.browser import BROWSER_TEST, READ_TERMINAL_JS, TIMEOUT_S, BrowserUser, open_site, serve
 from totemviz.lessons.catalog import find_lesson, find_level
 from totemviz.narration.glossary import GLOSSARY

@@ -19,8 +19,8 @@ from totemviz.diagnosis.report import Report
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, check_conf_file_type
 from totemviz.fileio.input_streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning, ignore_progress
-from totemviz.replay.capture.crypto import Keyring
-from totemviz.replay.capture_loader import Recording, load_recording
+from totemviz.recording.capture_loader import Recording, load_recording
+from totemviz.recording.packets.crypto import Keyring
 from totemviz.replay.logs import LogError, MergedLogs, read_logs
 from totemviz.replay.logs.combine_with_command_output import combine_evidence
 from totemviz.replay.logs.command_output import CommandOutput, parse_command_outputs

@@ -12,7 +12,7 @@ from threading import Thread
 
 from totemviz.errors import UserError
 from totemviz.fileio.input_streams import InputSource, ignore_progress
-from totemviz.replay.capture_loader import CaptureLoader, Recording
+from totemviz.recording.capture_loader import CaptureLoader, Recording
 from totemviz.replay.logs.to_timeline import find_first_anomaly
 from totemviz.session.session import Session
 from totemviz.units import SECOND

@@ -31,7 +31,7 @@ from totemviz.export.summary import collect_memberships, summarize_run
 from totemviz.fileio.atomic import add_path_to_errors
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, detect_file_type
 from totemviz.fileio.input_streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning, is_literal_text_argument
-from totemviz.replay.capture_loader import CaptureLoader, Recording
+from totemviz.recording.capture_loader import CaptureLoader, Recording
 from totemviz.replay.logs.forum_post_splitter import split_mixed_text
 from totemviz.replay.logs.to_timeline import (
     add_findings_to_capture,

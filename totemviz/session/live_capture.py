@@ -17,8 +17,8 @@ import msgspec
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import add_path_to_errors
 from totemviz.narration.formatting import format_duration, format_nodes
-from totemviz.replay.capture.pcap import CapturedDatagram
-from totemviz.replay.capture_loader import CaptureLoader, Recording
+from totemviz.recording.capture_loader import CaptureLoader, Recording
+from totemviz.recording.packets.pcap import CapturedDatagram
 from totemviz.session.jobs import EVENTS_PER_CHUNK, Job
 from totemviz.session.session import Session
 from totemviz.trace.events import UNKNOWN

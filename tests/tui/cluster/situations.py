@@ -82,7 +82,7 @@ def open_files(*paths: Path) -> Session:
 
 
 def open_capture(seconds: float) -> Session:
-    session = open_files(TESTS / "replay/data/kill-pve1.pcap.gz")
+    session = open_files(TESTS / "recording/data/kill-pve1.pcap.gz")
     session.advance(at(seconds))
     return session
 

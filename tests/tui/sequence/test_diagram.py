@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.replay.recordings import DATA
+from tests.recording.recordings import DATA
 from tests.tui import mechanism_runs
 from tests.tui.cluster.situations import at, open_capture, seek, simulate
 from tests.tui.snapshots import TextSnapshot

@@ -19,7 +19,7 @@ from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_count, format_node, join_with_and
 from totemviz.pmxcfs.wire import DcdbMessageType
-from totemviz.replay.capture_loader import Recording
+from totemviz.recording.capture_loader import Recording
 from totemviz.replay.logs import (
     CAPTURE_GAP,
     CAPTURE_ONLY_TEMPLATES,

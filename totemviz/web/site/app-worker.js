@@ -12,9 +12,9 @@ let FS, python, driver, terminalSize, colorScheme, prefetchTimer;
 let queue = Promise.resolve();
 let latestRequest;
 
-/** Give replay/capture/crypto.py an AES-CBC implementation, because the cryptography package isn't bundled. */
+/** Give recording/packets/crypto.py an AES-CBC implementation, because the cryptography package isn't bundled. */
 function installCipher() {
-    python.pyimport("totemviz.replay.capture.crypto").create_decryptor = key => {
+    python.pyimport("totemviz.recording.packets.crypto").create_decryptor = key => {
         const cipher = cbc(key.toJs(), new Uint8Array(16), { disablePadding: true });
         return blocks => python.toPy(cipher.decrypt(blocks.toJs())).tobytes();
     };

@@ -1,0 +1,208 @@
+"""Tests that cross-check the captures, logs, and databases of real clusters.
+
+The tests run on the example recordings, and on the lab recordings in the directory `shared/traces` next to the
+repository. Without that directory, the cases for the lab recordings are skipped.
+"""
+
+from __future__ import annotations
+
+import calendar
+import datetime
+import gzip
+import re
+from functools import cached_property
+from pathlib import Path
+
+import pytest
+
+from tests.diagnosis import diagnose_logs
+from tests.recording.recordings import TRACES, find_unencrypted_captures, needs_lab_recordings
+from tests.recording.timelines import check_timeline, find_membership_events, list_memberships
+from tests.replica_export.databases import read_recorded_rows, read_rows
+from tests.replica_export.replica import export_database
+from totemviz.diagnosis.incident.summary import summarize_incident
+from totemviz.lessons.recordings import list_recordings
+from totemviz.recording.capture_loader import Recording, load_recording
+from totemviz.recording.packets.crypto import Keyring
+from totemviz.replay.logs import read_logs
+from totemviz.replay.logs.events_from_lines import LogEvents
+from totemviz.replay.logs.node_names import build_history
+from totemviz.replay.logs.to_timeline import build_log_timeline
+from totemviz.totem.effects import MembershipInstalled, TokenPassed, TokenReceived
+from totemviz.trace.events import CaptureEnded
+from totemviz.trace.timeline import Timeline
+from totemviz.units import MS, SECOND
+
+SMALL_BYTES = 250_000
+LARGE_DIRECTORIES = {path.parent for path in find_unencrypted_captures() if path.stat().st_size > SMALL_BYTES}
+DIRECTORIES = sorted({path.parent for path in find_unencrypted_captures()} - LARGE_DIRECTORIES)
+"""The small recordings. The others take minutes, and `python -m tests.conformance` checks them."""
+WITH_DATABASES = [folder for folder in DIRECTORIES if (folder / "config-pve1.db").exists()]
+EXAMPLES = [recording.directory for recording in list_recordings()]
+HEALTHY_RECORDINGS = re.compile(r"[ab]-|k-two-links|n-coldboot-busy")
+
+MEMBERSHIP_LINE = re.compile(
+    r"^(\w+ \d+ [\d:.]+|\S+T\S+) .*A new membership \((\w+\.\w+)\) was formed\."
+    r" Members(?: joined:((?: \d+)+))?(?: left:((?: \d+)+))?"
+)
+
+
+def list_lab_cases(folders: list[Path]) -> list[object]:
+    """Return the lab recordings as test parameters. If they are missing, one skipped case says so."""
+    return [pytest.param(folder, marks=needs_lab_recordings) for folder in folders or [TRACES]]
+
+
+class LabRecording:
+    """The captures and logs of one experiment."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.captures = sorted(folder.glob("pve*.pcap*"))
+        self.starts_in_a_ring = folder in EXAMPLES  # The first membership formed before the logs begin.
+        self.keys = Keyring.load(list(folder.glob("authkey")))
+
+    def find_logs(self, node: int | str = "*") -> list[Path]:
+        """Return the corosync logs of one node, or of all nodes."""
+        paths = (*self.folder.glob(f"corosync-pve{node}.log*"), *self.folder.glob(f"pve{node}.log"))
+        return sorted(path for path in paths if path.stat().st_size)
+
+    @cached_property
+    def nodes(self) -> dict[int, Recording]:
+        """The recording from each node's own capture, by node ID."""
+        return {int(path.name[3]): load_recording([path], keys=self.keys) for path in self.captures}
+
+    @cached_property
+    def merged(self) -> Recording:
+        return load_recording(self.captures, keys=self.keys)
+
+
+@pytest.fixture(scope="module", params=[*EXAMPLES, *list_lab_cases(DIRECTORIES)], ids=lambda folder: folder.name)
+def lab(request: pytest.FixtureRequest) -> LabRecording:
+    return LabRecording(request.param)
+
+
+def read_text(path: Path) -> str:
+    return gzip.open(path, "rt").read() if path.suffix == ".gz" else path.read_text()
+
+
+def parse_ids(text: str | None) -> tuple[int, ...]:
+    return tuple(int(word) for word in (text or "").split())
+
+
+def parse_log_time(text: str, year: int) -> datetime.datetime:
+    """Parse an ISO 8601 time, or a syslog time without a year. All recordings use UTC."""
+    if text[0].isdigit():
+        return datetime.datetime.fromisoformat(text)
+    return datetime.datetime.strptime(f"{year} {text}", "%Y %b %d %H:%M:%S.%f")
+
+
+@pytest.mark.slow
+def test_inferred_memberships_match_the_log(lab: LabRecording) -> None:
+    if len(lab.captures) == 2:
+        pytest.skip("in a two-node cluster, a capture doesn't reveal which node made it")
+    for node in lab.nodes:
+        check_inferred_memberships(lab, node)
+
+
+def check_inferred_memberships(lab: LabRecording, node: int) -> None:
+    recording = lab.nodes[node]
+    assert recording.summary.undecoded == []
+    epoch_ns = recording.timeline[0].body.epoch_ns
+    year = datetime.datetime.fromtimestamp(epoch_ns // 1_000_000_000, datetime.UTC).year
+    logged = []
+    for line in "".join(map(read_text, lab.find_logs(node))).splitlines():
+        if (match := MEMBERSHIP_LINE.match(line)) is not None:
+            stamp = parse_log_time(match[1], year)
+            time_ns = calendar.timegm(stamp.timetuple()) * 1_000_000_000 + stamp.microsecond * 1000 - epoch_ns
+            logged.append((time_ns, match[2], parse_ids(match[3]), parse_ids(match[4])))
+    end_ns = recording.timeline[-1].time_ns
+    logged = [entry for entry in logged if entry[0] < end_ns]  # The capture can stop before the daemon does.
+    inferred = find_membership_events(recording, node)
+    if lab.starts_in_a_ring:
+        assert inferred.pop(0).body.members == (1, 2, 3)
+    assert [
+        (str(installed_event.body.ring_id), installed_event.body.joined, installed_event.body.left)
+        for installed_event in inferred
+    ] == [entry[1:] for entry in logged]
+    for event, (time_ns, *_) in zip(inferred, logged, strict=True):
+        late_ns = event.time_ns - time_ns
+        # knet sends nothing until a link is up.
+        quiet = event.body.members == (node,) and "knet" in lab.folder.name
+        assert -1 * MS < late_ns < (3000 * MS if quiet else 10 * MS)
+    assert not [
+        other_event
+        for other_event in recording.timeline
+        if isinstance(other_event.body, MembershipInstalled) and other_event.node != node
+    ]
+    check_timeline(recording)
+
+
+@pytest.mark.slow
+def test_merged_captures_give_the_same_memberships(lab: LabRecording) -> None:
+    check_timeline(lab.merged)
+    for node, alone in lab.nodes.items():
+        assert list_memberships(lab.merged, node) == list_memberships(alone, node)
+
+
+def get_membership_times(timeline: Timeline) -> dict[tuple[int, str, tuple[int, ...]], int]:
+    """Return the Unix time of each (node, ring ID, members), except for silent single-node rings."""
+    epoch_ns = timeline[0].body.epoch_ns
+    return {
+        (event.node, str(event.body.ring_id), event.body.members): event.time_ns + epoch_ns
+        for event in timeline
+        if isinstance(event.body, MembershipInstalled) and len(event.body.members) > 1
+    }
+
+
+@pytest.mark.slow
+def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecording) -> None:
+    if not lab.find_logs():
+        pytest.skip("a healthy cluster logs nothing")
+    logs, timeline = read_logs(lab.find_logs()), lab.merged.timeline
+    logged, captured = (
+        get_membership_times(build_log_timeline(LogEvents(build_history(logs)))),
+        get_membership_times(timeline),
+    )
+    if lab.starts_in_a_ring:
+        first_ring_id = next(iter(captured))[1]
+        captured = {ring: ns for ring, ns in captured.items() if ring[1] != first_ring_id}
+    began_ns = timeline[0].body.epoch_ns
+    ended_ns = began_ns + timeline[-1].time_ns
+    assert datetime.datetime.fromtimestamp(began_ns / SECOND, datetime.UTC).year == 2026
+    # The logs continue while the lab shuts down.
+    # The capture of a node that dies ends earlier, and doesn't continue when the node returns.
+    ends_ns = {event.node: began_ns + event.time_ns for event in timeline if isinstance(event.body, CaptureEnded)}
+    logged = {ring: ns for ring, ns in logged.items() if ns <= ends_ns.get(ring[0], ended_ns) and ring[0] in lab.nodes}
+    assert logged.keys() == captured.keys()
+    assert all(abs(ns - captured[ring]) < 50 * MS for ring, ns in logged.items())
+    lists = [entry for entry in logs.entries if entry.template == "Retransmit List: {}"]
+    asked = {seq for event in timeline if isinstance(event.body, TokenReceived | TokenPassed) for seq in event.body.rtr}
+    listed = {int(seq, 16) for entry in lists for seq in entry.values[0].split()}
+    # Very frequent lines are collapsed.
+    assert listed <= asked if any(entry.count > 1 for entry in lists) else listed == asked
+
+
+@pytest.mark.parametrize("lab", list_lab_cases(WITH_DATABASES), indirect=True, ids=lambda folder: folder.name)
+@pytest.mark.parametrize("node", [1, 2, 3])
+@pytest.mark.slow
+def test_replayed_messages_reproduce_the_final_database(lab: LabRecording, node: int, tmp_path: Path) -> None:
+    conf = (lab.folder / "corosync.conf").read_bytes()
+    assert export_database(lab.nodes[node].timeline, node, tmp_path / "config.db", conf) >= 2
+    assert read_rows(tmp_path / "config.db") == read_recorded_rows(lab.folder / f"config-pve{node}.db", tmp_path)
+
+
+@pytest.mark.parametrize(
+    "folder", list_lab_cases(sorted({log.parent for log in TRACES.glob("*/corosync-*")})), ids=lambda path: path.name
+)
+@pytest.mark.slow
+def test_logs_are_diagnosed_correctly(folder: Path) -> None:
+    diagnosis = diagnose_logs(*sorted(folder.glob("corosync-*")), *sorted(folder.glob("pmxcfs-*")))
+    assert diagnosis.verdict == ("nothing_broke" if HEALTHY_RECORDINGS.match(folder.name) else "cause_outside_the_log")
+    nodes_by_kind = {finding.kind: set(finding.nodes) for finding in diagnosis.findings}
+    if "partition" in folder.name:
+        assert nodes_by_kind["quorum_lost"] == {"pve3"}
+        assert "node_vanished" not in nodes_by_kind
+    if folder.name in {"c-kill", "k-secauth"}:
+        assert nodes_by_kind["node_vanished"] == {"3"}
+        assert "pve3" in summarize_incident(diagnosis), "all were stopped later, which does not tell this"
+        assert "split" not in nodes_by_kind

@@ -1,0 +1,64 @@
+"""Tests that every recorded message decodes and encodes back to the same bytes."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from tests.conformance.table import list_all_captures
+from tests.recording.recordings import DATA, needs_lab_recordings
+from totemviz.recording.observers.traffic_collector import TrafficCollector
+from totemviz.recording.packets import knet
+from totemviz.recording.packets.pcap import Capture
+from totemviz.totem.totempg import decode_packet
+from totemviz.totem.wire import ENCAPSULATED, TYPE_NAMES, Mcast, decode
+
+
+def read_messages(path: Path) -> list[bytes]:
+    """Return the totemsrp messages of a capture, without knet headers."""
+    traffic = TrafficCollector()
+    for datagram in Capture(path).iter_datagrams():
+        traffic.add_datagram(0, datagram)
+    return [data for data in traffic.messages.data if data[0] != knet.VERSION]
+
+
+def check_round_trip(data: bytes) -> str:
+    """Assert that a message encodes back to the same bytes, and return the name of its type."""
+    message = decode(data)
+    assert message.encode() == data
+    if isinstance(message, Mcast) and message.encapsulated == ENCAPSULATED:
+        check_round_trip(message.payload)
+    elif isinstance(message, Mcast):
+        packet = decode_packet(message.system_from, message.payload)
+        assert packet.encode() == message.payload
+    return TYPE_NAMES[data[3]]
+
+
+@pytest.mark.parametrize("path", sorted(DATA.glob("[!s]*.pcap.gz")), ids=lambda path: path.name)
+def test_messages_in_bundled_captures_round_trip(path: Path) -> None:
+    kinds = {check_round_trip(data) for data in read_messages(path)}
+    assert "mcast" in kinds
+
+
+@needs_lab_recordings
+@pytest.mark.skipif(os.environ.get("TOTEMVIZ_SEARCH") != "deep", reason="takes minutes: TOTEMVIZ_SEARCH=deep")
+def test_messages_in_all_lab_recordings_round_trip() -> None:
+    kinds: dict[str, int] = {}
+    for path in list_all_captures().values():
+        for data in read_messages(path):
+            kind = check_round_trip(data)
+            kinds[kind] = kinds.get(kind, 0) + 1
+    assert set(kinds) == set(TYPE_NAMES)
+    assert sum(kinds.values()) > 200_000
+
+
+def test_real_knet_headers_are_decoded() -> None:
+    """The headers were recorded from libknet 1.25."""
+    multicast = bytes.fromhex("01 00 00 01 00 00 00 02 00 00 01 01 00 00")
+    assert knet.decode_knet_packet(multicast + b"data") == knet.KnetPacket(1, seq=2, data=b"data")
+    fragment = bytes.fromhex("01 00 00 03 00 00 00 3a 00 00 01 02 01 00")
+    assert knet.decode_knet_packet(fragment + b"slice") == knet.KnetPacket(
+        3, seq=58, fragment_count=2, fragment_number=1, data=b"slice"
+    )

@@ -1,0 +1,13 @@
+"""Conversion of packet captures and logs from real clusters into timelines.
+
+Data flows in one direction, from files to events to status reports. The result has the same format as the timeline of
+a simulation. Whatever follows from one of the named `rules` is marked as inferred, and everything else that wasn't
+observed stays unknown.
+
+- `packets` reads pcap files, decodes and decrypts knet packets, and aligns the clocks of several captures.
+- `observers` identifies the nodes and infers events from their packets.
+- `capture_loader` combines these steps to turn captures into a timeline.
+- `statuses` derives status reports from the events of captures and logs.
+
+This package and `totemviz.sim` don't import each other. import-linter enforces this rule.
+"""

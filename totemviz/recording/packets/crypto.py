@@ -1,0 +1,125 @@
+"""Decryption of knet packets with the cluster's key, `/etc/corosync/authkey`.
+
+A datagram consists of a salt, the knet packet encrypted with AES-CBC, and an HMAC over both (libknet: `crypto.c`,
+`nsscrypto.c`). Both of libknet's crypto models produce the same bytes. The AES key is the start of the key file, and
+the HMAC key is the entire file. A datagram doesn't identify its cipher, hash, or key, so each combination is tried
+until the HMAC matches.
+
+The key never leaves this module. No event, title, or message contains any part of it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Sequence
+from functools import cached_property
+from itertools import product
+from pathlib import Path
+
+from totemviz.errors import UserError
+from totemviz.fileio.filetypes import MAX_KEY_BYTES, MIN_KEY_BYTES
+from totemviz.recording.packets.knet import HASH_SIZES, is_knet_packet
+
+CIPHER_KEY_SIZES = {"aes256": 32, "aes192": 24, "aes128": 16, "none": 0}
+"""The AES key size of each cipher, in bytes."""
+
+_AES_BLOCK_SIZE = 16
+
+
+def create_decryptor(key: bytes) -> Callable[[bytes], bytes]:
+    """Return a function that decrypts successive datagrams as one AES-CBC stream.
+
+    The browser build replaces this function with its own implementation.
+
+    Args:
+        key: The AES key, which is 16, 24, or 32 bytes long.
+
+    Returns:
+        A function that takes ciphertext in whole 16-byte blocks and returns the plaintext, including any padding.
+    """
+    from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes  # noqa: PLC0415 - only needed with a key
+
+    return Cipher(algorithms.AES(key), modes.CBC(bytes(_AES_BLOCK_SIZE))).decryptor().update
+
+
+class _CipherSuite:
+    """One combination of a key, a hash, and a cipher."""
+
+    def __init__(self, key: bytes, digest: str, cipher: str) -> None:
+        self._key, self._cipher, self._encrypts = key, cipher, CIPHER_KEY_SIZES[cipher] > 0
+        self._hash, self._signature_size = getattr(hashlib, digest), HASH_SIZES[digest]
+        block_size = self._hash().block_size
+        secret = (key if len(key) <= block_size else self._hash(key).digest()).ljust(block_size, b"\0")
+        self._inner, self._outer = (bytes(byte ^ pad for byte in secret) for pad in (0x36, 0x5C))
+
+    def verify_and_decrypt(self, datagram: bytes) -> bytes | None:
+        """Return the knet packet in a datagram, or None if the datagram doesn't match this suite.
+
+        The HMAC is computed directly, because the `hmac` module would dominate the run time.
+        """
+        signed = datagram[: -self._signature_size]
+        signature = self._hash(self._outer + self._hash(self._inner + signed).digest()).digest()
+        if signature != datagram[-self._signature_size :]:
+            return None
+        packet = self._decrypt(datagram) if self._encrypts else signed
+        return packet if is_knet_packet(packet) else None
+
+    def _decrypt(self, datagram: bytes) -> bytes:
+        """Decrypt a verified datagram, and strip the salt and the padding.
+
+        The salt is the first block, and the last byte gives the length of the padding. In CBC mode, each block depends
+        only on the previous one and the salt is discarded, so one cipher context can serve all datagrams.
+        """
+        if (len(datagram) - self._signature_size) % _AES_BLOCK_SIZE:
+            return b""
+        plaintext = self._decryptor(datagram[: -self._signature_size])
+        return plaintext[_AES_BLOCK_SIZE : -plaintext[-1]] if plaintext else b""
+
+    @cached_property
+    def _decryptor(self) -> Callable[[bytes], bytes]:
+        return create_decryptor(self._key[: CIPHER_KEY_SIZES[self._cipher]])
+
+
+class Keyring:
+    """The keys that decrypt a cluster's traffic. There are several if the key was changed.
+
+    Args:
+        keys: The contents of each authkey file. To read the files, use `load`.
+    """
+
+    def __init__(self, keys: Sequence[bytes]) -> None:
+        self._suites = [
+            _CipherSuite(key[:MAX_KEY_BYTES], *algorithms)
+            for algorithms in product(HASH_SIZES, CIPHER_KEY_SIZES)
+            for key in keys
+        ]
+
+    @classmethod
+    def load(cls, paths: Sequence[Path | str]) -> Keyring:
+        """Read corosync key files.
+
+        Raises:
+            UserError: A file isn't a corosync key.
+            OSError: A file can't be read.
+        """
+        keys = []
+        for path in paths:
+            with open(path, "rb") as file:
+                key = file.read(MAX_KEY_BYTES)
+            if key.startswith(b"-----BEGIN") or len(key) < MIN_KEY_BYTES:
+                raise UserError(f"{path}: This isn't a corosync key. Copy /etc/corosync/authkey from a cluster node.")
+            keys.append(key)
+        return cls(keys)
+
+    def decrypt(self, datagram: bytes) -> bytes | None:
+        """Verify and decrypt the payload of a UDP datagram.
+
+        Returns:
+            The plaintext knet packet, or None if no key matches. If `datagram` has no valid HMAC but already is a
+            plaintext knet packet, `datagram` itself is returned.
+        """
+        for index, suite in enumerate(self._suites):
+            if (packet := suite.verify_and_decrypt(datagram)) is not None:
+                self._suites.insert(0, self._suites.pop(index))  # The next datagram probably uses the same suite.
+                return packet
+        return datagram if is_knet_packet(datagram) else None
