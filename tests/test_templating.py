@@ -55,11 +55,12 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
         ),
         *(
             (INTERVENTION_TYPES[action], source)
-            for action, source in read_toml("sim/interventions/descriptions.toml").items()
+            for action, table in read_toml("sim/interventions/descriptions.toml").items()
+            for source in (table["text"], *table.get("card", ()))
         ),
     ]
     for subject, source in templates:
-        variables = narration_templates.ENGINE.find_variables(source) - {"cluster", "node"}
+        variables = narration_templates.ENGINE.find_variables(source) - {"cluster", "node", "label"}
         if subject in EVENT_TEXTS:
             variables -= {"packet", "is_current", "is_inferred", "is_duplicate"}  # `describe_event` supplies them.
         if subject in (MessagesMulticast, effects.TokenReceived):

@@ -39,6 +39,10 @@ def find_unknown_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
     return "" if str(nodeid) in known else f"there is no node {nodeid}; the cluster has {', '.join(known)}"
 
 
+def _format_placeholders(*endpoints: Endpoint) -> str:
+    return " ".join("QDevice" if endpoint == QNETD else f"$node{endpoint}" for endpoint in endpoints)
+
+
 class Intervention(
     msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True, tag_field="action"
 ):
@@ -84,7 +88,13 @@ class Intervention(
     @property
     def text(self) -> str:
         """A description of the intervention for the user."""
-        return render_template(_DESCRIPTIONS[str(self.__struct_config__.tag)], self, ClusterState())
+        return render_template(_DESCRIPTIONS[str(self.__struct_config__.tag)]["text"], self, ClusterState())
+
+    @property
+    def card(self) -> tuple[str, ...]:
+        """The two lines for `Intervened.card`, or an empty tuple if this is ordinary use of the cluster."""
+        lines = _DESCRIPTIONS[str(self.__struct_config__.tag)].get("card", ())
+        return tuple(render_template(line, self, ClusterState(), label=_format_placeholders) for line in lines)
 
     @property
     def arguments(self) -> dict[str, object]:
