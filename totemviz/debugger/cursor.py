@@ -38,7 +38,7 @@ class StepUnit(StrEnum):
     """A kind of event at which a step through a timeline ends.
 
     Attributes:
-        EVENT: Any event.
+        EVENT: Any event other than a status report.
         STAGE: One of the four stages of a token visit, or a node's next phase in a membership change.
         WRITE_STAGE: The same as `STAGE`, and also each stage of a write to /etc/pve, each fault, and the loss of the
             token. Until the write is safe, token visits in which nothing happens are skipped.
@@ -82,6 +82,7 @@ class Cursor:
         self._checkpoints = {0: ClusterState()}
         """Saved states, keyed by the number of events that they include."""
         self._deliveries = CompletedDeliveryIndex()
+        self._lookahead_id = -1
 
     def fork(self, timeline: Timeline, position: int) -> Cursor:
         """Return a new cursor for a timeline that has the same events as this cursor's up to the event ID `position`.
@@ -90,7 +91,11 @@ class Cursor:
         events again.
         """
         forked = Cursor(timeline)
-        forked._checkpoints = {count: state for count, state in self._checkpoints.items() if count <= position + 1}
+        forked._checkpoints = {
+            count: state
+            for count, state in self._checkpoints.items()
+            if max(state.event_id, state.spans.event_id) <= position
+        }
         forked.move_to(position)
         return forked
 
@@ -118,6 +123,7 @@ class Cursor:
         # Fast path for moving to the next event when no checkpoint is due.
         if position == current + 1 and (position + 1) % FINE_CHECKPOINT_INTERVAL:
             self.state.apply(self.timeline[position])
+            self._apply_pending_reports()
             return
         segment = (position + 1) // COARSE_CHECKPOINT_INTERVAL
         if (current + 1) // COARSE_CHECKPOINT_INTERVAL != segment:
@@ -127,12 +133,31 @@ class Cursor:
         nearest = max(count for count in self._checkpoints if count <= position + 1)
         if position < current or nearest > current + 1:
             self.state = self._checkpoints[nearest].copy()
+            self._lookahead_id = -1
         for event in self.timeline.iter_range(self.position + 1, position + 1):
             self.state.apply(event)
             count = event.id + 1
             is_near = count // COARSE_CHECKPOINT_INTERVAL == segment or count % COARSE_CHECKPOINT_INTERVAL == 0
             if count % FINE_CHECKPOINT_INTERVAL == 0 and is_near and count not in self._checkpoints:
                 self._checkpoints[count] = self.state.copy()
+        self._apply_pending_reports()
+
+    def _apply_pending_reports(self) -> None:
+        """Add the status reports of the current instant to the spans.
+
+        Parts report after the events that change them, but a view that shows such an event must also show its result.
+        """
+        state = self.state
+        if state.event_id <= self._lookahead_id:
+            return
+        for event_id in range(state.event_id + 1, len(self.timeline)):
+            event = self.timeline[event_id]
+            kind = type(event.body)
+            if event.time_ns != state.time_ns or kind is ev.Intervened:
+                return
+            if kind is ev.Status:
+                state.spans.apply(event)
+            self._lookahead_id = event_id
 
     def find_step(self, step: StepUnit, *, backward: bool = False) -> int | None:
         """Return the ID of the event that ends the next (or previous) step, or None if there is none.
@@ -355,7 +380,7 @@ Token visits during recovery count as steps only if they retransmit old messages
 """
 
 _STEP_ENDS: dict[StepUnit, Callable[[Event], bool]] = {
-    StepUnit.EVENT: lambda event: True,
+    StepUnit.EVENT: lambda event: not isinstance(event.body, ev.Status),
     StepUnit.STAGE: lambda event: isinstance(event.body, STAGE_END_TYPES),
     StepUnit.HOP: lambda event: isinstance(event.body, totem.TokenReceived),
     StepUnit.ROTATION: lambda event: isinstance(event.body, totem.TokenReceived),

@@ -42,6 +42,7 @@ class ClusterState(ClusterData):
         clone.nodes = {nodeid: copy.copy(node) for nodeid, node in self.nodes.items()}
         clone.deliveries, clone.files = self.deliveries.copy(), self.files.copy()
         clone.visit = copy.copy(self.visit)
+        clone.spans = self.spans.copy()
         return clone
 
     def apply(self, event: ev.Event, *, tracks_data: bool = True) -> None:
@@ -49,6 +50,8 @@ class ClusterState(ClusterData):
         self.time_ns = event.time_ns
         self.event_id = event.id
         self.last_event = event
+        if type(event.body) in (ev.Status, ev.Intervened):
+            self.spans.apply(event)
         if self.is_from_logs and _is_notable(event.body, self.last_notable_event):
             self.last_notable_event = event
         for handler in (_HANDLERS if tracks_data else _HANDLERS_WITHOUT_DATA).get(type(event.body), ()):
@@ -57,7 +60,7 @@ class ClusterState(ClusterData):
 
 EventHandler = Callable[[ClusterState, ev.Event, Any], None]
 
-_ROUTINE_EVENTS = frozenset({Log, ev.RunStarted, ev.NodeAdded, ev.LrmStateChanged})
+_ROUTINE_EVENTS = frozenset({Log, ev.Status, ev.RunStarted, ev.NodeAdded, ev.LrmStateChanged})
 
 _RECOVERY_EVENTS = ev.ProcessStarted, ev.ProcessResumed, ev.DiskRepaired, QuorumChanged, DfsmModeChanged
 """The events that can remove the reason why a node doesn't update its watchdog."""

@@ -8,6 +8,7 @@ from totemviz.state.files import FileTracker
 from totemviz.state.guest import GuestSnapshot
 from totemviz.state.multicasts import MulticastTracker
 from totemviz.state.node import LEFT_CLEANLY, REMOVED, NodeSnapshot
+from totemviz.state.spans import SpanLog
 from totemviz.state.token import InFlightPacket, TokenPosition, TokenVisit
 from totemviz.state.writes import WriteProgress, WriteStageRecord, WriteTracker
 from totemviz.totem import effects as totem
@@ -54,6 +55,7 @@ class ClusterData:
         are_timeouts_assumed: Whether the recording doesn't state the timeouts in `run`.
         missing_rules: The rules that the simulation runs without, by their names in `totem.config.Rules`.
         nodes: The state of each node, by node ID.
+        spans: The states that the parts of the cluster have reported so far.
         token: The position of the token that moved last.
         tokens: The position of each ring's token. A partitioned cluster has several rings.
         visit: The most recent token visit, or None.
@@ -69,7 +71,7 @@ class ClusterData:
         last_intervention: The latest `Intervened` event, or None if there was none.
     """
 
-    def __init__(self) -> None:
+    def __init__(self) -> None:  # noqa: PLR0915
         self.time_ns = 0
         self.event_id = -1
         self.run: ev.RunStarted | None = None
@@ -77,6 +79,7 @@ class ClusterData:
         self.are_timeouts_assumed = self.has_manual_cut = False
         self.missing_rules: tuple[str, ...] = ()
         self.nodes: dict[int, NodeSnapshot] = {}
+        self.spans = SpanLog()
         self.token = TokenPosition()
         self.tokens: dict[totem.RingId, TokenPosition] = {}
         self.visit: TokenVisit | None = None

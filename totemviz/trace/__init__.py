@@ -6,6 +6,7 @@ user sees is derived by applying the events in order (`totemviz.state`), and ste
 (`totemviz.debugger`).
 
 - `events` defines the event types and their registry.
+- `status` defines the event with which a part reports its state, and `membership_status` decides who counts as removed.
 - `timeline` stores events, reads and writes JSONL files, and computes the digest of a run.
 - `compact_token_runs` stores uneventful token visits compactly.
 - `incremental_index` has the base class of indexes over a growing timeline.

@@ -1,0 +1,59 @@
+"""Which nodes count as removed, given the memberships that the nodes install.
+
+Each side of a partition removes the other from its own membership. To tell one story, the smaller side is reported as
+removed. If there is no larger side, the nodes are reported as separated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from totemviz.trace.status import Part, State, Status
+
+
+class MembershipStatuses:
+    """The `Part.MEMBERSHIP` status of each node that has been in a membership with another node."""
+
+    def __init__(self) -> None:
+        self._states: dict[int, State] = {}
+
+    def install(
+        self, members: Collection[int], left: Collection[int], stopped: Collection[int] = ()
+    ) -> dict[int, Status]:
+        """Apply a new membership, and return the statuses that it changes, by node ID.
+
+        Args:
+            members: The IDs of the nodes in the membership.
+            left: The IDs of the nodes that were in the previous membership of the node that installed it.
+            stopped: The IDs of the nodes whose corosync is known not to be running, which form no side of their own.
+        """
+        if len(members) == 1 and not left:  # Every corosync starts in a membership of its own.
+            return {}
+        absent = sorted({*self._states, *left}.difference(members))
+        other_side = tuple(nodeid for nodeid in absent if nodeid not in stopped)
+        is_larger_side = len(members) > len(other_side)
+
+        statuses = {}
+        for nodeid in absent:
+            if is_larger_side or nodeid in stopped:
+                statuses[nodeid] = Status(Part.MEMBERSHIP, State.REMOVED, peers=tuple(members))
+        for nodeid in members:
+            if is_larger_side:
+                statuses[nodeid] = Status(Part.MEMBERSHIP, State.OK)
+            elif self._states.get(nodeid) is not State.REMOVED:
+                statuses[nodeid] = Status(Part.MEMBERSHIP, State.SEPARATED, peers=other_side)
+        return self._keep_changes(statuses)
+
+    def stop(self, nodeid: int) -> dict[int, Status]:
+        """Note that corosync has stopped on a node, and return the statuses that this changes, by node ID."""
+        if self._states.get(nodeid, State.REMOVED) is State.REMOVED:
+            return {}
+        return self._keep_changes({nodeid: Status(Part.MEMBERSHIP, State.INACTIVE)})
+
+    def _keep_changes(self, statuses: dict[int, Status]) -> dict[int, Status]:
+        changes = {}
+        for nodeid, status in statuses.items():
+            if self._states.get(nodeid) is not status.state:
+                self._states[nodeid] = status.state
+                changes[nodeid] = status
+        return changes
