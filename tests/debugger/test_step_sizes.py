@@ -28,30 +28,36 @@ def walk(session: Session, size: StepSize, count: int, **options: bool) -> list[
     return stops
 
 
-def test_activity_follows_a_write_until_it_is_durable_on_every_node():
-    session, stages = start_write(), []
-    while len(session.cursor.state.writes[2].changes[-1].durable) < 3:
-        assert session.step(StepSize.ACTIVITY)
-        step = session.cursor.state.write_step
-        stages.append((step.stage, step.node))
-    on_each_node = [(stage, node) for stage in ("delivered", "applied", "cached") for node in (1, 2, 3)]
-    for_each_message = [("queued", 1), ("sent", 1), *on_each_node]
-    once = [("called", 1), ("finished", 1), ("durable", 1), ("durable", 2), ("durable", 3)]
-    assert sorted(stages) == sorted(2 * for_each_message + once)
+def follow_save(session: Simulation, size: StepSize) -> list[tuple[int, object, int]]:
+    """Save a file on B and step until it is on every disk. Return the position, stage, and node of each step."""
+    save = WriteFile(node=2, replace=True)
+    session.intervene(save)
+    session.advance(save.settle_ns)
+    state = session.cursor.state
+    assert state.nodes[2].queue == 1
+    stops = []
+    while state.writes[1].finished_ns < 0 or len(state.writes[1].changes[-1].durable) < len(state.nodes):
+        assert session.step(size)
+        state = session.cursor.state
+        stage = state.write_step.stage if state.write_step else type(state.last_event.body)
+        stops.append((state.event_id, stage, state.last_event.node))
+    return stops
 
 
-@pytest.mark.parametrize("options", [{}, {"ha": True}, {"host_model": HostModel.ARTICLE}], ids=["plain", "ha", "fsync"])
-def test_stage_follows_a_write_until_it_is_safe_and_then_shows_the_token_again(options):
+@pytest.mark.parametrize("options", [{"nodes": 5}, {"ha": True}, {"host_model": HostModel.ARTICLE}], ids=str)
+def test_save_takes_at_most_16_steps_and_its_content_is_followed_in_detail(options):
     session = simulate(5, **options)
-    session.intervene(WriteFile(node=1))
-    session.advance(0)
-    stops = walk(session, StepSize.STAGE, 44)
-    last = next(index for index, (_, text) in enumerate(stops) if "is now safe on every node" in text)
-    assert not any("has nothing to send" in text for _, text in stops[:last])
-    assert sum("A receives the token" in text for _, text in stops[:last]) == 2
-    assert any("has nothing to send" in text for _, text in stops[last:] + walk(session, StepSize.STAGE, 4))
-    session.cursor.move_to(stops[-1][0])
-    assert walk(session, StepSize.STAGE, len(stops) - 1, backward=True) == stops[-2::-1]
+    stops = follow_save(session, StepSize.STAGE)
+    assert len(stops) <= 16
+    visit = [totem.TokenReceived, totem.RetransmitChecked, "sent", totem.TokenPassed]
+    assert [stage for _, stage, _ in stops[1:9]] == ["called", "queued", *visit, "delivered", "applied"]
+    backward = walk(session, StepSize.STAGE, len(stops) - 1, backward=True)
+    assert [stop[0] for stop in backward] == [stop[0] for stop in stops[-2::-1]]
+
+
+def test_finest_step_shows_every_message_of_a_save_on_every_node():
+    stops = follow_save(simulate(5, host_model=HostModel.ARTICLE), StepSize.EVENT)
+    assert sorted(node for _, stage, node in stops if stage == "applied") == [1, 1, 1, 2, 2, 2, 3, 3, 3]
 
 
 def test_stage_shows_the_token_again_while_a_write_is_stuck():

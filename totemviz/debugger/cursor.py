@@ -12,6 +12,7 @@ from enum import StrEnum
 from totemviz.corosync.effects import DaemonExited
 from totemviz.debugger.conditions import Condition
 from totemviz.debugger.delivery_index import CompletedDeliveryIndex
+from totemviz.debugger.write_steps import is_at_write_stop, is_followed_in_detail
 from totemviz.state.cluster import ClusterState
 from totemviz.state.file_sync import is_state_transfer
 from totemviz.state.write_checklist import Mark, mark_message
@@ -40,7 +41,7 @@ class StepUnit(StrEnum):
     Attributes:
         EVENT: Any event other than a status report.
         STAGE: One of the four stages of a token visit, or a node's next phase in a membership change.
-        WRITE_STAGE: The same as `STAGE`, and also each stage of a write to /etc/pve, each fault, and the loss of the
+        WRITE_STAGE: The same as `STAGE`, and also the main stages of a write, each fault, and the loss of the
             token. Until the write is safe, token visits in which nothing happens are skipped.
         HOP: The arrival of the token at the next node.
         ROTATION: The return of the token to the same node.
@@ -244,14 +245,15 @@ class Cursor:
         """Return the stateful predicate of a unit that stops at the stages of writes."""
         ends_stage = self.make_step_predicate(StepUnit.STAGE, backward=backward)
         ahead = self.state.copy() if looks_ahead else None
+        is_past_write_stop = self._make_past_write_predicate()
 
         def ends_step(event: Event) -> bool:
             is_stage_end = ends_stage(event)  # This predicate must see every event.
             if ahead is not None:
                 ahead.apply(event)
             state = ahead or self.state
-            write_step = state.write_tracker.last_step
-            if write_step is not None and event.id in (write_step.event_id, write_step.previous_id):
+            is_write_stop = is_past_write_stop(event) if backward else is_at_write_stop(state)
+            if is_write_stop:
                 return True
             if self._is_first_token_loss(event) or _is_fault_or_command(event):
                 return True
@@ -262,6 +264,20 @@ class Cursor:
             return _is_sending_visit(event, write) or _is_activity(event, is_simulated=state.is_simulated)
 
         return ends_step
+
+    def _make_past_write_predicate(self) -> Callable[[Event], bool]:
+        """Return a function that finds the stops of writes among the events before the cursor, in reverse order."""
+        step = self.state.write_tracker.last_step
+
+        def is_stop(event: Event) -> bool:
+            nonlocal step
+            if step is None or event.id not in (step.event_id, step.previous_id):
+                return False
+            past = self.fork(self.timeline, event.id).state
+            step = past.write_step
+            return is_at_write_stop(past)
+
+        return is_stop
 
     def _is_first_token_loss(self, event: Event) -> bool:
         """Return whether the token was lost, as opposed to one of the copies that its senders keep resending."""
@@ -299,12 +315,13 @@ def _is_fault_or_command(event: Event) -> bool:
 
 
 def _is_sending_visit(event: Event, write: WriteProgress) -> bool:
-    """Return whether an event is a stage of the token visit for which a change of the write has waited."""
+    """Return whether an event is a stage of the token visit for which the content of the write has waited."""
     if event.node != write.node or not isinstance(event.body, STAGE_END_TYPES):
         return False
     return any(
         0 <= change.submitted_ns < event.time_ns and not 0 <= change.ordered_ns < event.time_ns
         for change in write.changes
+        if is_followed_in_detail(write, change)
     )
 
 

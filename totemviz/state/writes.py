@@ -189,7 +189,7 @@ class WriteStageRecord(msgspec.Struct, frozen=True, gc=False):
 
     Attributes:
         event_id: The ID of the event with which the stage was reached.
-        previous_id: The `event_id` of the previous record, or -1. A backward step of the cursor stops there.
+        previous_id: The `event_id` of the previous record, or -1.
         stage: The stage that was reached.
         node: The ID of the node on which the stage was reached.
         write: The number of the write, which is its key in `WriteTracker.writes`.
