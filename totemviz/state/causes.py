@@ -13,7 +13,8 @@ from totemviz.state.spans import Span, SpanLog
 
 
 @cache
-def _import_networkx() -> Any:
+def import_networkx() -> Any:
+    """Return the `networkx` module."""
     import networkx  # noqa: PLC0415 - The import is slow, and a healthy cluster doesn't need it.
 
     return networkx
@@ -29,7 +30,7 @@ class CauseGraph:
 
     def __init__(self, spans: SpanLog) -> None:
         self._spans = spans
-        self._nx = _import_networkx()
+        self._nx = import_networkx()
         self.graph = self._nx.DiGraph()
         for span in spans:
             if not span.is_neutral:
