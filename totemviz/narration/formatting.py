@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import tomllib
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sized
 from datetime import UTC, datetime
 from pathlib import Path
 from textwrap import TextWrapper
@@ -175,6 +175,16 @@ def join_with_and(items: Iterable[str], *, if_empty: str = "nobody") -> str:
     return f"{', '.join(leading)} and {last}" if leading else last
 
 
+def name_nodes(names: Collection[str]) -> str:
+    """Return a phrase such as `pve1 and pve2`, or `7 nodes` if there are more than `MAX_LISTED_NODES` names."""
+    return join_with_and(names) if len(names) <= MAX_LISTED_NODES else f"{len(names)} nodes"
+
+
+def pluralize(subjects: Sized, singular: str, plural: str) -> str:
+    """Return the form of a word that agrees with the number of `subjects`."""
+    return singular if len(subjects) == 1 else plural
+
+
 def format_rules(rules: Iterable[str]) -> str:
     """Format the names of fields of `totem.config.Rules` as a list, such as `recovery and state transfer`."""
     return join_with_and(RULE_NAMES.get(rule, rule) for rule in rules)
@@ -278,7 +288,7 @@ def format_collapsed_steps(steps: int) -> str:
 def format_sentence(text: str, names: Collection[str] = ()) -> str:
     """Capitalize text and end it with one period. A first word that is in `names` or names a daemon keeps its case."""
     text = text.removesuffix(".")
-    daemons = "corosync", "pmxcfs", "sbd", "systemd", "watchdog-mux"
+    daemons = "corosync", "knet", "pmxcfs", "pve-ha-crm", "pve-ha-lrm", "sbd", "systemd", "watchdog-mux"
     is_name = text.split(" ", 1)[0].rstrip(":,").removesuffix("'s") in (*names, *daemons)
     return f"{text if is_name else text[:1].upper() + text[1:]}."
 

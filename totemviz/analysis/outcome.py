@@ -1,0 +1,241 @@
+"""The outcome of a simulation or a recording, as far as its spans show it.
+
+`totemviz.session.outcome` adds the figures that only a simulation can measure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+
+from totemviz.analysis.outcome_text import format_outcome
+from totemviz.narration.clauses import Phraser
+from totemviz.narration.summary import summarize
+from totemviz.state.cluster import ClusterState
+from totemviz.state.guarantees import check_guarantees
+from totemviz.state.periods import group_by_state, list_periods
+from totemviz.state.spans import Span
+from totemviz.state.watchdog_timer import measure_time_to_reset_ns
+from totemviz.trace.status import Part, State
+from totemviz.units import SECOND
+
+
+class ChainStep(msgspec.Struct, frozen=True):
+    """One step of an incident, which the Timeline view shows as a card.
+
+    Attributes:
+        time_s: The time of its first occurrence.
+        kind: An identifier, such as `token_timeout`, `no_quorum`, or `fenced`.
+        text: The text of the card, in which simulated nodes have letters.
+        nodes: The host names of the affected nodes.
+        count: How often it occurred.
+    """
+
+    time_s: float
+    kind: str
+    text: str
+    nodes: tuple[str, ...]
+    count: int
+
+
+class WriteTimes(msgspec.Struct, frozen=True):
+    """How long the writes to /etc/pve took, from the first fault on.
+
+    These are the writes that you or the scenario requested. If there are none, HA's own writes are measured instead.
+
+    Attributes:
+        by_ha: Whether these are HA's own writes.
+        since_s: The time from which HA's own writes are measured.
+        succeeded: The number of writes that succeeded.
+        failed: The number of requested writes that failed.
+        hanging: The number of writes that have been waiting for more than a second, and haven't returned yet.
+        median_s: The median duration of the successful writes, or None if there are none.
+        longest_s: The longest duration of a successful write, or None if there is none.
+        usual_s: The median duration of HA's writes before the first fault, or None for requested writes.
+    """
+
+    by_ha: bool
+    since_s: float
+    succeeded: int
+    failed: int
+    hanging: int
+    median_s: float | None
+    longest_s: float | None
+    usual_s: float | None
+
+
+class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+    """What happened in a run, apart from the normal startup. Get it from `Run.finish` or `Recording.outcome`.
+
+    `print(outcome)` shows the same text as `totemviz run --headless`. Nodes are given by host name, and guests by their
+    HA ID, such as `vm:130`. The outcome of a recording has only what the recording shows, so an empty field doesn't
+    mean that nothing happened. Only a simulation has the fields from `has_ha` on.
+
+    Attributes:
+        not_modeled: The settings and changes that matter on a real cluster, but that the simulator has ignored.
+        summary: A few sentences that name the worst thing that happened, and its cause.
+        duration_s: The length of the run.
+        letters: The letter of each node, for all nodes.
+        states_s: For each notable state, such as `pmxcfs_blocked`, the total time that each node or guest was in it.
+            The worst state comes first.
+        inferred: The states in `states_s` that a recording only implies, at least once.
+        fenced: The nodes that their watchdog has reset.
+        removed: The nodes that were out of the membership at some time. A split without a larger side doesn't count.
+        without_quorum_s: The total time that a node was running without quorum, for each node that lacked it.
+        quorate: The nodes that have quorum at the end, except those that have yet to notice their removal.
+        inquorate: The nodes that are running without quorum at the end.
+        forming: The nodes that are still forming a membership at the end, so that their quorum is provisional.
+        offline: The nodes that have no power at the end, or haven't booted yet after being fenced.
+        without_corosync: The nodes that have power at the end, but on which corosync isn't running.
+        hanging: The nodes on which corosync is paused or blocked at the end.
+        without_pmxcfs: The nodes on which pmxcfs is blocked, has failed, or has stopped at the end.
+        pending_resets_s: The time left until a reset, for each node whose watchdog is counting down at the end.
+        downtime_s: The total time that each guest was down, up to the end of the run. A requested stop doesn't count.
+        guests_down: The guests that are down at the end.
+        guarantees: The status of each guarantee at the end, as from `Recording.guarantees`.
+        chain: The steps of the incident, as from `Recording.chain`.
+        has_ha: Whether any guest is HA-managed. Otherwise, no node can be fenced.
+        kept_quorum: The nodes that have had quorum without interruption since the startup.
+        partitions: The members of each membership at the end. There are several if the cluster is split.
+        qdevice_votes_for: The nodes that have the QDevice's vote at the end, or None if there is no QDevice.
+        watchdog_margin_s: The least time that the watchdog of a surviving node had left before it would have expired.
+            It is about 50 s in a healthy cluster, and None if no node survived with an armed watchdog.
+        watchdog_margins_s: That time for each node whose watchdog was armed. It is 0 if the watchdog expired.
+        writes: How long writes to /etc/pve took, or None if there were none.
+        longest_token_wait_s: The longest time that a node waited for the token. Below the token timeout, this is
+            usually an idle pause. Above it, the node couldn't write for at least that long.
+        token_timeout_s: The token timeout at the end. If it differs between the nodes, this is the shortest one.
+        token_timeouts_s: The token timeout of each node at the end.
+    """
+
+    not_modeled: tuple[str, ...] = ()
+    summary: str
+    duration_s: float
+    letters: dict[str, str]
+    states_s: dict[str, dict[str, float]]
+    inferred: tuple[str, ...]
+    fenced: tuple[str, ...]
+    removed: tuple[str, ...]
+    without_quorum_s: dict[str, float]
+    quorate: tuple[str, ...]
+    inquorate: tuple[str, ...]
+    forming: tuple[str, ...]
+    offline: tuple[str, ...]
+    without_corosync: tuple[str, ...]
+    hanging: tuple[str, ...]
+    without_pmxcfs: tuple[str, ...]
+    pending_resets_s: dict[str, float]
+    downtime_s: dict[str, float]
+    guests_down: tuple[str, ...]
+    guarantees: dict[str, str]
+    chain: tuple[ChainStep, ...]
+    has_ha: bool | None = None
+    kept_quorum: tuple[str, ...] = ()
+    partitions: tuple[tuple[str, ...], ...] = ()
+    qdevice_votes_for: tuple[str, ...] | None = None
+    watchdog_margin_s: float | None = None
+    watchdog_margins_s: dict[str, float] = {}
+    writes: WriteTimes | None = None
+    longest_token_wait_s: float = 0
+    token_timeout_s: float = 0
+    token_timeouts_s: dict[str, float] = {}
+
+    def __str__(self) -> str:
+        return "\n".join(format_outcome(self))
+
+    __repr__ = __str__  # A notebook shows the result of `finish` in this way.
+
+
+def build_outcome(state: ClusterState, now_ns: int, since_ns: int = 0) -> Outcome:
+    """Return what the spans of `state` show. The summary is empty if they show nothing notable.
+
+    Args:
+        state: The cluster state at the end of the run.
+        now_ns: The time at which the run ends.
+        since_ns: The end of the startup. A state that began earlier doesn't count, unless it lasts until `now_ns`.
+    """
+    periods = [each for each in list_periods(state.spans, now_ns) if each.start_ns >= since_ns or each.end_ns is None]
+    groups = group_by_state(periods)
+
+    def total_s(*states: State) -> dict[str, float]:
+        return _sum_durations_s(state, (period for period in periods if period.state in states), now_ns)
+
+    def list_now(*states: State) -> tuple[str, ...]:
+        return _name_owners(state, (span for span in state.spans.list_current() if span.state in states))
+
+    return Outcome(
+        summary=" ".join(summarize(state.spans, periods, Phraser.with_host_names(state, now_ns))),
+        duration_s=now_ns / SECOND,
+        letters=_list_letters(state),
+        states_s={group[0].state.value: _sum_durations_s(state, group, now_ns) for group in groups},
+        inferred=tuple(group[0].state.value for group in groups if any(span.is_inferred for span in group)),
+        fenced=tuple(total_s(State.FENCED)),
+        removed=tuple(total_s(State.REMOVED)),
+        without_quorum_s=total_s(State.NO_QUORUM, State.AWAITING_QUORUM),
+        quorate=_list_quorate(state),
+        inquorate=list_now(State.NO_QUORUM, State.AWAITING_QUORUM),
+        forming=list_now(State.TOKEN_TIMEOUT, State.FORMING, State.SERVICES_SYNCING),
+        offline=list_now(State.OFF, State.FENCED, State.BOOT_STALLED),
+        without_corosync=list_now(State.COROSYNC_DOWN, State.COROSYNC_EXITED),
+        hanging=list_now(State.COROSYNC_PAUSED, State.COROSYNC_BLOCKED, State.FROZEN),
+        without_pmxcfs=list_now(State.PMXCFS_DOWN, State.PMXCFS_FAILED, State.PMXCFS_PAUSED, State.PMXCFS_BLOCKED),
+        pending_resets_s=_list_pending_resets_s(state, now_ns),
+        downtime_s=total_s(State.GUEST_DOWN, State.GUEST_ERROR),
+        guests_down=list_now(State.GUEST_DOWN, State.GUEST_ERROR),
+        guarantees=list_guarantees(state),
+        chain=(),
+    )
+
+
+def list_guarantees(state: ClusterState) -> dict[str, str]:
+    """Return the status of each guarantee, by its name."""
+    return {name.value: verdict.status.value for name, verdict in check_guarantees(state).items()}
+
+
+def _list_letters(state: ClusterState) -> dict[str, str]:
+    return {node.info.name: node.info.letter or node.info.name for _, node in sorted(state.nodes.items())}
+
+
+def _list_quorate(state: ClusterState) -> tuple[str, ...]:
+    names = []
+    for nodeid, node in sorted(state.nodes.items()):
+        if state.spans.get_state(nodeid, Part.QUORUM) not in (State.OK, State.QUORUM_FORCED):
+            continue
+        membership = state.spans.get_current(nodeid, Part.MEMBERSHIP)
+        is_removed = membership is not None and membership.state is State.REMOVED
+        has_yet_to_notice = is_removed and any(_has_removed(state, peer, nodeid) for peer in node.members)
+        if not has_yet_to_notice:
+            names.append(node.info.name)
+    return tuple(names)
+
+
+def _has_removed(state: ClusterState, peer: int, nodeid: int) -> bool:
+    return peer in state.nodes and nodeid not in state.nodes[peer].members
+
+
+def _list_pending_resets_s(state: ClusterState, now_ns: int) -> dict[str, float]:
+    return {
+        node.info.name: left_ns / SECOND
+        for nodeid, node in sorted(state.nodes.items())
+        if (left_ns := measure_time_to_reset_ns(state.spans, nodeid, now_ns)) is not None
+    }
+
+
+def _sum_durations_s(state: ClusterState, spans: Iterable[Span], now_ns: int) -> dict[str, float]:
+    totals_ns: dict[str, int] = {}
+    for span in sorted(spans, key=lambda span: span.key):
+        owner = _name_owner(state, span)
+        totals_ns[owner] = totals_ns.get(owner, 0) + span.get_duration_ns(now_ns)
+    return {owner: total_ns / SECOND for owner, total_ns in totals_ns.items()}
+
+
+def _name_owners(state: ClusterState, spans: Iterable[Span]) -> tuple[str, ...]:
+    ordered = sorted(spans, key=lambda span: span.key)
+    return tuple(dict.fromkeys(_name_owner(state, span) for span in ordered))
+
+
+def _name_owner(state: ClusterState, span: Span) -> str:
+    if span.node in state.nodes:
+        return state.nodes[span.node].info.name
+    return f"node {span.node}" if span.node else span.status.name or "cluster"

@@ -1,0 +1,82 @@
+"""Clauses and sentences about groups of spans, from which the headline and the summary are built."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Self
+
+from totemviz.narration.formatting import format_sentence, name_nodes, pluralize
+from totemviz.narration.status_text import fill_wording
+from totemviz.state.cluster import ClusterState
+from totemviz.state.spans import Span
+from totemviz.trace.status import State
+
+
+@dataclass(frozen=True)
+class Phraser:
+    """Puts groups of spans into words. All spans of a group have the same state.
+
+    Attributes:
+        names: The name of each node in the text, by node ID.
+        now_ns: The time of which the text speaks.
+    """
+
+    names: Mapping[int, str]
+    now_ns: int
+
+    @classmethod
+    def with_labels(cls, state: ClusterState, now_ns: int) -> Self:
+        """Return a phraser that names nodes as the views do."""
+        return cls({nodeid: node.info.letter or node.info.name for nodeid, node in state.nodes.items()}, now_ns)
+
+    @classmethod
+    def with_host_names(cls, state: ClusterState, now_ns: int) -> Self:
+        """Return a phraser that uses the nodes' host names."""
+        return cls({nodeid: node.info.name for nodeid, node in state.nodes.items()}, now_ns)
+
+    def describe(self, group: Sequence[Span], *, follows: Sequence[Span] = ()) -> str:
+        """Return a clause, which is in the present tense if all spans are open.
+
+        `follows` is the group of the previous clause. If both clauses have the same subject, this one has a pronoun.
+        """
+        if all(span.end_ns is None for span in group):
+            return self._fill_clause(group[0].row.text, group, follows)
+        return self.describe_past(group, follows=follows)
+
+    def describe_past(self, group: Sequence[Span], *, follows: Sequence[Span] = ()) -> str:
+        """Return a clause in the past tense. It has a duration only if the end of every span is known."""
+        row = group[0].row
+        wording = row.past or row.text
+        if any(span.next_state in (None, State.UNKNOWN) for span in group):
+            wording = wording.replace(" for {duration}", "")
+        return self._fill_clause(wording, group, follows)
+
+    def describe_fully(self, group: Sequence[Span]) -> str:
+        """Return the clause of `describe`, with a note if the state has recurred or is only inferred."""
+        notes = []
+        if min(Counter(span.key for span in group).values()) > 1:
+            notes.append("more than once")
+        if any(span.is_inferred for span in group):
+            notes.append("inferred")
+        clause = self.describe(group)
+        return f"{clause} ({', '.join(notes)})" if notes else clause
+
+    def describe_timer(self, group: Sequence[Span]) -> str:
+        """Return a sentence about the group's running timer, or "" if it has none."""
+        return fill_wording(group[0].row.timer, group, self._name_nodes, self.now_ns)
+
+    def to_sentence(self, text: str) -> str:
+        """Capitalize text, unless it starts with a name, and add a period."""
+        return format_sentence(text, self.names.values())
+
+    def _fill_clause(self, wording: str, group: Sequence[Span], follows: Sequence[Span]) -> str:
+        nodes = {span.node for span in group}
+        has_same_subject = nodes == {span.node for span in follows} and follows[0].row.text.startswith("{who} ")
+        if has_same_subject and wording.startswith("{who} "):
+            wording = wording.replace("{who}", pluralize(nodes, "it", "they"), 1)
+        return fill_wording(wording, group, self._name_nodes, self.now_ns)
+
+    def _name_nodes(self, nodeids: Collection[int]) -> str:
+        return name_nodes([self.names.get(nodeid, f"node {nodeid}") for nodeid in nodeids])
