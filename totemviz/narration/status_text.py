@@ -10,7 +10,7 @@ from totemviz.narration.formatting import format_duration, format_guest, format_
 from totemviz.state.spans import Span
 from totemviz.state.state_table import FIELD_PATTERN, load_table
 from totemviz.trace.events import WORLD
-from totemviz.trace.status import Part, State
+from totemviz.trace.status import State
 from totemviz.units import SECOND
 
 NodeFormatter: TypeAlias = Callable[[Collection[int]], str]
@@ -66,7 +66,7 @@ def format_time_left(spans: Sequence[Span], now_ns: int) -> str:
 
 
 def _format_name(span: Span) -> str:
-    return format_guest(span.status.name) if span.status.part is Part.GUEST else span.status.name
+    return format_guest(span.status.name) if span.node == WORLD else span.status.name
 
 
 def _format_longest(spans: Sequence[Span], now_ns: int) -> str:

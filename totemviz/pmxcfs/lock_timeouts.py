@@ -69,6 +69,11 @@ class LockTimers:
         timer = self._timers.get(path)
         return 0 if timer is None else now_s - timer.since_s
 
+    def get_expiry_s(self, path: str) -> int | None:
+        """Return the first wall-clock second in which the lock at `path` counts as expired, or None without a timer."""
+        timer = self._timers.get(path)
+        return None if timer is None else timer.since_s + LOCK_TIMEOUT_S + 1
+
     def is_fresh(self, path: str, checksum: bytes, now_s: int) -> bool:
         """Return whether the lock at `path` has had this checksum for at most 120 seconds at the Unix time `now_s`.
 

@@ -47,18 +47,19 @@ class GuestManager:
 
     Attributes:
         broken: The (guest, node ID) pairs for which a start fails. Node 0 means every node.
+        running_on: The IDs of the nodes on which each guest is running.
     """
 
     def __init__(self, clients: FuseClients) -> None:
         self.broken: set[tuple[str, int]] = set()
         self._clients = clients
-        self._running_on: dict[str, list[int]] = {}
+        self.running_on: dict[str, list[int]] = {}
 
     def list_running(self, nodeid: int, vmid: int = 0) -> list[str]:
         """Return the sorted service IDs of the guests that run on a node. A nonzero `vmid` selects only that guest."""
         return [
             guest
-            for guest in sorted(self._running_on)
+            for guest in sorted(self.running_on)
             if self.is_running(guest, nodeid) and (not vmid or guest[3:] == str(vmid))
         ]
 
@@ -73,7 +74,7 @@ class GuestManager:
 
     def is_running(self, guest: str, nodeid: int) -> bool:
         """Return whether `guest`, a service ID such as `vm:100`, is running on the node."""
-        return nodeid in self._running_on.get(guest, ())
+        return nodeid in self.running_on.get(guest, ())
 
     def list_configured(self, pmxcfs: Pmxcfs) -> Mapping[str, syscalls.GuestStatus]:
         """Return the owner and running state of every guest in the cluster, according to one node's `pmxcfs`.
@@ -111,8 +112,8 @@ class GuestManager:
 
         `source` is the ID of the node that the guest live-migrated from, or 0 for a normal start.
         """
-        is_duplicate = bool(self._running_on.get(guest)) and not source
-        self._running_on.setdefault(guest, []).append(nodeid)
+        is_duplicate = bool(self.running_on.get(guest)) and not source
+        self.running_on.setdefault(guest, []).append(nodeid)
         return self._clients.hosts[nodeid].record(cause, ev.GuestStarted(guest, source, is_duplicate))
 
     def mark_stopped(self, guest: str, nodeid: int, reason: str, cause: EventId) -> EventId:
@@ -125,12 +126,12 @@ class GuestManager:
         """
         if not self.is_running(guest, nodeid):
             return cause
-        self._running_on[guest].remove(nodeid)
+        self.running_on[guest].remove(nodeid)
         return self._clients.hosts[nodeid].record(cause, ev.GuestStopped(guest, reason))
 
     def power_off(self, nodeid: int, cause: EventId) -> None:
         """Stop all guests on a node that has lost power."""
-        for guest in self._running_on:
+        for guest in self.running_on:
             self.mark_stopped(guest, nodeid, "host", cause)
 
     def run_agent_action(

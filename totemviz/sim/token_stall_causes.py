@@ -39,6 +39,10 @@ class TokenStallCauses:
         newest = self._arrived_seqs.get(token.ring_id)
         return newest is not None and seq_lte(token.token_seq, newest)
 
+    def is_holding_token(self, nodeid: int) -> bool:
+        """Return whether a node has accepted a token and hasn't passed it on, or has one waiting in its socket."""
+        return nodeid in self._held
+
     def note_token_released(self, nodeid: int) -> None:
         """Note that a node has forwarded or lost the token."""
         self._held.pop(nodeid, None)

@@ -61,6 +61,7 @@ class State(StrEnum):
     REMOVED = auto()
     SEPARATED = auto()
     AWAITING_LOCK = auto()
+    MASTER_MISSING = auto()
     HA_MISSING = auto()
     LOCK_EXPIRED = auto()
     LOCK_LOST = auto()

@@ -13,12 +13,16 @@ from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim.host.processes import DaemonAbortError, HostProcesses
-from totemviz.sim.host.threads import COROSYNC, NOTICEABLE_BLOCK_NS, EffectHandlers, HostModel
+from totemviz.sim.host.threads import COROSYNC, NOTICEABLE_BLOCK_NS, EffectHandlers, HostModel, UninterruptibleSleep
 from totemviz.sim.storage.disk import Disk
 from totemviz.sim.storage.disk_profiles import DiskProfile
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import EventId
+from totemviz.units import MS
+
+LONG_WAIT_NS = 250 * MS
+"""How long a process must wait for a responsive disk to be reported as blocked."""
 
 DONE_STORE_RINGID = 21
 CREATE_FAILED_LINE, WRITE_FAILED_LINE = 707, 718
@@ -126,10 +130,13 @@ class HostStorage:
         done: Callable[[], None] | None = None,
     ) -> None:
         """Block a process until the disk responds. A `cost_ns` of None means indefinitely."""
+        is_stalled = self.disk.device.is_unresponsive(self._processes.now_ns)
+        is_long = cost_ns is None or cost_ns >= (NOTICEABLE_BLOCK_NS if is_stalled else LONG_WAIT_NS)
+        wait = UninterruptibleSleep(process, reason, is_sync=io.op == "sync", is_long=is_long)
         # A sync has its own events, which show its duration.
         delay_reason = "" if done is not None else self._describe_delay()
         reason, disk = (f"{reason}: {delay_reason}", "fails") if delay_reason else (reason, "works")
-        resume = self._processes.block(process, cost_ns, reason, disk, cause, done)
+        resume = self._processes.block(wait, cost_ns, reason, disk, cause, done)
         self._waiting[resume] = io
         if cost_ns is not None:
             self._processes.scheduler.after(cost_ns, self._complete_wait, resume, self._processes.now_ns)

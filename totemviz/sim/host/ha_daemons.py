@@ -58,6 +58,17 @@ class HaDaemons:
         self._workers: dict[int, HaProcess] = {}
         self._mux_inbox: list[syscalls.WatchdogClientEvent] = []
 
+    @property
+    def oldest_update_ns(self) -> int | None:
+        """When the daemon that has been silent the longest last updated the watchdog, or None if none is watched."""
+        return min((daemon.fed_at_ns for daemon in self._daemons.values() if daemon.is_watched), default=None)
+
+    @property
+    def is_master(self) -> bool:
+        """Whether the CRM on this host considers itself the HA master."""
+        crm = self._daemons.get(PVE_HA_CRM)
+        return crm is not None and crm.manager is not None and crm.manager.state == "master"
+
     # Starting and stopping
 
     def start_all(self, cause: EventId, rng: Random | None = None) -> None:

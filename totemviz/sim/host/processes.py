@@ -97,7 +97,7 @@ class HostProcesses:
         self.scheduler = scheduler
         self.record = record
         self.stall_causes = stall_causes
-        self._frozen_until_ns = -1
+        self.frozen_until_ns = -1
         self._deferred_steps: list[Callable[[], None]] = []
         self.count_unread: Callable[[str], int] = lambda _: 0
         """Function that returns the number of unread IPC events of a process."""
@@ -136,7 +136,7 @@ class HostProcesses:
     @property
     def is_frozen(self) -> bool:
         """Whether the whole host is paused."""
-        return self.now_ns < self._frozen_until_ns
+        return self.now_ns < self.frozen_until_ns
 
     @property
     def is_quorate(self) -> bool:
@@ -230,7 +230,7 @@ class HostProcesses:
     def power_off(self) -> None:
         """Unblock all threads, discard their queued input, and increment `reset_count`, after a power loss."""
         self.reset_count += 1
-        self._frozen_until_ns = -1
+        self.frozen_until_ns = -1
         self._deferred_steps.clear()
         for thread in self.threads.values():
             thread.blocked = thread.paused = False
@@ -380,7 +380,7 @@ class HostProcesses:
 
     def block(
         self,
-        process: str,
+        wait: UninterruptibleSleep,
         cost_ns: int | None,
         reason: str,
         disk: str,
@@ -390,7 +390,7 @@ class HostProcesses:
         """Block a process on disk I/O until the caller ends the wait.
 
         Args:
-            process: The name of the process.
+            wait: The process and its request.
             cost_ns: The expected duration, or None if it is unknown. A wait of less than 1 ms records no event.
             reason: What the process waits for, such as "fsync of config.db".
             disk: `works` if the disk is healthy, or `fails` if it is unresponsive or overloaded.
@@ -401,9 +401,10 @@ class HostProcesses:
             The function that ends the wait. It calls `done`, delivers pending signals, and resumes the thread. It has
             no effect when called again or after a power loss.
         """
+        process = wait.process
         thread = self.threads[process]
         thread.blocked = True
-        thread.wait = wait = UninterruptibleSleep(process)
+        thread.wait = wait
         thread.blocked_since_ns = self.now_ns
         thread.blocked_event = -1
         if cost_ns is None or cost_ns >= NOTICEABLE_BLOCK_NS:
@@ -458,7 +459,7 @@ class HostProcesses:
 
         A thread that is already paused continues when both its pause and the freeze have ended.
         """
-        self._frozen_until_ns = max(self._frozen_until_ns, self.now_ns + duration_ns)
+        self.frozen_until_ns = max(self.frozen_until_ns, self.now_ns + duration_ns)
         # If there is an event about corosync, it stands for the HA daemons too.
         stops_corosync = self.daemon is not None and not self.threads[COROSYNC].paused
         for thread in dict.fromkeys(self.threads.values()):
@@ -476,7 +477,7 @@ class HostProcesses:
         if not self.is_frozen and not self._deferred_steps:
             return False
         self._deferred_steps.append(step)
-        self.scheduler.at(self._frozen_until_ns, self._run_deferred_steps)
+        self.scheduler.at(self.frozen_until_ns, self._run_deferred_steps)
         return True
 
     def _run_deferred_steps(self) -> None:
@@ -497,7 +498,7 @@ class HostProcesses:
     def _stop(
         self, thread: SimulatedThread, duration_ns: int, cause: EventId, reason: str, *, is_recorded: bool = True
     ) -> None:
-        if thread.paused and thread.paused_until_ns >= self._frozen_until_ns:
+        if thread.paused and thread.paused_until_ns >= self.frozen_until_ns:
             return
         thread.paused_until_ns = self.now_ns + duration_ns
         if not thread.paused:

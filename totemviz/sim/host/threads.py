@@ -81,12 +81,18 @@ class UninterruptibleSleep(msgspec.Struct, eq=False):
 
     Attributes:
         process: The name of the process.
+        operation: What it waits for, such as "fsync of config.db".
+        is_sync: Whether that is an fsync.
+        is_long: Whether the wait is longer than those of a healthy disk.
         pending: The functions that deliver the signals that arrived in the meantime. They are called when the sleep
             ends.
         record: A function that records the block and returns the event ID, or None if the sleep is too short to report.
     """
 
     process: str
+    operation: str
+    is_sync: bool
+    is_long: bool
     record: Callable[[], EventId] | None = None
     pending: list[Callable[[], None]] = []
 
@@ -122,6 +128,11 @@ class SimulatedThread:
         self.inbox: deque[ThreadTask] = deque()
         self.due_timers: list[tuple[str, str]] = []
         self.pending_effects: deque[tuple[str, tuple[Any, ...], int, int]] = deque()
+
+    @property
+    def long_wait(self) -> UninterruptibleSleep | None:
+        """The current disk wait, unless it is as short as those of a healthy disk."""
+        return self.wait if self.wait is not None and self.wait.is_long else None
 
     def post(self, task: ThreadTask) -> None:
         """Run a task now, or queue it if the thread is blocked."""

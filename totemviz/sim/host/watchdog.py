@@ -80,7 +80,7 @@ class WatchdogDevice:
         """Disarm the watchdog, because the host has lost power."""
         self._pinged_ns, self._certain_reset_ns, self.reset_cause = -1, -1, ev.NO_CAUSE
         self._updates_ns.clear()
-        self._recorded = self._describe()  # The event about the host already says that the watchdog has stopped.
+        self._recorded = self.describe()  # The event about the host already says that the watchdog has stopped.
 
     def note_client(self, daemon: str, cause: EventId, *, is_watched: bool) -> None:
         """Note that the HA daemon `daemon` has updated its watchdog or, unless `is_watched`, has disarmed it."""
@@ -97,11 +97,17 @@ class WatchdogDevice:
 
     def record_change(self, cause: EventId) -> None:
         """Record a `WatchdogChanged` event with the cause `cause`, unless the last one still applies."""
-        if (body := self._describe()) != self._recorded:
+        if (body := self.describe()) != self._recorded:
             self._recorded = body
             self._processes.record(cause, body)
 
-    def _describe(self) -> ev.WatchdogChanged:
+    @property
+    def timeout_ns(self) -> int:
+        """When the device times out unless it is pinged again."""
+        return self._pinged_ns + TIMEOUT_NS
+
+    def describe(self) -> ev.WatchdogChanged:
+        """Return the current state of the watchdog, and the time of the reset if no more updates come."""
         if not self.is_working:
             return ev.WatchdogChanged("broken")
         mux, corosync = self._processes.threads.get(WATCHDOG_MUX), self._processes.threads[COROSYNC]

@@ -290,7 +290,7 @@ class DropPacket(PacketIntervention, frozen=True, kw_only=True, tag="drop_packet
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.cancel(packet)
             source, target, sent, data = packet.args
-            world.record_packet_drop(source, target, sent, data, "dropped by hand", event)
+            world.record_packet_drop(source, target, sent, data, ev.MANUAL_DROP_REASON, event)
 
 
 class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_packet"):

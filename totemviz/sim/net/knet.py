@@ -10,6 +10,7 @@ later must bring its links up first. MTU discovery isn't simulated.
 
 from __future__ import annotations
 
+from collections import Counter
 from functools import partial
 from random import Random
 from typing import Protocol
@@ -73,6 +74,8 @@ class KnetLinkMonitor:
         """The time of the first ping of each node on which corosync has ever started."""
         self._heartbeats: dict[int, dict[int, dict[int, LinkHeartbeat]]] = {}
         """The heartbeats of each running corosync, by node ID, host ID, and link number."""
+        self._lost_links: dict[int, set[tuple[int, int]]] = {}
+        """The peer ID and the number of each link that has gone down, by node ID."""
         self._failed_switches: dict[int, tuple[int, int]] = {}
         """The link number and the node ID (0 for all ports) of each failed switch, by the ID of the failure event."""
         self._low_setting_causes: dict[int, EventId] = {}
@@ -90,6 +93,7 @@ class KnetLinkMonitor:
             delay_ns = self._world.make_rng(f"knet/{node}").randrange(timers[self._links[0]].interval_ns)
         self._first_ping_ns[node] = self._world.scheduler.now_ns + delay_ns
         self._heartbeats[node] = {}
+        self._lost_links[node] = set()
         for host in self._first_ping_ns:
             if host == node:
                 continue
@@ -115,6 +119,10 @@ class KnetLinkMonitor:
             for heartbeats in hosts.values():
                 for link, heartbeat in heartbeats.items():
                     heartbeat.update(timers[link], cause)
+
+    def count_down_links(self, node: int) -> dict[int, int]:
+        """Return how many of a node's links have gone down, by peer ID. A link that was never up doesn't count."""
+        return Counter(host for host, _ in sorted(self._lost_links.get(node, ())))
 
     def fail_switch(self, link: int, node: int, event: EventId) -> None:
         """Simulate a switch failure, which breaks the knet link with the number `link` between all nodes.
@@ -190,12 +198,14 @@ class KnetLinkMonitor:
         """Record that a link went up or down (`links.c: _link_updown`)."""
         record, heartbeat = self._world.record, self._heartbeats[node][host][link]
         if heartbeat.is_up:
+            self._lost_links[node].discard((host, link))
             event = record(node, cause, HostLinkChanged(host, link, "up", heartbeat.route.round_trip_ns))
             lines = [
                 f"rx: host: {host} link: {link} is up",
                 f"link: Resetting MTU for link {link} because host {host} joined",
             ]
         else:
+            self._lost_links[node].add((host, link))
             cause = self._low_setting_causes.get(node, cause) if heartbeat.low_setting else cause
             event = record(node, cause, HostLinkChanged(host, link, "down", UNKNOWN, heartbeat.low_setting))
             lines = [f"link: host: {host} link: {link} is down"]

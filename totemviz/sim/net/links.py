@@ -14,7 +14,14 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.trace.events import KNET_LINK_DOWN_REASON, NORMAL_DELAY_NS, RANDOM_LOSS_REASON, EventId, LinkChanged
+from totemviz.trace.events import (
+    KNET_LINK_DOWN_REASON,
+    MANUAL_DROP_REASON,
+    NORMAL_DELAY_NS,
+    RANDOM_LOSS_REASON,
+    EventId,
+    LinkChanged,
+)
 from totemviz.units import US, Duration
 
 LOOPBACK_NS = 5 * US
@@ -224,7 +231,7 @@ class Network:
     def _send_copy(self, source: int, target: int, datagram: bytes, sent: EventId, drop: DropRule | None) -> None:
         link, copy = self.links[source, target], (source, target, sent, datagram)
         if drop is not None and drop.target in (0, target):
-            self._on_drop(*copy, "dropped by hand", drop.cause)
+            self._on_drop(*copy, MANUAL_DROP_REASON, drop.cause)
             return
         if link.cut or link.switch_failure_event >= 0:
             self._on_drop(*copy, "link is cut", link.changed_by if link.cut else link.switch_failure_event)

@@ -1,0 +1,7 @@
+"""The status reports of the simulated parts.
+
+A status is read from the part itself, at the end of each scheduler step in which an event might have changed it.
+
+- `board` collects the reports of one step, and records those that differ from the previous ones.
+- `hosts`, `network`, `ring`, `ha`, and `writes` each have the reporter for some of the parts.
+"""

@@ -1,0 +1,120 @@
+"""The collection of status reports during a scheduler step, and the base class of their reporters."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable
+from typing import Any, Protocol, TypeAlias
+
+from totemviz.sim.host.host import Host, HostEnvironment
+from totemviz.trace import events as ev
+from totemviz.trace.status import Part, State, Status
+
+Listener: TypeAlias = Callable[[int, Any], None]
+"""Called with the node ID and the body of an event, as soon as it has been recorded."""
+
+Reader: TypeAlias = Callable[[int], None]
+"""Called with a node ID at the end of a step. It reports the current status of some of the node's parts."""
+
+HOST_EVENTS = (ev.NodeAdded, ev.NodeBooted, ev.BootStalled, ev.NodeFenced, ev.NodePoweredOff)
+"""The events that can change every part of a host."""
+
+_PART_ORDER = {part: index for index, part in enumerate(Part)}
+
+
+class ReportedWorld(HostEnvironment, Protocol):
+    """The parts of the simulated world that reporters read. `World` implements this protocol."""
+
+    hosts: dict[int, Host]
+
+
+class StatusBoard:
+    """The latest status of every part, and the reports that are waiting for the end of the step.
+
+    Attributes:
+        listeners: The functions to notify of each type of event.
+        has_news: Whether `publish` has anything to do.
+        event_cause: The cause of the event that the listeners are being notified of.
+    """
+
+    def __init__(self, world: ReportedWorld) -> None:
+        self.world = world
+        self.listeners: dict[type, list[Listener]] = defaultdict(list)
+        self.has_news = False
+        self.event_cause = ev.NO_CAUSE
+        self._trigger = ev.NO_CAUSE
+        self._due: dict[tuple[Reader, int], None] = {}
+        self._statuses: dict[tuple[int, Part, str], Status] = {}
+        self._reports: list[tuple[int, Status]] = []
+
+    def listen(self, listener: Listener, *kinds: type) -> None:
+        """Call `listener` for each event of the given types."""
+        for kind in kinds:
+            self.listeners[kind].append(listener)
+
+    def watch_nodes(self, reader: Reader, *kinds: type) -> None:
+        """Run `reader` for every node at the start, and for a node whenever it has one of these events."""
+        self.listen(lambda node, _: self.refresh(reader, node), *kinds, *HOST_EVENTS)
+        for node in self.world.hosts:
+            self.refresh(reader, node)
+
+    def watch_cluster(self, reader: Reader, *kinds: type) -> None:
+        """Run `reader` for `WORLD` at the start, and whenever one of these events occurs anywhere."""
+        self.listen(lambda *_: self.refresh(reader, ev.WORLD), *kinds, *HOST_EVENTS)
+        self.refresh(reader, ev.WORLD)
+
+    def notify(self, event: ev.EventId, node: int, cause: ev.EventId, body: ev.Body) -> None:
+        """Pass a new event to its listeners."""
+        if not self.has_news:
+            self._trigger = event
+        self.event_cause = cause
+        for listener in self.listeners[type(body)]:
+            listener(node, body)
+        if not self.has_news:
+            self._trigger = ev.NO_CAUSE
+
+    def refresh(self, reader: Reader, node: int) -> None:
+        """Run `reader` at the end of this step."""
+        self._due[reader, node] = None
+        self.has_news = True
+
+    def refresh_after(self, delay_ns: int, reader: Reader, node: int) -> None:
+        """Run `reader` after a delay, for a state that can change without an event."""
+        self.world.scheduler.after(delay_ns, self.refresh, reader, node)
+
+    def get_state(self, node: int, part: Part, name: str = "") -> State:
+        """Return the state that a part has last reported, or `State.INACTIVE` if it hasn't reported yet."""
+        status = self._statuses.get((node, part, name))
+        return State.INACTIVE if status is None else status.state
+
+    def report(self, node: int, status: Status) -> None:
+        """Report the status of a part, unless it is unchanged."""
+        key = (node, status.part, status.name)
+        if self._statuses.get(key) != status:
+            self._statuses[key] = status
+            self.report_moment(node, status)
+
+    def report_moment(self, node: int, status: Status) -> None:
+        """Report something that has no duration, such as a lost packet."""
+        self._reports.append((node, status))
+        self.has_news = True
+
+    def publish(self) -> None:
+        """Run the readers that are due, and record the reports in the order of `Part`, which puts causes first."""
+        for reader, node in self._due:
+            reader(node)
+        self._reports.sort(key=lambda report: _PART_ORDER[report[1].part])
+        for node, status in self._reports:
+            self.world.record(node, self._trigger, status)
+        self._due.clear()
+        self._reports.clear()
+        self._trigger = ev.NO_CAUSE
+        self.has_news = False
+
+
+class Reporter:
+    """The base class of reporters. A subclass registers its readers and listeners with the board when it is created."""
+
+    def __init__(self, board: StatusBoard) -> None:
+        self._board = board
+        self._world = board.world

@@ -1,0 +1,187 @@
+"""The status of each node's watchdog and HA lock, of the HA master, and of the guests."""
+
+from __future__ import annotations
+
+from totemviz.ha.daemon_base import ROUND_S
+from totemviz.ha.states import HaNodeState, ServiceState
+from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
+from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
+from totemviz.sim.host.host import Host
+from totemviz.sim.status.board import Reporter, StatusBoard
+from totemviz.trace import events as ev
+from totemviz.trace.status import Part, State, Status
+from totemviz.units import SECOND
+
+LATE_NS = (ROUND_S + 2) * SECOND
+"""How long after an update of the watchdog the next one is overdue, if pmxcfs isn't working."""
+
+OVERDUE_NS = 2 * ROUND_S * SECOND
+"""The same if pmxcfs is working. Any membership change delays an update by a few seconds."""
+
+_LOCK_STATES = {"held": State.OK, "lost": State.LOCK_LOST, "released": State.INACTIVE}
+_NODE_STATES = {
+    HaNodeState.ONLINE: State.OK,
+    HaNodeState.MAINTENANCE: State.MAINTENANCE,
+    HaNodeState.UNKNOWN: State.HA_MISSING,
+    HaNodeState.FENCE: State.AWAITING_LOCK,
+    HaNodeState.GONE: State.INACTIVE,
+}
+
+
+class WatchdogReporter(Reporter):
+    """Reports `LOCK` and `WATCHDOG`."""
+
+    def __init__(self, board: StatusBoard) -> None:
+        super().__init__(board)
+        board.watch_nodes(self._report_watchdog, ev.WatchdogChanged, ev.HaLockChanged)
+        board.listen(self._on_watchdog_changed, ev.WatchdogChanged)
+        board.listen(self._on_lock_changed, ev.HaLockChanged)
+        board.listen(self._on_lock_expired, LockExpired)
+
+    def _on_watchdog_changed(self, node: int, body: ev.WatchdogChanged) -> None:
+        updated_ns = self._world.hosts[node].ha.oldest_update_ns
+        if updated_ns is None:
+            return
+        for limit_ns in (LATE_NS, OVERDUE_NS):
+            delay_ns = max(0, updated_ns + limit_ns - self._world.now_ns)
+            self._board.refresh_after(delay_ns, self._report_watchdog, node)
+
+    def _on_lock_changed(self, node: int, body: ev.HaLockChanged) -> None:
+        self._board.report(node, Status(Part.LOCK, _LOCK_STATES[body.state]))
+
+    def _on_lock_expired(self, node: int, body: LockExpired) -> None:
+        for host in self._world.hosts.values():
+            if host.info.name == body.agent_host:
+                self._board.report_moment(host.nodeid, Status(Part.LOCK, State.LOCK_EXPIRED))
+
+    def _report_watchdog(self, node: int) -> None:
+        host = self._world.hosts[node]
+        if host.processes.powered:
+            self._board.report(node, self._read_watchdog(host))
+        else:
+            self._board.report(node, Status(Part.LOCK, State.INACTIVE))
+            self._board.report(node, Status(Part.WATCHDOG, State.INACTIVE))
+
+    def _read_watchdog(self, host: Host) -> Status:
+        device = host.ha.watchdog.describe()
+        match device.state:
+            case "broken":
+                return Status(Part.WATCHDOG, State.WATCHDOG_BROKEN)
+            case "expired":
+                return Status(Part.WATCHDOG, State.WATCHDOG_EXPIRED, deadline_ns=device.reset_ns)
+            case "paused":
+                return Status(Part.WATCHDOG, State.WATCHDOG_UNATTENDED, deadline_ns=host.ha.watchdog.timeout_ns)
+        updated_ns = host.ha.oldest_update_ns
+        if updated_ns is None:
+            return Status(Part.WATCHDOG, State.INACTIVE)
+        has_lost_lock = self._board.get_state(host.nodeid, Part.LOCK) is State.LOCK_LOST
+        is_pmxcfs_working = self._board.get_state(host.nodeid, Part.PMXCFS) is State.OK
+        was_on_time = self._board.get_state(host.nodeid, Part.WATCHDOG) is State.OK
+        limit_ns = OVERDUE_NS if is_pmxcfs_working and was_on_time else LATE_NS
+        if self._world.now_ns < updated_ns + limit_ns and not has_lost_lock:
+            return Status(Part.WATCHDOG, State.OK)
+        expiry_ns = device.reset_ns - RESET_AFTER_EXPIRY_S * SECOND
+        return Status(Part.WATCHDOG, State.WATCHDOG_OVERDUE, since_ns=updated_ns, deadline_ns=expiry_ns)
+
+
+class MasterReporter(Reporter):
+    """Reports `HA`, which is what the HA master thinks of each node and guest."""
+
+    def __init__(self, board: StatusBoard) -> None:
+        super().__init__(board)
+        self._last_master = 0
+        self._node_states: dict[str, State] = {}
+        board.watch_cluster(self._report_master, ev.HaStateChanged, ev.ClockSet, ev.WatchdogFed, DfsmModeChanged)
+        board.listen(self._on_state_changed, ev.HaStateChanged)
+        board.listen(self._on_command_ignored, ev.HaCommandIgnored)
+
+    def _on_state_changed(self, node: int, body: ev.HaStateChanged) -> None:
+        match body.subject:
+            case "crm" if body.new == "master":
+                if self._last_master not in (0, node):
+                    self._board.report_moment(node, Status(Part.HA, State.NEW_MASTER, peers=(self._last_master,)))
+                self._last_master = node
+            case "node":
+                has_taken_lock = body.old == HaNodeState.FENCE and body.new == HaNodeState.UNKNOWN
+                self._node_states[body.name] = State.INACTIVE if has_taken_lock else _NODE_STATES[HaNodeState(body.new)]
+            case "service" if ServiceState.ERROR in (body.old, body.new):
+                state = State.GUEST_ERROR if body.new == ServiceState.ERROR else State.INACTIVE
+                self._board.report(ev.WORLD, Status(Part.HA, state, body.name))
+            case "stack":
+                self._board.report(ev.WORLD, Status(Part.HA, State.HA_DISARMED if body.new == "disarmed" else State.OK))
+
+    def _on_command_ignored(self, node: int, body: ev.HaCommandIgnored) -> None:
+        self._board.report_moment(node, Status(Part.HA, State.COMMAND_IGNORED, detail=body.command))
+
+    def _report_master(self, _: int) -> None:
+        master = self._world.hosts.get(self._last_master)
+        if master is None:
+            return
+        for host in self._world.hosts.values():
+            if master.ha.is_master:
+                status = self._read_node(master, host)
+            elif host is master:
+                status = self._read_vacancy(master)
+            else:
+                status = Status(Part.HA, State.INACTIVE)
+            self._board.report(host.nodeid, status)
+
+    def _read_node(self, master: Host, host: Host) -> Status:
+        state = self._node_states.get(host.info.name, State.INACTIVE)
+        if state not in (State.HA_MISSING, State.AWAITING_LOCK):
+            return Status(Part.HA, state)
+        return Status(Part.HA, state, deadline_ns=_get_lock_deadline_ns(master, f"ha_agent_{host.info.name}_lock"))
+
+    def _read_vacancy(self, old_master: Host) -> Status:
+        """Return whether the other nodes have to wait for the manager lock that the last master has left behind."""
+        for host in self._world.hosts.values():
+            if host is not old_master and (deadline_ns := _get_lock_deadline_ns(host, "ha_manager_lock")):
+                return Status(Part.HA, State.MASTER_MISSING, deadline_ns=deadline_ns)
+        return Status(Part.HA, State.INACTIVE)
+
+
+def _get_lock_deadline_ns(host: Host, name: str) -> int | None:
+    """Return when a lock times out according to a quorate host, or None if the host can't tell."""
+    if host.pmxcfs is None or not host.pmxcfs.quorate:
+        return None
+    expiry_s = host.pmxcfs.get_lock_expiry_s(f"priv/lock/{name}")
+    return None if expiry_s is None else expiry_s * SECOND - host.processes.clock.read_ns(0)
+
+
+class GuestReporter(Reporter):
+    """Reports `GUEST`."""
+
+    def __init__(self, board: StatusBoard) -> None:
+        super().__init__(board)
+        self._last_nodes: dict[str, tuple[int, ...]] = {}
+        board.watch_cluster(self._report_guests, ev.GuestStarted, ev.GuestStopped)
+        board.listen(self._on_task_ended, ev.GuestStarted, ev.GuestStartFailed, ev.GuestMigrationFailed)
+        board.listen(self._on_process_blocked, ev.ProcessBlocked)
+
+    def _on_process_blocked(self, node: int, body: ev.ProcessBlocked) -> None:
+        if body.is_frozen:
+            duration_ns = self._world.hosts[node].processes.frozen_until_ns - self._world.now_ns
+            self._board.refresh(self._report_guests, ev.WORLD)
+            self._board.refresh_after(duration_ns + 1, self._report_guests, ev.WORLD)
+
+    def _on_task_ended(self, node: int, body: ev.Body) -> None:
+        match body:
+            case ev.GuestStarted() if body.source:
+                status = Status(Part.GUEST, State.GUEST_MIGRATED, body.guest, (node,))
+            case ev.GuestStartFailed():
+                status = Status(Part.GUEST, State.GUEST_START_FAILED, body.guest, (node,))
+            case ev.GuestMigrationFailed():
+                status = Status(Part.GUEST, State.MIGRATION_FAILED, body.guest, (node, body.target))
+            case _:
+                return
+        self._board.report_moment(ev.WORLD, status)
+
+    def _report_guests(self, _: int) -> None:
+        for guest, started_on in self._world.guests.running_on.items():
+            nodes = tuple(node for node in started_on if not self._world.hosts[node].processes.is_frozen)
+            if nodes:
+                self._last_nodes[guest] = nodes
+                state = State.OK if len(nodes) == 1 else State.GUEST_TWICE
+            else:
+                state = State.GUEST_DOWN
+            self._board.report(ev.WORLD, Status(Part.GUEST, state, guest, self._last_nodes.get(guest, ())))

@@ -1,0 +1,162 @@
+"""The status of each host, and of its clock, its disk, and its daemons."""
+
+from __future__ import annotations
+
+from totemviz.corosync.effects import ConfigReloaded, DaemonExited
+from totemviz.pmxcfs.effects import DfsmModeChanged, PmxcfsExited
+from totemviz.sim.host.host import Host
+from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS
+from totemviz.sim.status.board import Reporter, StatusBoard
+from totemviz.trace import events as ev
+from totemviz.trace.status import Part, State, Status
+
+LIFECYCLE_EVENTS = (ev.ProcessStarted, ev.ProcessKilled, DaemonExited, PmxcfsExited)
+PROCESS_EVENTS = (*LIFECYCLE_EVENTS, ev.ProcessBlocked, ev.ProcessResumed)
+
+_DISK_EVENTS = (ev.DiskChanged, ev.DiskLoadStarted, ev.DiskFaulted, ev.DiskRepaired)
+
+
+class HostReporter(Reporter):
+    """Reports `HOST`, `CLOCK`, `DISK`, `FSYNC`, `PMXCFS`, `COROSYNC`, and `HA_DAEMON`."""
+
+    def __init__(self, board: StatusBoard) -> None:
+        super().__init__(board)
+        self._exits: dict[tuple[int, str], Status] = {}
+        """The status of each daemon that has stopped since its host booted, by node ID and process name."""
+        board.watch_nodes(self._report_host, *PROCESS_EVENTS, *_DISK_EVENTS, ev.ClockSet, DfsmModeChanged)
+        board.listen(self._on_intervention, ev.Intervened)
+        board.listen(self._on_lifecycle_event, *LIFECYCLE_EVENTS, ev.NodeBooted)
+        board.listen(self._on_reload, ConfigReloaded)
+
+    def _on_intervention(self, node: int, body: ev.Intervened) -> None:
+        if node not in self._world.hosts:
+            return
+        self._board.refresh(self._report_host, node)
+        if duration_ns := body.arguments.get("duration"):  # A stall, a load, or a freeze ends without an event.
+            self._board.refresh_after(duration_ns + 1, self._report_host, node)
+
+    def _on_lifecycle_event(self, node: int, body: ev.Body) -> None:
+        match body:
+            case ev.NodeBooted():
+                for process in (COROSYNC, PMXCFS, *HA_DAEMONS):
+                    self._exits.pop((node, process), None)
+            case ev.ProcessStarted():
+                self._exits.pop((node, body.process), None)
+            case ev.ProcessKilled(process="corosync") | DaemonExited(reason="signal"):
+                self._exits[node, COROSYNC] = Status(Part.COROSYNC, State.COROSYNC_DOWN)
+            case DaemonExited():
+                self._exits[node, COROSYNC] = Status(Part.COROSYNC, State.COROSYNC_EXITED, detail=body.reason)
+            case ev.ProcessKilled(process="pmxcfs") | PmxcfsExited():
+                self._exits[node, PMXCFS] = Status(Part.PMXCFS, State.PMXCFS_DOWN)
+            case ev.ProcessKilled():
+                self._exits[node, body.process] = Status(Part.HA_DAEMON, State.HA_DIED, body.process)
+
+    def _on_reload(self, node: int, body: ConfigReloaded) -> None:
+        if body.problem:
+            self._board.report_moment(node, Status(Part.COROSYNC, State.CONF_REJECTED, detail=body.problem))
+
+    def _report_host(self, node: int) -> None:
+        host = self._world.hosts[node]
+        statuses = [
+            _read_power(host),
+            _read_clock(host),
+            _read_disk(host),
+            _read_fsync(host),
+            self._read_pmxcfs(host),
+            self._read_corosync(host),
+        ]
+        if self._world.has_ha:
+            statuses += [self._read_ha_daemon(host, name) for name in HA_DAEMONS]
+        for status in statuses:
+            self._board.report(node, status)
+
+    def _read_pmxcfs(self, host: Host) -> Status:
+        inactive = Status(Part.PMXCFS, State.INACTIVE)
+        thread = host.processes.threads[PMXCFS]
+        if not _is_executing(host):
+            return inactive
+        if host.pmxcfs is None:
+            return self._exits.get((host.nodeid, PMXCFS), inactive)
+        if thread.paused:
+            return Status(Part.PMXCFS, State.PMXCFS_PAUSED, deadline_ns=thread.paused_until_ns)
+        if wait := thread.long_wait:
+            return Status(Part.PMXCFS, State.PMXCFS_BLOCKED, detail=wait.operation)
+        return Status(Part.PMXCFS, State.PMXCFS_FAILED if host.pmxcfs.has_failed else State.OK)
+
+    def _read_corosync(self, host: Host) -> Status:
+        inactive = Status(Part.COROSYNC, State.INACTIVE)
+        thread = host.processes.threads[COROSYNC]
+        if not _is_executing(host):
+            return inactive
+        if host.daemon is None:
+            return self._exits.get((host.nodeid, COROSYNC), inactive)
+        if thread.paused:
+            return Status(Part.COROSYNC, State.COROSYNC_PAUSED, deadline_ns=thread.paused_until_ns)
+        wait = thread.long_wait
+        if wait is None:
+            return Status(Part.COROSYNC, State.OK)
+        if wait.process == PMXCFS:  # Only the article model runs both daemons on one thread.
+            return Status(Part.COROSYNC, State.COROSYNC_BLOCKED, peers=(host.nodeid,), detail="waiting for pmxcfs")
+        return Status(Part.COROSYNC, State.COROSYNC_BLOCKED, detail=wait.operation)
+
+    def _read_ha_daemon(self, host: Host, name: str) -> Status:
+        inactive = Status(Part.HA_DAEMON, State.INACTIVE, name)
+        thread = host.processes.threads.get(name)
+        if not _is_executing(host):
+            return inactive
+        if thread is None:
+            return self._exits.get((host.nodeid, name), inactive)
+        if thread.paused:
+            return Status(Part.HA_DAEMON, State.HA_PAUSED, name, deadline_ns=thread.paused_until_ns)
+        return Status(Part.HA_DAEMON, State.OK, name)
+
+
+def _is_executing(host: Host) -> bool:
+    """Return whether a host can run software. The threads of a frozen host resume in separate steps of one instant."""
+    processes = host.processes
+    is_thawing = processes.now_ns == processes.frozen_until_ns
+    return processes.powered and not processes.is_frozen and not is_thawing
+
+
+def _read_power(host: Host) -> Status:
+    processes = host.processes
+    if host.is_boot_stalled:
+        return Status(Part.HOST, State.BOOT_STALLED)
+    if not processes.powered:
+        return Status(Part.HOST, State.FENCED if host.was_fenced else State.OFF)
+    if not _is_executing(host):
+        return Status(Part.HOST, State.FROZEN, deadline_ns=processes.frozen_until_ns)
+    return Status(Part.HOST, State.SHUTTING_DOWN if host.is_shutting_down else State.OK)
+
+
+def _read_clock(host: Host) -> Status:
+    return Status(Part.CLOCK, State.CLOCK_WRONG if host.processes.clock.ahead_ns else State.OK)
+
+
+def _read_disk(host: Host) -> Status:
+    """Return the worst of a disk's faults."""
+    disk = host.disk
+    device = disk.device
+    now_ns = host.processes.now_ns
+    if device.stuck:
+        return Status(Part.DISK, State.DISK_HUNG)
+    if device.stalled_until_ns > now_ns:
+        return Status(Part.DISK, State.DISK_STALLED, deadline_ns=device.stalled_until_ns)
+    if disk.io_error:
+        return Status(Part.DISK, State.DISK_FAILING)
+    if disk.full:
+        return Status(Part.DISK, State.DISK_FULL)
+    if device.slowness > 1:
+        return Status(Part.DISK, State.DISK_SLOW)
+    busy_until_ns = max(device.backup_until_ns, device.guests_until_ns)
+    if busy_until_ns > now_ns:
+        return Status(Part.DISK, State.DISK_BUSY, deadline_ns=busy_until_ns)
+    return Status(Part.DISK, State.DISK_SKIPS_SYNCS if disk.lies else State.OK)
+
+
+def _read_fsync(host: Host) -> Status:
+    if not host.processes.powered:
+        return Status(Part.FSYNC, State.INACTIVE)
+    wait = host.processes.threads[PMXCFS].long_wait
+    is_stalled = wait is not None and wait.is_sync
+    return Status(Part.FSYNC, State.FSYNC_STALLED if is_stalled else State.OK)

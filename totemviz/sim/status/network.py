@@ -1,0 +1,115 @@
+"""The status of each node's cables, of its knet links, and of the QDevice."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeAlias
+
+from totemviz.sim.net.links import QNETD_ID, Link
+from totemviz.sim.status.board import Reporter, StatusBoard
+from totemviz.sim.status.hosts import LIFECYCLE_EVENTS
+from totemviz.trace import events as ev
+from totemviz.trace.status import Part, State, Status
+from totemviz.units import MS
+
+_Peers: TypeAlias = dict[int, tuple[int, ...]]
+
+SLOW_LINK_NS = MS
+"""The one-way delay from which a link is reported as slow."""
+
+
+class NetworkReporter(Reporter):
+    """Reports `NETWORK`, `KNET`, and `QDEVICE`."""
+
+    def __init__(self, board: StatusBoard) -> None:
+        super().__init__(board)
+        board.watch_cluster(self._report_cables, ev.LinkChanged)
+        if self._world.knet is not None:
+            board.watch_nodes(self._report_knet, ev.HostLinkChanged, *LIFECYCLE_EVENTS)
+        if self._world.qnetd is not None:
+            board.watch_cluster(self._report_qnetd, ev.LinkChanged, ev.QnetdConnectionsChanged)
+            board.watch_nodes(self._report_stopped_qdevice, *LIFECYCLE_EVENTS)
+            board.listen(self._on_vote, ev.QdeviceVoted)
+
+    def _report_cables(self, _: int) -> None:
+        cut = self._blame(lambda there, back: there.cut and back.cut)
+        lossy = self._blame(lambda there, back: max(there.loss_percent, back.loss_percent) > 0)
+        slow = self._blame(lambda there, back: max(_get_delay_ns(there), _get_delay_ns(back)) >= SLOW_LINK_NS)
+        for node in self._world.hosts:
+            status = self._read_cuts(node, cut[node]) or self._read_quality(node, lossy[node], slow[node])
+            self._board.report(node, status)
+
+    def _find_peers(self, node: int, is_faulty: Callable[[Link, Link], bool]) -> tuple[int, ...]:
+        links = self._world.network.links
+        peers = (peer for peer in self._world.hosts if peer != node)
+        return tuple(peer for peer in peers if is_faulty(links[node, peer], links[peer, node]))
+
+    def _blame(self, is_faulty: Callable[[Link, Link], bool]) -> _Peers:
+        """Return the peers to which each node has a faulty link. A link counts for the end that has more of them."""
+        faulty = {node: self._find_peers(node, is_faulty) for node in self._world.hosts}
+        blamed = {}
+        for node, peers in faulty.items():
+            blamed[node] = tuple(peer for peer in peers if len(faulty[peer]) <= len(peers))
+        return blamed
+
+    def _read_cuts(self, node: int, peers: tuple[int, ...]) -> Status | None:
+        state = State.ISOLATED if len(peers) == len(self._world.hosts) - 1 else State.CUT
+        if not peers:
+            state = State.CUT_ONE_WAY
+            peers = self._find_peers(node, lambda there, back: there.cut and not back.cut)
+        if not peers:
+            return None
+        links = self._world.network.links
+        action = max(links[node, peer].cut_by[0].cause for peer in peers)
+        return Status(Part.NETWORK, state, peers=peers, action=action)
+
+    def _read_quality(self, node: int, lossy: tuple[int, ...], slow: tuple[int, ...]) -> Status:
+        if lossy:
+            percent = max(link.loss_percent for link in self._list_links(node, lossy))
+            return Status(Part.NETWORK, State.LOSSY, peers=lossy, detail=f"{percent:g}%")
+        if slow:
+            delay_ns = max(map(_get_delay_ns, self._list_links(node, slow)))
+            return Status(Part.NETWORK, State.DELAYED, peers=slow, detail=f"{delay_ns / MS:g} ms")
+        return Status(Part.NETWORK, State.OK)
+
+    def _list_links(self, node: int, peers: tuple[int, ...]) -> list[Link]:
+        links = self._world.network.links
+        return [link for peer in peers for link in (links[node, peer], links[peer, node])]
+
+    def _report_knet(self, node: int) -> None:
+        assert self._world.knet is not None
+        down_counts = self._world.knet.count_down_links(node)
+        link_count = len(self._world.conf.links)
+        unreachable = tuple(peer for peer, count in down_counts.items() if count == link_count)
+        is_starting = self._board.get_state(node, Part.KNET) is State.INACTIVE and not self._reaches_peer(node)
+        if self._world.hosts[node].daemon is None or is_starting:
+            status = Status(Part.KNET, State.INACTIVE)
+        elif unreachable:
+            status = Status(Part.KNET, State.KNET_DOWN, peers=unreachable)
+        elif down_counts:
+            status = Status(Part.KNET, State.LINK_DOWN, peers=tuple(down_counts))
+        else:
+            status = Status(Part.KNET, State.OK)
+        self._board.report(node, status)
+
+    def _reaches_peer(self, node: int) -> bool:
+        return bool(self._find_peers(node, lambda there, _: there.knet_down_event < 0))
+
+    def _report_qnetd(self, _: int) -> None:
+        assert self._world.qnetd is not None
+        self._board.report(ev.WORLD, Status(Part.QDEVICE, State.OK if self._world.qnetd.powered else State.QNETD_OFF))
+        for node in self._world.hosts:
+            cuts = [link.cut_by[0].cause for link in self._list_links(node, (QNETD_ID,)) if link.cut]
+            state = State.QNETD_UNREACHABLE if cuts else State.OK
+            self._board.report(node, Status(Part.NETWORK, state, "QNetd", action=min(cuts, default=None)))
+
+    def _on_vote(self, node: int, body: ev.QdeviceVoted) -> None:
+        self._board.report(node, Status(Part.QDEVICE, State.OK if body.vote == "granted" else State.NO_QDEVICE_VOTE))
+
+    def _report_stopped_qdevice(self, node: int) -> None:
+        if self._world.hosts[node].daemon is None:
+            self._board.report(node, Status(Part.QDEVICE, State.INACTIVE))
+
+
+def _get_delay_ns(link: Link) -> int:
+    return link.delay_ns + link.jitter_ns

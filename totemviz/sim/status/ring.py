@@ -1,0 +1,185 @@
+"""The status of each node's token, membership, and quorum."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from itertools import combinations
+
+from totemviz.corosync.effects import QuorumChanged, SyncCompleted, VotesChanged
+from totemviz.sim.host.host import Host
+from totemviz.sim.host.threads import COROSYNC
+from totemviz.sim.status.board import Reporter, StatusBoard
+from totemviz.sim.status.hosts import LIFECYCLE_EVENTS, PROCESS_EVENTS
+from totemviz.totem import effects as totem
+from totemviz.totem.states import OPERATIONAL, TOKEN_LOSS_REASONS
+from totemviz.trace import events as ev
+from totemviz.trace.membership_status import MembershipStatuses
+from totemviz.trace.status import Part, State, Status
+from totemviz.units import MS
+
+DEADLINE_STEP_NS = 100 * MS
+"""The precision of the consensus deadline. Each join can restart that timer, which would cause a flood of reports."""
+
+
+@dataclass
+class _Corosync:
+    """What one corosync process has observed.
+
+    Attributes:
+        timeout_peers: The ring in which the token has timed out, until a new ring has formed.
+        is_token_late: Whether the token warning was given, and no token has arrived since then.
+        token_sender: The ID of the node whose token was lost on its way here, or 0.
+        quorum: The latest announcement of the quorum status.
+        has_had_quorum: Whether the process has ever been quorate.
+    """
+
+    timeout_peers: tuple[int, ...] = ()
+    is_token_late: bool = False
+    token_sender: int = 0
+    quorum: QuorumChanged | None = None
+    has_had_quorum: bool = False
+
+
+class RingReporter(Reporter):
+    """Reports `TOKEN`, `MEMBERSHIP`, and `QUORUM`."""
+
+    def __init__(self, board: StatusBoard) -> None:
+        super().__init__(board)
+        self._memberships = MembershipStatuses()
+        self._observed = {node: _Corosync() for node in self._world.hosts}
+        board.watch_nodes(self._report_token, totem.StateEntered, SyncCompleted, ev.DatagramQueued, *PROCESS_EVENTS)
+        board.watch_nodes(self._report_quorum, QuorumChanged, VotesChanged, *LIFECYCLE_EVENTS)
+        board.watch_cluster(self._report_split_brain, QuorumChanged, *LIFECYCLE_EVENTS)
+        board.listen(self._on_start, ev.NodeAdded, ev.ProcessStarted)
+        board.listen(self._on_state_entered, totem.StateEntered)
+        board.listen(self._on_timer, ev.TimerExpired)
+        board.listen(self._on_retransmit_check, totem.RetransmitChecked)
+        board.listen(self._on_drop, ev.DatagramDropped)
+        board.listen(self._on_membership, totem.MembershipInstalled)
+        board.listen(self._on_quorum, QuorumChanged)
+
+    def _on_start(self, node: int, body: ev.NodeAdded | ev.ProcessStarted) -> None:
+        if isinstance(body, ev.NodeAdded) or body.process == COROSYNC:
+            self._observed[node] = _Corosync()
+
+    # The token
+
+    def _on_state_entered(self, node: int, body: totem.StateEntered) -> None:
+        observed = self._observed[node]
+        observed.is_token_late = False
+        observed.token_sender = 0
+        if body.state == OPERATIONAL:
+            observed.timeout_peers = ()
+        elif body.reason in TOKEN_LOSS_REASONS:
+            observed.timeout_peers = _list_ring_nodes(self._world.hosts[node])
+
+    def _on_timer(self, node: int, body: ev.TimerExpired) -> None:
+        if body.timer == totem.TotemTimer.TOKEN_WARNING:
+            self._observed[node].is_token_late = True
+            self._board.refresh(self._report_token, node)
+
+    def _on_retransmit_check(self, node: int, body: totem.RetransmitChecked) -> None:
+        """Handle a token visit."""
+        observed = self._observed[node]
+        if observed.is_token_late:
+            observed.is_token_late = False
+            self._board.refresh(self._report_token, node)
+        if observed.token_sender:
+            self._board.report_moment(observed.token_sender, Status(Part.TOKEN, State.TOKEN_RESENT))
+            observed.token_sender = 0
+        if body.resent:
+            self._board.report_moment(node, Status(Part.TOKEN, State.MESSAGE_RESENT))
+
+    def _on_drop(self, node: int, body: ev.DatagramDropped) -> None:
+        observed = self._observed[node]
+        action = self._board.event_cause if body.reason == ev.MANUAL_DROP_REASON else None
+        is_single_loss = body.reason in (ev.MANUAL_DROP_REASON, ev.RANDOM_LOSS_REASON)
+        if body.kind == "mcast" and is_single_loss:
+            state = State.MESSAGE_LOST
+        elif body.kind == "orf_token" and not body.is_spare and not observed.token_sender:
+            state = State.TOKEN_LOST
+            observed.token_sender = body.source
+        else:
+            return
+        self._board.report_moment(node, Status(Part.TOKEN, state, peers=(body.source,), action=action))
+
+    def _report_token(self, node: int) -> None:
+        self._board.report(node, self._read_token(self._world.hosts[node]))
+
+    def _read_token(self, host: Host) -> Status:
+        if host.daemon is None:
+            return Status(Part.TOKEN, State.INACTIVE)
+        if _is_stalled(host):
+            has_token = self._world.stall_causes.is_holding_token(host.nodeid)
+            is_removed = self._board.get_state(host.nodeid, Part.MEMBERSHIP) is State.REMOVED
+            return Status(Part.TOKEN, State.TOKEN_STUCK if has_token and not is_removed else State.INACTIVE)
+
+        observed = self._observed[host.nodeid]
+        if observed.timeout_peers:
+            deadline_ns = _get_consensus_deadline_ns(host)
+            return Status(Part.TOKEN, State.TOKEN_TIMEOUT, peers=observed.timeout_peers, deadline_ns=deadline_ns)
+        if host.daemon.ring.state is not OPERATIONAL:
+            return Status(Part.TOKEN, State.FORMING, deadline_ns=_get_consensus_deadline_ns(host))
+        if observed.is_token_late:
+            deadline_ns = host.processes.timers.get_deadline_ns(COROSYNC, totem.TotemTimer.TOKEN_LOSS)
+            return Status(Part.TOKEN, State.TOKEN_LATE, peers=_list_ring_nodes(host), deadline_ns=deadline_ns)
+        return Status(Part.TOKEN, State.SERVICES_SYNCING if host.daemon.flow.in_sync else State.OK)
+
+    # Membership and quorum
+
+    def _on_membership(self, node: int, body: totem.MembershipInstalled) -> None:
+        stopped = [host.nodeid for host in self._world.hosts.values() if host.daemon is None or _is_stalled(host)]
+        for member, status in self._memberships.install(body.members, body.left, stopped).items():
+            self._board.report(member, status)
+            self._board.refresh(self._report_token, member)
+
+    def _on_quorum(self, node: int, body: QuorumChanged) -> None:
+        observed = self._observed[node]
+        observed.quorum = body
+        observed.has_had_quorum |= body.quorate
+
+    def _report_quorum(self, node: int) -> None:
+        host = self._world.hosts[node]
+        self._board.report(node, self._read_quorum(host))
+        if host.daemon is None:
+            for status in self._memberships.stop(node).values():
+                self._board.report(node, status)
+
+    def _read_quorum(self, host: Host) -> Status:
+        daemon = host.daemon
+        if daemon is None:
+            return Status(Part.QUORUM, State.INACTIVE)
+        if not daemon.quorum.quorate:
+            has_had_quorum = self._observed[host.nodeid].has_had_quorum
+            return Status(Part.QUORUM, State.NO_QUORUM if has_had_quorum else State.AWAITING_QUORUM)
+        node_votes = sum(node.votes for node in daemon.conf.nodes)
+        is_forced = daemon.votequorum.us.expected_votes < node_votes and daemon.votequorum.total_votes * 2 <= node_votes
+        return Status(Part.QUORUM, State.QUORUM_FORCED if is_forced else State.OK)
+
+    def _report_split_brain(self, _: int) -> None:
+        partitions = set()
+        for node, observed in self._observed.items():
+            is_running = self._world.hosts[node].daemon is not None
+            if is_running and observed.quorum is not None and observed.quorum.quorate:
+                partitions.add(frozenset(observed.quorum.members))
+        if any(first.isdisjoint(second) for first, second in combinations(partitions, 2)):
+            nodes = sorted(frozenset().union(*partitions))
+            self._board.report(ev.WORLD, Status(Part.QUORUM, State.SPLIT_BRAIN, peers=tuple(nodes)))
+        elif self._board.get_state(ev.WORLD, Part.QUORUM) is State.SPLIT_BRAIN:
+            self._board.report(ev.WORLD, Status(Part.QUORUM, State.INACTIVE))
+
+
+def _is_stalled(host: Host) -> bool:
+    thread = host.processes.threads[COROSYNC]
+    return thread.paused or thread.long_wait is not None
+
+
+def _list_ring_nodes(host: Host) -> tuple[int, ...]:
+    """Return the members of the node's ring, and of any ring that it is forming."""
+    assert host.ring is not None
+    return tuple(sorted({*host.ring.members, *host.ring.new_members}))
+
+
+def _get_consensus_deadline_ns(host: Host) -> int | None:
+    deadline_ns = host.processes.timers.get_deadline_ns(COROSYNC, totem.TotemTimer.CONSENSUS)
+    return None if deadline_ns is None else deadline_ns - deadline_ns % DEADLINE_STEP_NS

@@ -1,0 +1,120 @@
+"""The status of each node's replication of /etc/pve, and of the user's writes and commands."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from totemviz.pmxcfs.dfsm_modes import DfsmMode
+from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, DfsmModeChanged, TreeLoaded
+from totemviz.pmxcfs.linux_errno import strerror
+from totemviz.pmxcfs.tree_entry import TreeEntry
+from totemviz.sim.status.board import Reporter, StatusBoard
+from totemviz.sim.status.hosts import LIFECYCLE_EVENTS
+from totemviz.trace import events as ev
+from totemviz.trace.status import Part, State, Status
+from totemviz.units import SECOND
+
+SLOW_WRITE_NS = 2 * SECOND
+"""How long a write must wait to be reported."""
+
+_MODE_STATES = {
+    DfsmMode.SYNCED: State.OK,
+    DfsmMode.START_SYNC: State.PMXCFS_SYNCING,
+    DfsmMode.UPDATE: State.PMXCFS_SYNCING,
+    DfsmMode.START: State.PMXCFS_DISCONNECTED,
+    DfsmMode.LEAVE: State.PMXCFS_DISCONNECTED,
+}
+
+
+class _Write(NamedTuple):
+    node: int
+    path: str
+    started_ns: int
+
+
+class WriteReporter(Reporter):
+    """Reports `REPLICATION` and `CLIENT`."""
+
+    def __init__(self, board: StatusBoard) -> None:
+        super().__init__(board)
+        self._pending: dict[int, _Write] = {}
+        self._successful: dict[TreeEntry, _Write] = {}
+        """The user's writes that haven't been changed since, by the entry that they produced."""
+        self._trees: dict[int, dict[int, TreeEntry]] = {}
+        """The entries of each node, by inode. What a node has lost in a crash shows only when it starts again."""
+        board.watch_nodes(self._report_replication, DfsmModeChanged, *LIFECYCLE_EVENTS)
+        board.watch_nodes(self._report_client)
+        board.listen(self._on_write_started, ev.WriteStarted)
+        board.listen(self._on_write_finished, ev.WriteFinished)
+        board.listen(self._on_answer, ev.ToolAnswered)
+        board.listen(self._on_change, ChangeApplied)
+        board.listen(self._on_tree, ChangeCommitted, TreeLoaded)
+
+    def _report_replication(self, node: int) -> None:
+        pmxcfs = self._world.hosts[node].pmxcfs
+        if pmxcfs is None or pmxcfs.has_failed:
+            self._board.report(node, Status(Part.REPLICATION, State.INACTIVE))
+            return
+        state = _MODE_STATES.get(pmxcfs.dcdb.mode, State.INACTIVE)
+        peers: tuple[int, ...] = ()
+        if state is State.PMXCFS_SYNCING and pmxcfs.dcdb.sync is not None:
+            peers = tuple(member.identity.nodeid for member in pmxcfs.dcdb.sync.members)
+        self._board.report(node, Status(Part.REPLICATION, state, peers=peers))
+
+    def _report_client(self, node: int) -> None:
+        now_ns = self._world.now_ns
+        oldest_ns = min((write.started_ns for write in self._pending.values() if write.node == node), default=now_ns)
+        if not self._world.hosts[node].processes.powered:
+            status = Status(Part.CLIENT, State.INACTIVE)
+        elif now_ns - oldest_ns >= SLOW_WRITE_NS:
+            status = Status(Part.CLIENT, State.WRITE_SLOW, since_ns=oldest_ns)
+        else:
+            status = Status(Part.CLIENT, State.OK)
+        self._board.report(node, status)
+
+    def _on_write_started(self, node: int, body: ev.WriteStarted) -> None:
+        if body.write > 0:
+            self._pending[body.write] = _Write(node, body.path, self._world.now_ns)
+            self._board.refresh_after(SLOW_WRITE_NS, self._report_client, node)
+
+    def _on_write_finished(self, node: int, body: ev.WriteFinished) -> None:
+        write = self._pending.pop(body.write, None)
+        if write is None:
+            return
+        self._board.refresh(self._report_client, node)
+        pmxcfs = self._world.hosts[node].pmxcfs
+        if body.result is None or body.result < 0:
+            detail = strerror(-body.result) if body.result else ""
+            self._board.report_moment(node, Status(Part.CLIENT, State.WRITE_FAILED, detail=detail))
+        elif pmxcfs is not None and (entry := pmxcfs.memdb.lookup(write.path)):
+            self._successful[entry] = write
+
+    def _on_answer(self, node: int, body: ev.ToolAnswered) -> None:
+        if body.answer != "OK":
+            self._board.report_moment(node, Status(Part.CLIENT, State.COMMAND_FAILED, body.command, detail=body.answer))
+
+    def _on_change(self, node: int, body: ChangeApplied) -> None:
+        tree = self._trees[node]
+        if body.gone:
+            self._forget(tree, body.gone)
+        if body.entry is not None:
+            self._forget(tree, body.entry.inode)
+            tree[body.entry.inode] = body.entry
+
+    def _forget(self, tree: dict[int, TreeEntry], inode: int) -> None:
+        """Remove an entry that was replaced on purpose, so that it doesn't count as lost."""
+        if inode in tree:
+            self._successful.pop(tree.pop(inode), None)
+
+    def _on_tree(self, node: int, body: ChangeCommitted | TreeLoaded) -> None:
+        if not body.rows:
+            return
+        old = set(self._trees.get(node, {}).values())
+        new = self._trees[node] = {entry.inode: entry for entry in body.rows}
+        dropped = [entry for entry in self._successful if entry in old and new.get(entry.inode) != entry]
+        if dropped and isinstance(body, ChangeCommitted):
+            self._board.report_moment(node, Status(Part.REPLICATION, State.TREE_REPLACED))
+        for entry in dropped:
+            if all(tree.get(entry.inode) != entry for tree in self._trees.values()):
+                write = self._successful.pop(entry)
+                self._board.report_moment(write.node, Status(Part.CLIENT, State.WRITE_LOST, detail=write.path))
