@@ -17,6 +17,7 @@ from totemviz.lessons.catalog import find_lesson, load_all_levels
 from totemviz.lessons.tracks import PUZZLE_TRACK, TRACKS
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.sim import scenario_docs
+from totemviz.state.state_table import load_table
 from totemviz.trace.events import BODY_BY_KIND
 from totemviz.tui.commands.table import COMMANDS, CommandGroup
 
@@ -160,6 +161,19 @@ def render_lessons() -> Iterator[str]:
     yield format_table(("Level", "Name", "Goal"), levels)
 
 
+def render_states() -> Iterator[str]:
+    yield "# States"
+    yield (
+        "Each part of a cluster reports its state. The lanes, the cards, the headline, and the outcome all show these "
+        "states. The table starts with the worst one."
+    )
+    rows = []
+    for state, row in load_table().states.items():
+        causes = dict.fromkeys(f"`{cause}`" for patterns in row.causes for _, cause in patterns)
+        rows.append((f"`{state}`", row.severity, row.meaning, ", ".join(causes)))
+    yield format_table(("State", "Severity", "Meaning", "Possible causes"), rows)
+
+
 def render_glossary() -> Iterator[str]:
     yield "# Glossary"
     for term in sorted(GLOSSARY, key=lambda term: term.lower().lstrip("/")):
@@ -177,6 +191,7 @@ PAGES: dict[str, Callable[[], Iterator[str]]] = {
     "reference/lessons.md": render_lessons,
     "reference/python.md": render_api,
     "reference/scenarios.md": render_scenarios,
+    "reference/states.md": render_states,
 }
 """The function that yields the Markdown blocks of each generated page, by path."""
 

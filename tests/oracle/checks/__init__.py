@@ -1,1 +1,0 @@
-"""The oracle's checks, with one module for each subject. `runner` finds every function named `check_*`."""

@@ -1,0 +1,40 @@
+"""Each check accepts a true run, and notices a false report."""
+
+import pytest
+from msgspec.structs import replace
+
+from tests.oracle.checks import check_roots, check_statuses, check_timers, check_world
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.sim.world import World
+from totemviz.state.spans import SpanLog
+from totemviz.trace.status import State, Status
+from totemviz.units import SECOND
+
+
+@pytest.fixture(scope="module")
+def world():
+    world = World(*build_scenario(ClusterOptions(nodes=3, ha=True, fault=("partition nodes=3 at=5s",))))
+    world.run_until(90 * SECOND)
+    return world
+
+
+def test_true_reports_pass(world):
+    assert check_world(world) == []
+
+
+@pytest.mark.parametrize(
+    ("check", "state", "changes"),
+    [
+        (check_statuses, State.FENCED, {"state": State.OK}),
+        (check_statuses, State.REMOVED, {"state": State.OK}),
+        (check_timers, State.WATCHDOG_OVERDUE, {"deadline_ns": 30 * SECOND}),
+        (check_timers, State.WATCHDOG_EXPIRED, {"deadline_ns": 300 * SECOND}),
+        (check_roots, State.ISOLATED, {"state": State.OK}),
+    ],
+)
+def test_a_false_report_is_noticed(world, check, state, changes):
+    spans = SpanLog()
+    for event in world.timeline:
+        is_target = isinstance(event.body, Status) and event.body.state is state
+        spans.apply(replace(event, body=replace(event.body, **changes)) if is_target else event)
+    assert list(check(world, spans))

@@ -1,0 +1,90 @@
+"""Spans, their causes, and the validation of the table of states."""
+
+from pathlib import Path
+
+import msgspec
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from totemviz.debugger.cursor import Cursor
+from totemviz.sim.interventions import INTERVENTION_TYPES
+from totemviz.state import state_table
+from totemviz.state.causes import CauseGraph, trace_wait
+from totemviz.state.spans import SpanLog
+from totemviz.trace.status import Part, State, Status
+from totemviz.trace.timeline import Timeline
+from totemviz.units import SECOND
+
+REPORTS = st.lists(st.tuples(st.integers(1, 2), st.sampled_from(Part), st.sampled_from(State)), min_size=1, max_size=40)
+
+
+def make_timeline(reports):
+    timeline = Timeline()
+    for second, (node, part, state) in enumerate(reports):
+        timeline.append(second * SECOND, node, -1, Status(part, state, peers=(1, 2)))
+    return timeline
+
+
+def make_spans(reports):
+    spans = SpanLog()
+    for event in make_timeline(reports):
+        spans.apply(event)
+    return spans
+
+
+@given(REPORTS)
+def test_every_chain_leads_from_a_root_to_its_span(reports):
+    spans = make_spans(reports)
+    graph = CauseGraph(spans)
+    for span in spans:
+        if not span.is_neutral:
+            chain = graph.find_chain(span)
+            assert chain[0].id in span.roots
+            assert chain[-1] == span
+
+
+@given(REPORTS, st.data())
+def test_stepping_back_forgets_later_reports(reports, data):
+    position = data.draw(st.integers(0, len(reports) - 1))
+    cursor = Cursor(make_timeline(reports))
+    cursor.move_to(len(reports) - 1)
+    cursor.move_to(position)
+    assert list(cursor.state.spans) == list(make_spans(reports[: position + 1]))
+
+
+def test_a_later_fault_prolongs_a_wait_without_becoming_its_root():
+    spans = make_spans(
+        [
+            (1, Part.PMXCFS, State.PMXCFS_PAUSED),
+            (1, Part.WATCHDOG, State.WATCHDOG_OVERDUE),
+            (2, Part.DISK, State.DISK_HUNG),
+            (1, Part.DISK, State.DISK_HUNG),
+            (1, Part.PMXCFS, State.PMXCFS_BLOCKED),
+        ]
+    )
+    assert spans[1].roots == (0,)
+    assert trace_wait(spans, spans[1], 5 * SECOND) == [spans[4], spans[3]]
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("[states.fenced]", "[states.fenced_off]"),
+        ("{duration}", "{length}"),
+        ("{is|are}", "{% if plural %}"),
+        ("own.removed", "own.deleted"),
+        ("own.removed", "near.removed"),
+        ("\nmeaning =", "\n# meaning ="),
+        ("\ntext =", "\n# text ="),
+    ],
+)
+def test_a_mistake_in_the_table_is_refused(old, new):
+    text = Path(state_table.__file__).with_name("states.toml").read_text(encoding="utf-8")
+    with pytest.raises(msgspec.ValidationError):
+        state_table.parse_table(text.replace(old, new))
+
+
+def test_the_table_names_only_real_actions():
+    names = {name for row in state_table.load_table().states.values() for _, name in row.actions}
+    assert names <= INTERVENTION_TYPES.keys()
