@@ -77,3 +77,9 @@ def skip_fixed_delays():
 def exhaustive() -> bool:
     """Return whether property tests should try every case instead of a sample, which TOTEMVIZ_SEARCH=deep requests."""
     return os.environ.get("TOTEMVIZ_SEARCH") == "deep"
+
+
+@pytest.fixture
+def update_snapshots(request: pytest.FixtureRequest) -> bool:
+    """Return whether `--snapshot-update` was given, which also rewrites stories and golden files."""
+    return request.config.getoption("update_snapshots")

@@ -1,0 +1,95 @@
+"""Opens the simulation or the recording of a story, and moves through it."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+
+import msgspec
+
+import totemviz
+from tests import invariants
+from tests.stories.script import Line
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.lessons.recordings import find_recording
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
+from totemviz.units import Duration
+
+DEMOS = Path(__file__).parents[2] / "lessons" / "demos"
+MAX_VIOLATIONS = 10
+
+
+class Player:
+    """A story's session at its current moment.
+
+    Attributes:
+        session: The simulation or the recording.
+        api: The same session, as the public API presents it.
+        previous_ns: The time before the latest move.
+    """
+
+    def __init__(self, source: Line, faults: list[Line]) -> None:
+        self.session = _open_session(source, faults)
+        self.previous_ns = 0
+        if isinstance(self.session, Simulation):
+            self.api = totemviz.Run(self.session)
+        else:
+            self.api = totemviz.Recording(self.session)
+
+    def move_to(self, time_ns: int) -> None:
+        self.previous_ns = self.session.cursor_time_ns
+        if time_ns < self.previous_ns:
+            raise ValueError("A story can't go back in time.")
+        if isinstance(self.api, totemviz.Run):
+            self.api.advance(Duration(time_ns - self.previous_ns))
+        else:
+            self.session.seek(self.session.timeline.position_at(time_ns), time_ns)
+
+    def finish(self) -> None:
+        if isinstance(self.api, totemviz.Run):
+            self.previous_ns = self.session.cursor_time_ns
+            self.api.finish()
+        else:
+            self.move_to(self.session.now_ns)
+
+    def list_violations(self) -> list[str]:
+        """Check what must hold in every simulation, and describe the first violations."""
+        if not isinstance(self.session, Simulation):
+            return []  # The checkers need the whole history of a ring, which a recording lacks.
+        violations = invariants.check(self.session.timeline, end_ns=self.session.now_ns)
+        return [str(violation) for violation in invariants.filter_unexpected(violations)[:MAX_VIOLATIONS]]
+
+    def get_node_name(self, nodeid: int) -> str:
+        return self.session.cursor.state.nodes[nodeid].info.name
+
+
+def _open_session(source: Line, faults: list[Line]) -> Session:
+    match source.words:
+        case ["recording", name] if not faults:
+            return find_recording(name).open_session()
+        case ["demo", name, *settings]:
+            return _simulate([f"scenario={DEMOS / name}.toml", *settings], faults)
+        case ["cluster", *settings]:
+            return _simulate(settings, faults)
+    raise ValueError(f"line {source.number}: Start with a cluster, a demo, or a recording without faults.")
+
+
+class _Settings(msgspec.Struct, forbid_unknown_fields=True):
+    scenario: str | None = None
+    nodes: int | None = None
+    qdevice: bool = False
+    ha: bool | None = None
+    host_model: str | None = None
+    seed: int | None = None
+
+
+def _simulate(settings: list[str], faults: list[Line]) -> Simulation:
+    values = dict(setting.split("=", 1) for setting in settings)
+    options = ClusterOptions(
+        **msgspec.structs.asdict(msgspec.convert(values, _Settings, strict=False)),
+        fault=tuple(shlex.join(fault.words[1:]) for fault in faults),
+    )
+    simulation = Simulation(*build_scenario(options))
+    simulation.seek_to_simulated_end()
+    return simulation

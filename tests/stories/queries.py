@@ -1,0 +1,128 @@
+"""The output and the facts that a story can ask for. No other module of the runner reads cards, causes, or outcomes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+
+from tests.stories.player import Player
+from totemviz.analysis.counterfactuals import find_topic
+from totemviz.analysis.history.incident_steps import IncidentStep, StepRole, collect_origins
+from totemviz.api.arguments import check_event_kind
+from totemviz.export.transcript import TranscriptFilter, narrate_timeline
+from totemviz.narration.headline import render_headline
+from totemviz.session import reruns
+from totemviz.session.jobs import run_job
+
+# Output
+
+
+def show_headline(player: Player) -> str:
+    return render_headline(player.session.cursor.state, player.session.cursor_time_ns)
+
+
+def show_cards(player: Player) -> str:
+    return "\n".join(f"{card.time_s:6.1f} s  {card.text}" for card in player.api.chain())
+
+
+def show_why(player: Player, kind: str, node: str) -> str:
+    return player.api.why(kind, node=node)
+
+
+def show_outcome(player: Player) -> str:
+    return str(player.api.outcome())
+
+
+def narrate(player: Player, *kinds: str) -> str:
+    for kind in kinds:
+        check_event_kind(kind)
+    timeline = player.session.timeline
+    event_ids = range(timeline.position_at(player.previous_ns) + 1, player.session.cursor.position + 1)
+    return "\n".join(narrate_timeline(timeline, TranscriptFilter(kinds, events=event_ids)))
+
+
+OUTPUTS = {
+    "headline": show_headline,
+    "cards": show_cards,
+    "why": show_why,
+    "outcome": show_outcome,
+    "narrate": narrate,
+}
+
+# Facts about causes
+
+
+def list_nodes_that_had(player: Player, state: str) -> Iterable[str]:
+    return {player.get_node_name(nodeid) for step in _list_steps(player, state) for nodeid in step.nodes}
+
+
+def list_roots(player: Player, state: str, node: str) -> Iterable[str]:
+    step = _find_first_step(player, state, node)
+    if step is None:
+        return ["(the state never occurred)"]
+    origins = collect_origins(step.causes)
+    actions = [_get_action(player, origin.event_id) for origin in origins if origin.type.role is StepRole.ACTION]
+    return actions or {origin.kind for origin in origins if not origin.causes}
+
+
+def list_needed_actions(player: Player, state: str, node: str) -> Iterable[str]:
+    step = _find_first_step(player, state, node)
+    if step is None:
+        return ["(the state never occurred)"]
+    session = player.session
+    topic = find_topic(session.history, step.event_id, session.cursor.state, session.cursor_time_ns)
+    actions = reruns.list_actions_to_test(session, topic, step.event_id)
+    effects = run_job(reruns.rerun_without_each_job(session, topic, step.event_id, actions))
+    return [_get_action(player, event_id) for event_id, effect in effects.items() if effect.matters]
+
+
+_STEP_KINDS = {"no_quorum": "quorum_lost", "no_qdevice_vote": "qdevice_lost", "guest_twice": "guest_duplicated"}
+
+
+def _list_steps(player: Player, state: str) -> list[IncidentStep]:
+    history = player.session.history
+    history.update(player.session.cursor_time_ns)
+    return [step for step in history.steps if step.kind == _STEP_KINDS.get(state, state)]
+
+
+def _find_first_step(player: Player, state: str, node: str) -> IncidentStep | None:
+    for step in _list_steps(player, state):
+        if node in (*map(player.get_node_name, step.nodes), *step.guests):
+            return step
+    return None
+
+
+def _get_action(player: Player, event_id: int) -> str:
+    return player.session.timeline[event_id].body.action
+
+
+# Facts about the cluster
+
+
+def list_nodes_running(player: Player, guest: str) -> Iterable[str]:
+    return map(player.get_node_name, player.session.cursor.state.guests[guest].runs_on)
+
+
+def list_nodes_containing(player: Player, path: str, text: str) -> Iterator[str]:
+    for node in player.api.nodes:
+        with suppress(OSError):  # The file is missing, or pmxcfs isn't running.
+            if text in player.api.read(node, path):
+                yield node
+
+
+def list_broken_guarantees(player: Player) -> Iterable[str]:
+    return [name for name, status in player.api.guarantees().items() if status == "broken"]
+
+
+FACTS = {
+    "fenced": lambda player: player.api.outcome().fenced,
+    "removed": lambda player: player.api.outcome().removed,
+    "lost_quorum": lambda player: player.api.outcome().without_quorum_s,
+    "quorate": lambda player: player.api.outcome().quorate,
+    "had": list_nodes_that_had,
+    "root": list_roots,
+    "needs": list_needed_actions,
+    "running": list_nodes_running,
+    "containing": list_nodes_containing,
+    "broken": list_broken_guarantees,
+}
