@@ -1,19 +1,56 @@
-"""Test-wide settings for Hypothesis, garbage collection, and Textual."""
+"""Test-wide settings for the tiers, Hypothesis, garbage collection, and Textual."""
 
 import asyncio
 import gc
-import os
 from functools import cache
 
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests.requirements import REQUIREMENTS, is_available
+from tests.tiers import IS_NIGHTLY
+
 # Disable the deadline and the speed check, because they depend on machine load. Benchmarks cover speed.
-settings.register_profile("patient", deadline=None, suppress_health_check=[HealthCheck.too_slow], max_examples=50)
+# Only the nightly tier tries new examples, so that an unrelated change doesn't fail by chance.
+settings.register_profile(
+    "patient",
+    deadline=None,
+    suppress_health_check=[HealthCheck.too_slow],
+    max_examples=500 if IS_NIGHTLY else 50,
+    derandomize=not IS_NIGHTLY,
+)
 settings.load_profile("patient")
 
 # Use the app's thresholds. With the defaults, garbage collection takes 10% of the time.
 gc.set_threshold(200_000, 20, 100)
+
+
+collect_ignore = [] if IS_NIGHTLY else ["bench"]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(config, items):
+    """Deselect the tests that this run or this computer can't include, so that no test has to skip itself."""
+    for item in items:
+        if item.get_closest_marker("needs") or item.get_closest_marker("nightly"):
+            item.add_marker(pytest.mark.slow)
+    yield  # pytest applies -m and -k here.
+    config.hook.pytest_deselected(items=[item for item in items if not can_run(item)])
+    items[:] = filter(can_run, items)
+
+
+def can_run(item):
+    if item.get_closest_marker("nightly") and not IS_NIGHTLY:
+        return False
+    return all(is_available(mark.args[0]) for mark in item.iter_markers("needs"))
+
+
+def pytest_terminal_summary(terminalreporter, config):
+    """Name the missing requirements, unless the run has only quick tests, which need none."""
+    if config.getoption("markexpr") == "not slow":
+        return
+    if missing := [name for name in REQUIREMENTS if not is_available(name)]:
+        terminalreporter.write_line(f"Tests that need the following are left out: {', '.join(missing)}")
 
 
 def pytest_collection_finish():
@@ -75,8 +112,8 @@ def skip_fixed_delays():
 
 @pytest.fixture
 def exhaustive() -> bool:
-    """Return whether property tests should try every case instead of a sample, which TOTEMVIZ_SEARCH=deep requests."""
-    return os.environ.get("TOTEMVIZ_SEARCH") == "deep"
+    """Return whether property tests should try every case instead of a sample, as in the nightly tier."""
+    return IS_NIGHTLY
 
 
 @pytest.fixture

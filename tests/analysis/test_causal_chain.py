@@ -1,12 +1,11 @@
 """Tests for causal chains: their text, and the rules that select the causes.
 
-To update the golden files, run `UPDATE_GOLDEN=1 pytest tests/analysis/test_causal_chain.py`. Their times are truncated
+To update the golden files, run `pytest --snapshot-update tests/analysis/test_causal_chain.py`. Their times are truncated
 to tenths of a second, so that small changes to a delay model don't affect them.
 """
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Callable
 from pathlib import Path
@@ -141,14 +140,14 @@ def explain(timeline: Timeline, event_id: int) -> tuple[CausalChain, str]:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_chain_text_matches_golden_file(name: str) -> None:
+def test_chain_text_matches_golden_file(name: str, update_snapshots: bool) -> None:
     chain, text = explain(*CASES[name]())
     assert chain.root_kind == "done"
     assert isinstance(chain.first.body, ev.Intervened)
     times = [step.event.time_ns for step in chain.steps]
     assert times == sorted(times)
     golden = GOLDEN / f"why-{name}.txt"
-    if os.environ.get("UPDATE_GOLDEN"):
+    if update_snapshots:
         golden.write_text(text, encoding="utf-8")
     assert text == golden.read_text(encoding="utf-8")
 

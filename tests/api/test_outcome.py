@@ -247,7 +247,7 @@ main()
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(sys.platform != "linux", reason="the child processes must inherit the patches")
+@pytest.mark.needs("linux")
 def test_ctrl_c_prints_the_finished_runs_and_ends_the_child_processes() -> None:
     command = [sys.executable, "-c", INTERRUPTED_PROGRAM, "run", *SHORT_RUNS, "--runs", "50"]
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}

@@ -25,12 +25,6 @@ FIRST_FRAME_TEXT, BOOTED_TEXT, FIRST_RUN_TEXT = "uit", " lap ", "How a cluster s
 RIGHT_ARROW = "\x1b[C"
 
 
-@pytest.fixture(autouse=True)
-def only_to_measure(request: pytest.FixtureRequest) -> None:
-    if not request.config.getoption("--benchmark-only"):
-        pytest.skip("starts the program many times: --benchmark-only")
-
-
 @pytest.fixture
 def environment(tmp_path: Path) -> dict[str, str]:
     """Return the environment of a user with no saved state and the tour disabled."""

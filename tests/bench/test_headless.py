@@ -13,19 +13,13 @@ from typing import Any, NamedTuple
 
 import pytest
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs CPU affinity and the resource use of a process")
+pytestmark = pytest.mark.needs("linux")
 
 
 class Measurement(NamedTuple):
     output: str
     wall_s: float
     peak_memory_mb: float
-
-
-@pytest.fixture(autouse=True)
-def only_on_request(request: pytest.FixtureRequest) -> None:
-    if not request.config.getoption("--benchmark-only"):
-        pytest.skip("takes a minute: --benchmark-only")
 
 
 def measure(*options: str, cpu_count: int | None = None) -> Measurement:
@@ -50,9 +44,8 @@ def test_memory_levels_off(benchmark: Any) -> None:
     assert long.peak_memory_mb <= 1.25 * short.peak_memory_mb
 
 
+@pytest.mark.needs("two-cpus")
 def test_two_cpus_share_repeated_runs(benchmark: Any) -> None:
-    if len(os.sched_getaffinity(0)) < 2:
-        pytest.skip("needs two CPUs")
 
     def run_both() -> list[Measurement]:
         return [measure("--fault", "fail_switch duration=45s", "--runs", "20", cpu_count=count) for count in (1, 2)]

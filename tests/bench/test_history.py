@@ -5,7 +5,6 @@ They compare CPU times, so they run only with `TOTEMVIZ_SEARCH=deep`. Add `-s` t
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Callable
 
@@ -17,8 +16,6 @@ from totemviz.tui.drawing.theme import DARK
 from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import SECOND
-
-pytestmark = pytest.mark.skipif(os.environ.get("TOTEMVIZ_SEARCH") != "deep", reason="needs TOTEMVIZ_SEARCH=deep")
 
 MAX_REDRAW_RATIO = 1.2
 MAX_INDEXING_SHARE = 0.08

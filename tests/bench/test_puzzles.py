@@ -36,9 +36,7 @@ def iter_decisions(game: Game) -> Iterator[Callable[[], None]]:
 
 @pytest.mark.benchmark(timer=time.process_time)
 @pytest.mark.parametrize("name", LEVELS)
-def test_slowest_move_or_undo(benchmark: Any, name: str, request: pytest.FixtureRequest) -> None:
-    if not request.config.getoption("--benchmark-only"):
-        pytest.skip("this measures time: --benchmark-only")
+def test_slowest_move_or_undo(benchmark: Any, name: str) -> None:
 
     def measure_slowest_s() -> float:
         game, durations_s = Game(LEVELS[name]), []

@@ -41,9 +41,7 @@ def create_spinning_world(nodes: int, timeline: Timeline) -> World:
 @pytest.mark.benchmark(timer=time.process_time)
 @pytest.mark.parametrize("kind", [Timeline, NullTimeline])
 @pytest.mark.parametrize("nodes", [3, 8, 16, 32, 64])
-def test_token_hops(benchmark: Any, nodes: int, kind: type[Timeline], request: pytest.FixtureRequest) -> None:
-    if nodes > 3 and not request.config.getoption("--benchmark-only"):
-        pytest.skip("booting so many takes seconds: --benchmark-only")
+def test_token_hops(benchmark: Any, nodes: int, kind: type[Timeline]) -> None:
     world = create_spinning_world(nodes, kind())
 
     def hops() -> int:

@@ -12,14 +12,14 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
+from tests.tiers import IS_NIGHTLY
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import KillProcess, WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.units import MS, SECOND, Duration
 
-DEEP = os.environ.get("TOTEMVIZ_SEARCH") == "deep"
-EVENTS = 1_000_000 if DEEP else 20_000
-BRANCH_POSITION = 50_000 if DEEP else 10_000
+EVENTS = 1_000_000 if IS_NIGHTLY else 20_000
+BRANCH_POSITION = 50_000 if IS_NIGHTLY else 10_000
 MAX_BYTES_PER_EVENT = 300
 
 
@@ -55,7 +55,7 @@ def test_seek_to_random_event(benchmark: Any) -> None:
 
     assert benchmark.pedantic(jump, rounds=50, iterations=1) == 0
     benchmark.extra_info["bytes_per_event"] = round(used_bytes / EVENTS)
-    if DEEP:
+    if IS_NIGHTLY:
         assert used_bytes / EVENTS < MAX_BYTES_PER_EVENT
 
 

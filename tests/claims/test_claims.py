@@ -119,7 +119,7 @@ def test_every_claim_names_evidence_that_exists() -> None:
         assert all((ROOT / recording).exists() for recording in claim.recordings), name
 
 
-@pytest.mark.skipif(UPSTREAM is None, reason="needs the upstream sources in TOTEMVIZ_UPSTREAM")
+@pytest.mark.needs("upstream")
 def test_upstream_functions_and_sections_exist() -> None:
     missing = []
     for source in sorted({source for claim in CLAIMS.values() for source in claim.upstream}):

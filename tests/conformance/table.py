@@ -1,7 +1,6 @@
 """Generation of the conformance table: `python -m tests.conformance.table > assets/docs/accuracy/conformance.md`.
 
-The table covers the complete captures in `tests/recording/data`, and every capture in the directory `shared/traces` next
-to the repository.
+The table covers the complete captures in `tests/recording/data`, and every capture in `tests/recording/lab`.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ import msgspec
 from tests.conformance.compare import ShadowResult, find_capturing_node, shadow_ring
 from tests.conformance.reachability import load_complete_capture
 from tests.conformance.services import ServiceResult, shadow_services
-from tests.recording.recordings import DATA, TRACES
+from tests.recording.recordings import DATA, LAB
 from totemviz.corosync.conf import load
 from totemviz.recording.packets.crypto import Keyring
 
@@ -57,6 +56,7 @@ A few fields aren't compared, because their values are unpredictable: `target` w
 `backlog` (the length of a queue that a capture doesn't show), and the padding and connection pointers in service
 messages.
 
+The recordings are in the repository, in `tests/recording`. They include every capture in which we found a mismatch.
 To regenerate this page, run `python -m tests.update_golden conformance`.
 
 | Recording | Node | Packets | Tokens | Multicasts | Joins | Commit tokens | Merge detects | Hold cancels | Services |
@@ -97,7 +97,7 @@ def find_captures(folder: Path) -> list[Path]:
 def list_all_captures() -> dict[str, Path]:
     """Return the path of each capture, by its name in the table."""
     paths = {name: DATA / f"{name}.pcap.gz" for name in RECORDINGS}
-    for path in find_captures(TRACES):
+    for path in find_captures(LAB):
         paths[f"{path.parent.name} {path.name.partition('.')[0]}"] = path
     return paths
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import inspect
 import json
-import os
 from pathlib import Path
 
 import msgspec
@@ -18,7 +17,7 @@ from tests.conformance.services import shadow_services
 from tests.conformance.table import RECORDINGS, TABLE, format_row, list_all_captures
 from tests.conformance.table import shadow_capture as both_shadowed
 from tests.recording.capture_files import read_frames, write_capture_tail, write_frames, write_node_capture
-from tests.recording.recordings import DATA, needs_lab_recordings
+from tests.recording.recordings import DATA
 from totemviz.corosync.cpg import CpgService
 from totemviz.recording.capture_loader import load_recording
 from totemviz.sim import interventions as do
@@ -163,20 +162,20 @@ def test_broken_service_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     assert {difference.type for difference in result.mismatches} == {"downlist"}
 
 
-@needs_lab_recordings
-@pytest.mark.skipif(os.environ.get("TOTEMVIZ_SEARCH") != "deep", reason="takes minutes: TOTEMVIZ_SEARCH=deep")
+@pytest.mark.nightly
 def test_all_lab_recordings_match_table() -> None:
-    """At least 99.5% of the datagrams in every recording match."""
+    """More than 99.9% of all datagrams match, as the README says, and at least 99.5% in every recording."""
     results = {name: both_shadowed(path) for name, path in list_all_captures().items()}
-    assert sum(ring.outbound for ring, _ in results.values()) > 100_000
+    sent = sum(ring.outbound for ring, _ in results.values())
+    assert sent > 100_000
+    assert sum(ring.matched for ring, _ in results.values()) > 0.999 * sent
     assert [name for name, (ring, _) in results.items() if ring.matched < 0.995 * ring.outbound] == []
     assert [name for name, (_, services) in results.items() if services.mismatches] == []
     table = TABLE.read_text().splitlines()
     assert [name for name, both in results.items() if format_row(name, *both) not in table] == []
 
 
-@needs_lab_recordings
 @pytest.mark.slow
 def test_node_in_a_cluster_of_two_receives_the_joins_of_its_peer() -> None:
-    ring, _ = both_shadowed(list_all_captures()["n-quorum-device pve2"])
+    ring, _ = both_shadowed(list_all_captures()["quorum-device pve2"])
     assert ring.matched == ring.outbound

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import tomllib
 from pathlib import Path
@@ -11,6 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.tiers import IS_NIGHTLY
 from totemviz.corosync.conf import CONF_SCHEMA, ConfError, dump, load, parse, parse_leniently
 from totemviz.totem.config import Transport
 
@@ -308,7 +308,7 @@ def test_options_that_conflict_with_qdevice_are_rejected(text: str, message: str
 
 # Fuzzing
 
-MAX_EXAMPLES = 3000 if os.environ.get("TOTEMVIZ_SEARCH") == "deep" else 150
+MAX_EXAMPLES = 3000 if IS_NIGHTLY else 150
 KEY_NAMES = sorted(
     {key for keys in CONF_SCHEMA.values() for key in keys} | {"totem", "nodelist", "node", "quorum", "interface"}
 )

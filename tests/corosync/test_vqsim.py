@@ -13,7 +13,6 @@ from __future__ import annotations
 import os
 import re
 import select
-import shutil
 import signal
 import subprocess
 import time
@@ -37,16 +36,6 @@ HANG_TIMEOUT_S = 120.0
 """The time after which a wait fails. It only ends a test that would otherwise hang."""
 
 POLL_INTERVAL_S = 0.02
-
-
-def _skip_reason() -> str:
-    if shutil.which("corosync-vqsim") is None:
-        return "corosync-vqsim is not installed (Debian package corosync-vqsim)"
-    if shutil.which("unshare") is None:
-        return "unshare is not installed"
-    if subprocess.run([*UNSHARE_COMMAND, "true"], check=False, capture_output=True).returncode:
-        return "no mount namespace of its own for corosync-vqsim (unshare --mount --map-root-user)"
-    return ""
 
 
 def conf_text(votes: list[int], options: list[str]) -> str:
@@ -251,7 +240,7 @@ def test_quorum_matches_expected_results(case: dict[str, Any]) -> None:
         assert format_quorum(simulated.quorum_by_node()) == verdict, command
 
 
-@pytest.mark.skipif(bool(_skip_reason()), reason=_skip_reason() or "-")
+@pytest.mark.needs("vqsim")
 @each_case
 @pytest.mark.slow
 def test_quorum_matches_corosync_vqsim(case: dict[str, Any], tmp_path: Path) -> None:

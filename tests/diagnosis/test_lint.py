@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from random import Random
 
@@ -32,12 +31,12 @@ def make_conf(votes: list[int], totem: str = "", quorum: str = "", links: int = 
 
 
 @pytest.mark.parametrize("name", FILES)
-def test_report_matches_golden_file(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_report_matches_golden_file(name: str, monkeypatch: pytest.MonkeyPatch, update_snapshots: bool) -> None:
     monkeypatch.chdir(DATA)
     conf, errors = parse_leniently(read_text(f"{name}.conf"), f"{name}.conf")
     text = "\n".join(render_text(build_lint_report(conf, errors))) + "\n"
     golden = DATA / f"{name}.report.txt"
-    if os.environ.get("UPDATE_GOLDEN"):
+    if update_snapshots:
         golden.write_text(text, encoding="utf-8")
     assert text == golden.read_text(encoding="utf-8")
     assert max(map(len, text.splitlines())) <= 80

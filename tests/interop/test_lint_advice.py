@@ -99,7 +99,7 @@ def test_each_fix_resolves_its_warning() -> None:
             assert calculate_votes(after).may_fail >= len(after.nodes) // 2, name
 
 
-@pytest.mark.slow
+@pytest.mark.needs("corosync")
 def test_real_corosync_accepts_original_and_fixed_files(tmp_path: Path) -> None:
     """Files with unrelated errors are skipped."""
     texts = load_sample_confs() | {
@@ -112,6 +112,7 @@ def test_real_corosync_accepts_original_and_fixed_files(tmp_path: Path) -> None:
     assert not {names[int(line.split()[0])]: line for line in rejected}
 
 
+@pytest.mark.needs("corosync")
 def test_real_corosync_rejects_same_files_as_parser(tmp_path: Path) -> None:
     """Change one value in real files, except for keys that depend on the host or are checked later."""
     skipped_keys = re.compile(r"\s*(provider|netmtu|logfile|ring\d_addr|mcastaddr|#.*):")
@@ -144,7 +145,7 @@ def build_test_conf(conf: CorosyncConf) -> str:
     return f"{HEAD}nodelist {{\n{nodes}}}\n{format_tree(ConfSection('', 0, (), (tree.merged('quorum'),)))}"
 
 
-@pytest.mark.slow
+@pytest.mark.needs("corosync")
 def test_real_daemons_have_predicted_quorum(tmp_path: Path) -> None:
     """After each fix that affects votes, check quorum with all nodes up and with the last node down."""
     cases: dict[object, tuple[str, CorosyncConf]] = {}

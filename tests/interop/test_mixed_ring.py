@@ -6,6 +6,8 @@ from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
+import pytest
+
 from tests.interop.namespaces import run_in_namespaces
 
 
@@ -38,6 +40,7 @@ def test_incomplete_last_line_is_ignored(tmp_path: Path) -> None:
     assert read_ring_histories(file) == {"1.5": RingHistory("1,2", ["1 first"], "")}
 
 
+@pytest.mark.needs("corosync")
 def test_totemviz_node_agrees_with_real_nodes(tmp_path: Path) -> None:
     """Compare memberships and message order while nodes join, lose power, return, and leave."""
     run_in_namespaces("tests.interop.mixed_ring", tmp_path)

@@ -9,14 +9,14 @@ from tests.invariants.facts import Facts
 from totemviz.corosync.wire import PREFIX_SERVICES
 from totemviz.totem.effects import ConfigurationChange, RingId, StateEntered
 from totemviz.totem.totempg import PacketError, decode_packet
-from totemviz.trace.events import DatagramSent, Event, Intervened
+from totemviz.trace.events import DatagramSent, Event, Intervened, NodeFenced
 
 _MCAST_HEADER = 45
 _CPG_MCAST = (2 << 16 | 3).to_bytes(4, "little")
 
 
 class RingIds(Invariant):
-    """Invariant 13: ring IDs are unique and increase, unless a power failure reverts the ring ID file."""
+    """Invariant 13: ring IDs are unique and increase, unless a power failure or a reset reverts the ring ID file."""
 
     number = 13
     name = "ring id agreement"
@@ -36,6 +36,7 @@ class RingIds(Invariant):
     def get_handlers(self) -> Mapping[type, Handler]:
         return {
             Intervened: self._on_intervened,
+            NodeFenced: self._on_fenced,
             ConfigurationChange: self._on_configuration_change,
             StateEntered: self._on_state_entered,
         }
@@ -43,6 +44,9 @@ class RingIds(Invariant):
     def _on_intervened(self, event: Event, body: Intervened) -> None:
         if body.action == "power_loss":
             self._lost_power.add(event.node)
+
+    def _on_fenced(self, event: Event, body: NodeFenced) -> None:
+        self._lost_power.add(event.node)
 
     def _fail(self, event: Event, reason: str, rep: int) -> None:
         self.fail(event, reason, known=bool(self._lost_power & {event.node, rep}))

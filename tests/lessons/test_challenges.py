@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import tomllib
 from itertools import permutations
 from pathlib import Path
@@ -12,6 +11,7 @@ import pytest
 
 from tests.commands import run_totemviz
 from tests.diagnosis import diagnose_logs
+from tests.tiers import mark_all_but
 from totemviz.debugger.cursor import Cursor
 from totemviz.export.logfiles import write_logs
 from totemviz.fileio.input_streams import InputSource
@@ -56,12 +56,10 @@ ROOT_CAUSE_FINDINGS = {
 """Findings that name a root cause, and must therefore not appear for any other challenge."""
 
 
-@pytest.mark.parametrize("name", EXPECTED_FINDINGS)
+@pytest.mark.parametrize("name", mark_all_but(QUICK_SUBSET, EXPECTED_FINDINGS, pytest.mark.nightly))
 @pytest.mark.slow
 def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Path) -> None:
     number = list(EXPECTED_FINDINGS).index(name)
-    if name not in QUICK_SUBSET and os.environ.get("TOTEMVIZ_SEARCH") != "deep":
-        pytest.skip("set TOTEMVIZ_SEARCH=deep to run all challenges")
     variant = next(variant for variant in DIAGNOSE.variants if variant.name == name)
     orders = [order for order in permutations(range(1, variant.node_count + 1)) if order[1] != HA_MASTER]
     order = orders[number % len(orders)]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections import Counter
 from contextlib import suppress
@@ -38,8 +37,6 @@ def test_bundled_lesson_is_valid(name: str) -> None:
     """Validate a lesson. Slow ones need `TOTEMVIZ_SEARCH=deep`, because the TUI tests also play them."""
     lesson = find_lesson(name)
     validate_ui_references(lesson)
-    if name in SLOW_LESSONS and os.environ.get("TOTEMVIZ_SEARCH") != "deep":
-        pytest.skip("set TOTEMVIZ_SEARCH=deep to play every path through this lesson")
     assert list(validate_lesson(lesson)) == []
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds
+from tests.tiers import mark_all_but
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import Challenge, list_challenges
 from totemviz.lessons.outage_variants import STARTUP_NS
@@ -24,10 +25,8 @@ QUICK_SUBSET = ("flapping", "only-two")
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", REPAIRABLE)
-def test_exactly_the_listed_repairs_help(name: str, exhaustive: bool) -> None:
-    if name not in QUICK_SUBSET and not exhaustive:
-        pytest.skip("set TOTEMVIZ_SEARCH=deep to run all challenges")
+@pytest.mark.parametrize("name", mark_all_but(QUICK_SUBSET, REPAIRABLE, pytest.mark.nightly))
+def test_exactly_the_listed_repairs_help(name: str) -> None:
     challenge: Challenge = REPAIRABLE[name]
     lesson = challenge.build_lesson()
     outage = LessonRun.open(lesson).session

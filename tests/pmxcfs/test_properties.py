@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import tempfile
 from collections import Counter
 from pathlib import Path
@@ -12,6 +11,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.pmxcfs.bus import BusHost, PmxcfsBus, multicast_payloads, open_database, start_cluster
+from tests.tiers import IS_NIGHTLY
 from totemviz.pmxcfs.daemon import DCDB_CLIENT
 from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import ChangeApplied, DfsmModeChanged
@@ -22,7 +22,7 @@ from totemviz.pmxcfs.tree_index import encode_index
 from totemviz.pmxcfs.vmlist import parse_guest_path
 from totemviz.pmxcfs.wire import NormalMessage, decode_message
 
-EXAMPLE_MULTIPLIER = 20 if os.environ.get("TOTEMVIZ_SEARCH") == "deep" else 1
+EXAMPLE_MULTIPLIER = 20 if IS_NIGHTLY else 1
 
 DIRECTORIES = ["nodes", "nodes/n1", "nodes/n1/lxc", "nodes/n1/qemu-server", "priv", "priv/lock"]
 GUESTS = ["nodes/n1/lxc/100.conf", "nodes/n1/qemu-server/100.conf", "nodes/n1/lxc/101.conf"]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import shutil
 import subprocess
 import time
 from pathlib import Path
@@ -12,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from tests.commands import run_totemviz
+from tests.requirements import JOURNAL_REMOTE
 
 ROOT = Path(__file__).parents[2]
 README = ROOT / "README.md"
-JOURNAL_REMOTE = Path("/lib/systemd/systemd-journal-remote")
 
 
 FILE_NAME = re.compile(r"(?<![\w*{}$>/.-])[\w-]+(?:/[\w.-]+)*\.(?:py|toml|md|m?js|t?css|html|ya?ml)\b(?![.(/]\w|\()")
@@ -73,9 +72,7 @@ def test_pages_and_comments_name_only_files_that_exist() -> None:
     assert not missing, "\n".join(sorted(missing))
 
 
-@pytest.mark.skipif(
-    shutil.which("journalctl") is None or not JOURNAL_REMOTE.exists(), reason="needs systemd-journal-remote"
-)
+@pytest.mark.needs("journal")
 def test_readme_journalctl_command_includes_all_services_and_boots(tmp_path: Path) -> None:
     """Run the `journalctl` command from the README on a generated journal."""
     now_us = int(time.time() * 1e6)

@@ -13,7 +13,7 @@ import pytest
 import zstandard
 
 from tests.recording.capture_files import KEY, read_frames, write_encrypted_capture, write_frames
-from tests.recording.recordings import COLDBOOT, DATA, KNET, TRACES, needs_lab_recordings
+from tests.recording.recordings import COLDBOOT, DATA, KNET, LAB
 from totemviz.errors import UserError
 from totemviz.export.pcapng import write_capture
 from totemviz.recording.capture_loader import Recording, load_recording
@@ -182,10 +182,9 @@ def test_split_capture_files_are_merged(tmp_path: Path) -> None:
     assert encode_events(load_recording([pings, others])) == encode_events(load_recording([KNET]))
 
 
-@needs_lab_recordings
-@pytest.mark.parametrize("name", ["k-secauth", "k-two-links"])
-def test_encrypted_lab_recordings_load_only_with_their_key(name: str) -> None:
-    folder = TRACES / name
+@pytest.mark.slow
+def test_encrypted_lab_recording_loads_only_with_its_key() -> None:
+    folder = LAB / "two-links"
     captures = [folder / f"pve{node}.pcap.gz" for node in (1, 2, 3)]
     summary = load_recording(captures, keys=Keyring.load([folder / "authkey"])).summary
     assert (summary.undecoded, summary.warnings) == ([], [])

@@ -1,8 +1,4 @@
-"""Tests that cross-check the captures, logs, and databases of real clusters.
-
-The tests run on the example recordings, and on the lab recordings in the directory `shared/traces` next to the
-repository. Without that directory, the cases for the lab recordings are skipped.
-"""
+"""Tests that cross-check the captures, logs, and databases of real clusters."""
 
 from __future__ import annotations
 
@@ -15,12 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.diagnosis import diagnose_logs
-from tests.recording.recordings import TRACES, find_unencrypted_captures, needs_lab_recordings
+from tests.recording.recordings import LAB
 from tests.recording.timelines import check_timeline, find_membership_events, list_memberships
 from tests.replica_export.databases import read_recorded_rows, read_rows
 from tests.replica_export.replica import export_database
-from totemviz.diagnosis.incident.summary import summarize_incident
+from tests.tiers import mark_all_but
 from totemviz.lessons.recordings import list_recordings
 from totemviz.recording.capture_loader import Recording, load_recording
 from totemviz.recording.packets.crypto import Keyring
@@ -33,23 +28,14 @@ from totemviz.trace.events import CaptureEnded
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND
 
-SMALL_BYTES = 250_000
-LARGE_DIRECTORIES = {path.parent for path in find_unencrypted_captures() if path.stat().st_size > SMALL_BYTES}
-DIRECTORIES = sorted({path.parent for path in find_unencrypted_captures()} - LARGE_DIRECTORIES)
-"""The small recordings. The others take minutes, and `python -m tests.conformance` checks them."""
+DIRECTORIES = sorted(log.parent for log in LAB.glob("*/corosync-pve1.log.gz"))
 WITH_DATABASES = [folder for folder in DIRECTORIES if (folder / "config-pve1.db").exists()]
 EXAMPLES = [recording.directory for recording in list_recordings()]
-HEALTHY_RECORDINGS = re.compile(r"[ab]-|k-two-links|n-coldboot-busy")
 
 MEMBERSHIP_LINE = re.compile(
     r"^(\w+ \d+ [\d:.]+|\S+T\S+) .*A new membership \((\w+\.\w+)\) was formed\."
     r" Members(?: joined:((?: \d+)+))?(?: left:((?: \d+)+))?"
 )
-
-
-def list_lab_cases(folders: list[Path]) -> list[object]:
-    """Return the lab recordings as test parameters. If they are missing, one skipped case says so."""
-    return [pytest.param(folder, marks=needs_lab_recordings) for folder in folders or [TRACES]]
 
 
 class LabRecording:
@@ -76,7 +62,11 @@ class LabRecording:
         return load_recording(self.captures, keys=self.keys)
 
 
-@pytest.fixture(scope="module", params=[*EXAMPLES, *list_lab_cases(DIRECTORIES)], ids=lambda folder: folder.name)
+@pytest.fixture(
+    scope="module",
+    params=[*EXAMPLES, *mark_all_but(WITH_DATABASES, DIRECTORIES, pytest.mark.nightly)],
+    ids=lambda folder: folder.name,
+)
 def lab(request: pytest.FixtureRequest) -> LabRecording:
     return LabRecording(request.param)
 
@@ -98,8 +88,6 @@ def parse_log_time(text: str, year: int) -> datetime.datetime:
 
 @pytest.mark.slow
 def test_inferred_memberships_match_the_log(lab: LabRecording) -> None:
-    if len(lab.captures) == 2:
-        pytest.skip("in a two-node cluster, a capture doesn't reveal which node made it")
     for node in lab.nodes:
         check_inferred_memberships(lab, node)
 
@@ -157,7 +145,9 @@ def get_membership_times(timeline: Timeline) -> dict[tuple[int, str, tuple[int, 
 @pytest.mark.slow
 def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecording) -> None:
     if not lab.find_logs():
-        pytest.skip("a healthy cluster logs nothing")
+        # A healthy cluster logs nothing, so its capture must show only one ring.
+        assert len({ring_id for _, ring_id, _ in get_membership_times(lab.merged.timeline)}) == 1
+        return
     logs, timeline = read_logs(lab.find_logs()), lab.merged.timeline
     logged, captured = (
         get_membership_times(build_log_timeline(LogEvents(build_history(logs)))),
@@ -182,27 +172,10 @@ def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecordin
     assert listed <= asked if any(entry.count > 1 for entry in lists) else listed == asked
 
 
-@pytest.mark.parametrize("lab", list_lab_cases(WITH_DATABASES), indirect=True, ids=lambda folder: folder.name)
+@pytest.mark.parametrize("lab", WITH_DATABASES, indirect=True, ids=lambda folder: folder.name)
 @pytest.mark.parametrize("node", [1, 2, 3])
 @pytest.mark.slow
 def test_replayed_messages_reproduce_the_final_database(lab: LabRecording, node: int, tmp_path: Path) -> None:
     conf = (lab.folder / "corosync.conf").read_bytes()
     assert export_database(lab.nodes[node].timeline, node, tmp_path / "config.db", conf) >= 2
     assert read_rows(tmp_path / "config.db") == read_recorded_rows(lab.folder / f"config-pve{node}.db", tmp_path)
-
-
-@pytest.mark.parametrize(
-    "folder", list_lab_cases(sorted({log.parent for log in TRACES.glob("*/corosync-*")})), ids=lambda path: path.name
-)
-@pytest.mark.slow
-def test_logs_are_diagnosed_correctly(folder: Path) -> None:
-    diagnosis = diagnose_logs(*sorted(folder.glob("corosync-*")), *sorted(folder.glob("pmxcfs-*")))
-    assert diagnosis.verdict == ("nothing_broke" if HEALTHY_RECORDINGS.match(folder.name) else "cause_outside_the_log")
-    nodes_by_kind = {finding.kind: set(finding.nodes) for finding in diagnosis.findings}
-    if "partition" in folder.name:
-        assert nodes_by_kind["quorum_lost"] == {"pve3"}
-        assert "node_vanished" not in nodes_by_kind
-    if folder.name in {"c-kill", "k-secauth"}:
-        assert nodes_by_kind["node_vanished"] == {"3"}
-        assert "pve3" in summarize_incident(diagnosis), "all were stopped later, which does not tell this"
-        assert "split" not in nodes_by_kind

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 import pytest
 
 from tests.conformance.table import list_all_captures
-from tests.recording.recordings import DATA, needs_lab_recordings
+from tests.recording.recordings import DATA
 from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.packets import knet
 from totemviz.recording.packets.pcap import Capture
@@ -42,8 +41,7 @@ def test_messages_in_bundled_captures_round_trip(path: Path) -> None:
     assert "mcast" in kinds
 
 
-@needs_lab_recordings
-@pytest.mark.skipif(os.environ.get("TOTEMVIZ_SEARCH") != "deep", reason="takes minutes: TOTEMVIZ_SEARCH=deep")
+@pytest.mark.nightly
 def test_messages_in_all_lab_recordings_round_trip() -> None:
     kinds: dict[str, int] = {}
     for path in list_all_captures().values():

@@ -5,9 +5,7 @@ To compare other captures, run `python -m tests.recording.test_wireshark CAPTURE
 
 from __future__ import annotations
 
-import os
 import re
-import shutil
 import subprocess
 import sys
 from collections import defaultdict
@@ -25,10 +23,7 @@ from totemviz.recording.packets.pcap import Capture, CapturedDatagram, merge_cap
 from totemviz.totem import wire
 from totemviz.trace.multicast_dissector import PVE_PATH_PREFIX, dissect_multicast
 
-CAN_RUN_LUA = os.geteuid() > 0 or Path("/usr/share/wireshark/init.lua").exists()
-"""Wireshark 4.4 and later, which have no init.lua, don't run command-line Lua scripts as root."""
-
-pytestmark = pytest.mark.skipif(not (shutil.which("tshark") and CAN_RUN_LUA), reason="needs tshark and a non-root user")
+pytestmark = pytest.mark.needs("tshark")
 
 COMMIT_ENTRY_FIELDS = {"ring_id": "old_ring_id", "aru": "old_aru"}
 """The dissector's names for the fields that describe a member's old ring in a commit token."""

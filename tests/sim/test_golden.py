@@ -1,11 +1,10 @@
 """Golden transcripts of whole scenarios. Every log line in them must be in the log catalog.
 
-To update the files, run `UPDATE_GOLDEN=1 pytest tests/sim/test_golden.py`.
+To update the files, run `pytest --snapshot-update tests/sim/test_golden.py`.
 """
 
 from __future__ import annotations
 
-import os
 import tomllib
 
 import pytest
@@ -19,7 +18,7 @@ EVENT_FILTERS = tomllib.loads((GOLDEN / "event_filters.toml").read_text(encoding
 
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in SCENARIOS.glob("*.toml")))
-def test_transcript_matches_golden_file(name: str) -> None:
+def test_transcript_matches_golden_file(name: str, update_snapshots: bool) -> None:
     timeline = run_file(name).timeline
     log_messages = {(event.body.subsystem, event.body.text) for event in timeline if isinstance(event.body, Log)}
     assert len(log_messages) > 20
@@ -32,6 +31,6 @@ def test_transcript_matches_golden_file(name: str) -> None:
         lines = [line for line in lines if "  log  " not in line or "[dcdb  ]" in line]
     text = "\n".join(line for line in lines if " debug   " not in line) + "\n"
     golden = GOLDEN / f"{name}.txt"
-    if os.environ.get("UPDATE_GOLDEN"):
+    if update_snapshots:
         golden.write_text(text, encoding="utf-8")
     assert text == golden.read_text(encoding="utf-8"), f"{name} no longer matches its golden transcript"

@@ -7,12 +7,15 @@ from contextlib import suppress
 
 from tests.stories.player import Player
 from totemviz.analysis.counterfactuals import find_topic
-from totemviz.analysis.history.incident_steps import IncidentStep, StepRole, collect_origins
+from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.api.arguments import check_event_kind
 from totemviz.export.transcript import TranscriptFilter, narrate_timeline
 from totemviz.narration.headline import render_headline
 from totemviz.session import reruns
 from totemviz.session.jobs import run_job
+from totemviz.state.spans import Span
+from totemviz.trace.events import WORLD
+from totemviz.trace.status import State
 
 # Output
 
@@ -53,16 +56,28 @@ OUTPUTS = {
 
 
 def list_nodes_that_had(player: Player, state: str) -> Iterable[str]:
-    return {player.get_node_name(nodeid) for step in _list_steps(player, state) for nodeid in step.nodes}
+    return {_get_owner(player, span) for span in _list_spans(player, state)}
 
 
-def list_roots(player: Player, state: str, node: str) -> Iterable[str]:
-    step = _find_first_step(player, state, node)
-    if step is None:
-        return ["(the state never occurred)"]
-    origins = collect_origins(step.causes)
-    actions = [_get_action(player, origin.event_id) for origin in origins if origin.type.role is StepRole.ACTION]
-    return actions or {origin.kind for origin in origins if not origin.causes}
+def list_roots(player: Player, state: str, owner: str) -> Iterator[str]:
+    for root_id in _find_first_span(player, state, owner).roots:
+        root = player.session.cursor.state.spans[root_id]
+        yield _get_action(player, root_id) if root.state is State.ACTION else root.state.value
+
+
+def _list_spans(player: Player, state: str) -> list[Span]:
+    spans = player.session.cursor.state.spans
+    return [span for span in spans if span.state is State(state) and span.is_notable(player.session.cursor_time_ns)]
+
+
+def _find_first_span(player: Player, state: str, owner: str) -> Span:
+    spans = [span for span in _list_spans(player, state) if _get_owner(player, span) == owner]
+    assert spans, f"{owner} has never been in the state {state}."
+    return spans[0]
+
+
+def _get_owner(player: Player, span: Span) -> str:
+    return span.status.name if span.node == WORLD else player.get_node_name(span.node)
 
 
 def list_needed_actions(player: Player, state: str, node: str) -> Iterable[str]:

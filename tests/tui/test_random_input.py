@@ -5,12 +5,12 @@
 
 from __future__ import annotations
 
-import os
 from random import Random
 
 import pytest
 from textual import events
 
+from tests.tiers import IS_NIGHTLY
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
 from tests.tui.synthetic import recording
@@ -22,8 +22,7 @@ from totemviz.tui.commands.table import COMMANDS, CommandGroup
 from totemviz.tui.screens import dialogs
 from totemviz.tui.widgets.messages import CommandRequested
 
-IS_DEEP = os.environ.get("TOTEMVIZ_SEARCH") == "deep"
-SEED_COUNT, INPUT_COUNT = (5, 500) if IS_DEEP else (1, 60)
+SEED_COUNT, INPUT_COUNT = (5, 500) if IS_NIGHTLY else (1, 60)
 USABLE_COMMANDS = [command for command in COMMANDS if command.id not in ("quit", "suspend")]
 COMMAND_WEIGHTS = [
     1 if each.group is CommandGroup.OPEN or each.id.startswith("export") else 10 for each in USABLE_COMMANDS

@@ -88,20 +88,16 @@ def test_closing_terminal_saves_all_changes(tmp_path):
 
 @contextmanager
 def mount_tmpfs(directory, options):
-    """Mount a tmpfs with `options`, or skip the test if mounting isn't permitted."""
+    """Mount a tmpfs with `options`."""
     directory.mkdir()
-    result = subprocess.run(
-        ["mount", "-t", "tmpfs", "-o", options, "tmpfs", directory], capture_output=True, check=False
-    )
-    if result.returncode:
-        pytest.skip("no file system can be mounted here")
+    subprocess.run(["mount", "-t", "tmpfs", "-o", options, "tmpfs", directory], check=True)
     try:
         yield
     finally:
         subprocess.run(["umount", "-l", directory], check=True)
 
 
-@pytest.mark.skipif(os.name != "posix" or os.getuid() != 0, reason="only root mounts a small disk")
+@pytest.mark.needs("mount")
 @pytest.mark.parametrize("options", ["size=16k", "ro"])
 @pytest.mark.slow
 def test_failed_autosave_warns_and_prints_share_string(tmp_path, options):

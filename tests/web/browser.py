@@ -5,8 +5,6 @@
 
 from __future__ import annotations
 
-import importlib.util
-import shutil
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -20,13 +18,13 @@ from urllib.parse import urljoin
 import click
 import pytest
 
+from tests.requirements import CHROMIUM
 from totemviz.lessons.catalog import find_lesson
 from totemviz.web.build import build_site
 from totemviz.web.dependencies import fetch_dependencies
 from totemviz.web.pages import Addresses
 from totemviz.web.preview_server import create_server
 
-CHROMIUM = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
 TIMEOUT_S = 90
 LESSON_TIMEOUT_S = 300
 SWIPE_SPEED_PX_PER_S = 2000
@@ -40,18 +38,7 @@ CHROMIUM_OPTIONS = (
 )
 """Visitors have WebGL, which changes the terminal's elements. Only WebGL uses the slow emulation of a GPU."""
 
-_REQUIREMENTS = {
-    "chromium": CHROMIUM,
-    "node": shutil.which("node"),
-    "npm": shutil.which("npm"),
-    "pip install '.[browser-test]'": all(map(importlib.util.find_spec, ("pip", "playwright", "zensical"))),
-}
-_MISSING_REQUIREMENTS = [name for name, is_available in _REQUIREMENTS.items() if not is_available]
-BROWSER_TEST = [
-    pytest.mark.browser,
-    pytest.mark.slow,
-    pytest.mark.skipif(bool(_MISSING_REQUIREMENTS), reason=f"needs {', '.join(_MISSING_REQUIREMENTS)}"),
-]
+BROWSER_TEST = [pytest.mark.browser, pytest.mark.needs("browser")]
 """The `pytestmark` of a module that uses the `site` fixture."""
 
 READ_TERMINAL_JS = """(() => {
