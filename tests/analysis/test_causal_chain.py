@@ -1,6 +1,6 @@
 """Tests for causal chains: their text, and the rules that select the causes.
 
-To update the golden files, run `pytest --snapshot-update tests/analysis/test_causal_chain.py`. Their times are truncated
+To update the golden files, run `pytest --snapshot-update tests/analysis`. Their times are truncated
 to tenths of a second, so that small changes to a delay model don't affect them.
 """
 

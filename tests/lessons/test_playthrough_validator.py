@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.commands import run_totemviz
+from tests.tiers import mark_all_but
 from totemviz.debugger.cursor import StepUnit
 from totemviz.lessons.catalog import find_lesson, load_all_lessons
 from totemviz.lessons.learner_actions import StepBackAction, StepForwardAction, UndoAction, WaitAction
@@ -31,10 +32,10 @@ SLOW_LESSONS = (
 SOURCE = Path(__file__).parent / "data" / "stalled-disk.toml"
 
 
-@pytest.mark.parametrize("name", LESSONS)
+@pytest.mark.parametrize("name", mark_all_but(set(LESSONS) - set(SLOW_LESSONS), LESSONS, pytest.mark.nightly))
 @pytest.mark.slow
 def test_bundled_lesson_is_valid(name: str) -> None:
-    """Validate a lesson. Slow ones need `TOTEMVIZ_SEARCH=deep`, because the TUI tests also play them."""
+    """Validate a lesson. Slow ones are in the nightly tier, because the TUI tests also play them."""
     lesson = find_lesson(name)
     validate_ui_references(lesson)
     assert list(validate_lesson(lesson)) == []

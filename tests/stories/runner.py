@@ -31,7 +31,8 @@ def check_story(path: Path, *, update: bool = False) -> list[str]:
 
     problems = []
     for line in commands[len(faults) :]:
-        if problem := _run_command(player, line):
+        problem = _run_command(player, line)
+        if problem:
             problems.append(f"{path.name}:{line.number}: {problem}")
     problems += player.list_violations()
 
