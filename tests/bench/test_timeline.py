@@ -14,7 +14,7 @@ from typing import Any
 
 from tests.tiers import IS_NIGHTLY
 from totemviz.session.simulation import Simulation
-from totemviz.sim.interventions import KillProcess, WriteFile
+from totemviz.sim.interventions import KillPermanently, WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.units import MS, SECOND, Duration
 
@@ -66,7 +66,7 @@ def test_branch_from_earlier_event(benchmark: Any) -> None:
     def change() -> int:
         session.switch_branch(main)
         session.cursor.move_to(BRANCH_POSITION)
-        session.intervene(KillProcess(node=2))
+        session.intervene(KillPermanently(node=2))
         return session.branch_tree.current.forked_at
 
     assert benchmark.pedantic(change, rounds=3, iterations=1) >= BRANCH_POSITION

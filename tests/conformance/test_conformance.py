@@ -86,7 +86,7 @@ RUNS = {
         3,
         12,
         0.0,
-        [do.KillProcess(at=to_duration(2), node=3), do.StartNode(at=to_duration(11), node=3)],
+        [do.KillPermanently(at=to_duration(2), node=3), do.StartNode(at=to_duration(11), node=3)],
     ),
     "pause": (5, 9, 0.0, [do.PauseProcess(at=to_duration(2), node=2, process="corosync", duration=to_duration(3))]),
     "cut and heal": (4, 12, 0.0, [do.CutLinks(at=to_duration(2), nodes=(3, 4)), do.RestoreLinks(at=to_duration(10.5))]),

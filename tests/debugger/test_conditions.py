@@ -22,7 +22,7 @@ from totemviz.debugger.conditions import (
 )
 from totemviz.debugger.cursor import Cursor
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import KillProcess, StallDisk, WriteFile
+from totemviz.sim.interventions import KillPermanently, StallDisk, WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.sim.world import World
 from totemviz.trace.events import NodeInfo
@@ -39,7 +39,7 @@ def timeline() -> Timeline:
         WriteFile(node=1, at=Duration(2 * SECOND)),
         StallDisk(node=3, duration=Duration(900 * MS), at=Duration(2500 * MS)),
         WriteFile(node=1, path="x.conf", at=Duration(2600 * MS)),
-        KillProcess(node=2, at=Duration(5 * SECOND)),
+        KillPermanently(node=2, at=Duration(5 * SECOND)),
     )
     scenario = Scenario(interventions=actions, host_model=HostModel.ARTICLE)
     world = World(scenario, build_cluster_conf(scenario))

@@ -9,7 +9,7 @@ import pytest
 from tests.debugger.states import state
 from totemviz.debugger import cursor as cursor_module
 from totemviz.debugger.cursor import Cursor, StepUnit
-from totemviz.sim.interventions import KillProcess, WriteFile
+from totemviz.sim.interventions import KillPermanently, WriteFile
 from totemviz.sim.scenario import NetworkSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
 from totemviz.state.cluster import ClusterState
@@ -31,7 +31,7 @@ def timeline() -> Timeline:
     write = WriteFile(
         node=1, path="qemu-server/{n}.conf", count=20, interval=Duration(40 * MS), at=Duration(2 * SECOND)
     )
-    scenario = Scenario(interventions=(write, KillProcess(node=2, at=Duration(2 * SECOND + 500 * MS))))
+    scenario = Scenario(interventions=(write, KillPermanently(node=2, at=Duration(2 * SECOND + 500 * MS))))
     world = World(scenario, build_cluster_conf(scenario))
     world.run_until(9 * SECOND)
     return world.timeline

@@ -11,7 +11,7 @@ from tests.sim.runs import run_cluster, seconds
 from totemviz.export.logfiles import LogLine, format_log_line, iter_log_lines, write_logs
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS
 from totemviz.pmxcfs.process_context import EPOCH_S
-from totemviz.sim.interventions import KillProcess
+from totemviz.sim.interventions import KillPermanently
 from totemviz.sim.world import World
 from totemviz.totem.effects import Log, LogLevel
 
@@ -29,7 +29,7 @@ LINE_PATTERNS = {
 
 @pytest.fixture(scope="module")
 def world() -> World:
-    return run_cluster(15, KillProcess(at=seconds(5), node=3))
+    return run_cluster(15, KillPermanently(at=seconds(5), node=3))
 
 
 def make_line(log: Log, process: str = COROSYNC, time_ns: int = 0) -> LogLine:

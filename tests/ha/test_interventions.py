@@ -98,7 +98,7 @@ def test_maintenance_moves_guests_and_daemon_failures_fence_nodes():
         do.ShutDownNode(at=seconds(20), node=3, reboot=True, policy="migrate"),
         do.RunHaManager(at=seconds(200), node=2, command="set vm:120 --state stopped"),
         do.RestartService(at=seconds(230), node=2, process="pve-ha-lrm"),
-        do.KillProcess(at=seconds(260), node=1, process="pve-ha-crm"),
+        do.KillPermanently(at=seconds(260), node=1, process="pve-ha-crm"),
         do.PauseProcess(at=seconds(262), node=3, process="watchdog-mux", duration=seconds(15)),
         ha=GUEST_ON_EACH_NODE,
     )

@@ -17,7 +17,7 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import (
     CreateGuest,
     CutLinks,
-    KillProcess,
+    KillPermanently,
     MakeDirectory,
     RestoreLinks,
     StartNode,
@@ -41,7 +41,7 @@ def simulate_correct_run() -> tuple[Event, ...]:
         WriteFile(at=seconds(16), node=3, path="storage.cfg"),
         RestoreLinks(at=seconds(18)),
         WriteFile(at=seconds(20), node=3, path="b", count=3, interval=seconds(0.2)),
-        KillProcess(at=seconds(22), node=3),
+        KillPermanently(at=seconds(22), node=3),
         StartNode(at=seconds(35), node=3),
         # Node 1 measures the lock's age, and its count never restarts because it never adopts another tree.
         CreateGuest(at=seconds(140), node=2, storage="x"),

@@ -14,7 +14,7 @@ from totemviz.corosync.effects import ConfchgReason, CpgConfchg, CpgDelivered, Q
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import (
     CutLinks,
-    KillProcess,
+    KillPermanently,
     RestoreLinks,
     SetExpectedVotes,
     StartNode,
@@ -33,7 +33,7 @@ def simulate_correct_run() -> tuple[Event, ...]:
         60,
         CutLinks(at=seconds(5), nodes=(3,)),
         RestoreLinks(at=seconds(20)),
-        KillProcess(at=seconds(30), node=2),
+        KillPermanently(at=seconds(30), node=2),
         StartNode(at=seconds(45), node=2),
         host_model=HostModel.MEASURED,
     )

@@ -12,7 +12,7 @@ from totemviz.lessons.progress import LEGACY_PROGRESS_FILE, ProgressStore
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import load_lesson
 from totemviz.lessons.task_solver import complete_phase
-from totemviz.sim.interventions import KillProcess
+from totemviz.sim.interventions import KillPermanently
 from totemviz.units import SECOND
 
 
@@ -56,7 +56,7 @@ def test_resume_reopens_the_recording_of_the_step(tmp_path: Path) -> None:
 def test_free_play_is_not_saved(tmp_path: Path) -> None:
     run = play_until(1)
     run.start_free_play()
-    run.session.intervene(KillProcess(node=2))
+    run.session.intervene(KillPermanently(node=2))
     run.session.advance(SECOND)
     ProgressStore(tmp_path).save(run)
     resumed = ProgressStore(tmp_path).resume(run.lesson)

@@ -13,7 +13,7 @@ from tests.replica_export.replica import export_database
 from tests.sim.runs import run_cluster, seconds
 from totemviz.corosync.conf import dump
 from totemviz.recording.capture_loader import load_recording
-from totemviz.sim.interventions import CutPower, KillProcess, StartNode, WriteFile
+from totemviz.sim.interventions import CutPower, KillPermanently, StartNode, WriteFile
 from totemviz.sim.storage.initial_database import CONFIG_DB
 
 
@@ -38,7 +38,7 @@ def test_restarted_pmxcfs_continues_with_existing_database(tmp_path: Path, monke
     monkeypatch.setattr("totemviz.sim.world.create_initial_database", lambda *_, **__: b"")
     world = run_cluster(
         34,
-        KillProcess(at=seconds(5), node=2, process="pmxcfs"),
+        KillPermanently(at=seconds(5), node=2, process="pmxcfs"),
         WriteFile(at=seconds(6), node=1, path="a"),
         StartNode(at=seconds(7), node=2),
         WriteFile(at=seconds(15), node=1, path="b-{n}", count=9),

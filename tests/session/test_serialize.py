@@ -24,7 +24,7 @@ from totemviz.session.serialize import (
 )
 from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import CutLinks, CutPower, KillProcess, WriteFile
+from totemviz.sim.interventions import CutLinks, CutPower, KillPermanently, WriteFile
 from totemviz.sim.scenario import (
     Scenario,
     ScenarioError,
@@ -45,7 +45,7 @@ def session() -> Simulation:
     session.intervene(WriteFile(node=1))
     session.advance(2 * SECOND)
     session.step_back(StepUnit.ROTATION)
-    session.intervene(KillProcess(node=3))
+    session.intervene(KillPermanently(node=3))
     session.advance(SECOND)
     session.rewind(SECOND // 2)
     session.intervene(CutLinks(nodes=(2,)))

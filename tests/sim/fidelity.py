@@ -107,7 +107,7 @@ def _scenarios() -> dict[str, ScenarioSpec]:
         "lone message": (12, (do.WriteFile(at=seconds(5), node=2, path="x", content=""),), 3, _LAN_DELAY_S),
         "kill": (
             40,
-            (do.KillProcess(at=seconds(_kill_s()), node=3), do.StartNode(at=seconds(30), node=3)),
+            (do.KillPermanently(at=seconds(_kill_s()), node=3), do.StartNode(at=seconds(30), node=3)),
             3,
             _LAN_DELAY_S,
         ),

@@ -11,7 +11,14 @@ from totemviz.export.logfiles import format_log_line, iter_log_lines
 from totemviz.logcatalog.matcher import COROSYNC
 from totemviz.pmxcfs.process_context import EPOCH_S
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import CutLinks, KillProcess, RestoreLinks, SetLinkDelay, StartNode, StopClusterServices
+from totemviz.sim.interventions import (
+    CutLinks,
+    KillPermanently,
+    RestoreLinks,
+    SetLinkDelay,
+    StartNode,
+    StopClusterServices,
+)
 from totemviz.sim.scenario import NetworkSpec, Scenario, StartSpec
 from totemviz.sim.world import World
 from totemviz.units import Duration
@@ -43,7 +50,7 @@ CASES: dict[str, tuple[Scenario, float]] = {
             start=StartSpec(stagger=seconds(1.5e-6), pmxcfs_delay=seconds(1.3)),
             network=NetworkSpec(delay=seconds(1e-6)),
             interventions=(
-                KillProcess(at=seconds(7.38), node=3),
+                KillPermanently(at=seconds(7.38), node=3),
                 SetLinkDelay(at=seconds(20), delay=seconds(5e-5)),
                 StartNode(at=seconds(27.31), node=3),
                 StopClusterServices(at=seconds(40.5), node=1),

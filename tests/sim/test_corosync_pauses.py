@@ -15,7 +15,7 @@ from tests.sim.runs import find_events, run_lab_cluster, seconds
 from totemviz.export.logfiles import iter_log_lines
 from totemviz.logcatalog.matcher import COROSYNC
 from totemviz.pmxcfs.process_context import EPOCH_S
-from totemviz.sim.interventions import KillProcess, PauseProcess
+from totemviz.sim.interventions import KillPermanently, PauseProcess
 from totemviz.sim.world import World
 from totemviz.totem.effects import MembershipInstalled, StateEntered, TokenReceived
 from totemviz.trace import events as ev
@@ -144,7 +144,7 @@ def test_threshold_of_the_token_age_warning(age_ms: int, is_logged: bool) -> Non
 
 def get_pause_messages_in_gather(stopped_ms: int) -> list[str]:
     """Pause pve2 in the gather state, just after its pause timer ran, and return its pause messages."""
-    kill = KillProcess(at=seconds(5), node=3)
+    kill = KillPermanently(at=seconds(5), node=3)
     probe = run_lab_cluster(12, kill)
     gather = next(
         e.time_ns for e, b in find_events(probe.timeline, StateEntered, node=2, after_s=6) if b.state == "GATHER"
@@ -172,7 +172,7 @@ def test_threshold_of_the_pause_detector(stopped_ms: int, is_logged: bool) -> No
 
 
 def test_queued_joins_are_flushed_after_a_pause() -> None:
-    kill = KillProcess(at=seconds(5), node=3)
+    kill = KillPermanently(at=seconds(5), node=3)
     world = run_lab_cluster(20, kill, PauseProcess(at=seconds(9), node=2, duration=seconds(3)))
     flushed = [
         body for _, body in find_events(world.timeline, ev.DatagramDropped) if body.reason == "flushed after a pause"

@@ -48,7 +48,7 @@ def test_database_error_removes_only_that_node_from_dcdb(kind: str) -> None:
         do.WriteFile(at=seconds(4), node=3, path="two"),
         do.RepairDisk(at=seconds(10), node=3),
         do.WriteFile(at=seconds(11), node=3, path="three"),
-        do.KillProcess(at=seconds(15), node=3, process="pmxcfs"),
+        do.KillPermanently(at=seconds(15), node=3, process="pmxcfs"),
         do.StartNode(at=seconds(16), node=3),
         do.WriteFile(at=seconds(25), node=3, path="four"),
         host_model=MEASURED,
@@ -70,7 +70,7 @@ def test_corosync_exits_if_it_cannot_store_the_ring_id(kind: str, line: int, num
     """Force a membership change, because corosync writes the file only then."""
     setup: list[do.AnyIntervention] = [
         make_fault(kind, at_s=0.01 if kind == "full" else 2),
-        do.KillProcess(at=seconds(3), node=2),
+        do.KillPermanently(at=seconds(3), node=2),
     ]
     world = run_cluster(25, *setup, host_model=MEASURED)
     exits = find_events(world.timeline, DaemonExited, 3)
@@ -149,7 +149,7 @@ def test_sigkill_does_not_end_a_disk_wait(model: HostModel) -> None:
         20,
         do.StallDisk(at=seconds(2), node=3, duration=seconds(6)),
         do.WriteFile(at=seconds(2.1), node=1),
-        do.KillProcess(at=seconds(3), node=3, process="pmxcfs"),
+        do.KillPermanently(at=seconds(3), node=3, process="pmxcfs"),
         do.StartNode(at=seconds(9), node=3),
         host_model=model,
     )
@@ -213,7 +213,11 @@ def test_background_load_delays_the_ring_id_file() -> None:
     """Use no pmxcfs writes, so that only the membership change touches the disk."""
     load = do.AddDiskLoad(at=seconds(2), node=3, duration=seconds(30))
     world = run_cluster(
-        20, load, do.KillProcess(at=seconds(3), node=2), host_model=MEASURED, disks={"default": "nvme", "3": "hdd-2.5"}
+        20,
+        load,
+        do.KillPermanently(at=seconds(3), node=2),
+        host_model=MEASURED,
+        disks={"default": "nvme", "3": "hdd-2.5"},
     )
     blocked = find_events(world.timeline, ev.ProcessBlocked, 3, after_s=2)
     assert blocked[0][1].processes == ("corosync",)

@@ -15,7 +15,7 @@ from tests.invariants import check, filter_unexpected
 from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.corosync.effects import CpgConfchg
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import CutLinks, DropToken, KillProcess, RestoreLinks, WriteFile
+from totemviz.sim.interventions import CutLinks, DropToken, KillPermanently, RestoreLinks, WriteFile
 from totemviz.sim.scenario import ClusterSpec
 from totemviz.sim.world import World
 from totemviz.totem.config import Quirks
@@ -40,7 +40,7 @@ def run_with_crash_at(crash_s: float, until_s: float = 32, **more: object) -> Wo
         until_s,
         *MERGE,
         DropToken(at=seconds(crash_s)),
-        KillProcess(at=seconds(crash_s + 40 * MICROSECOND), node=GHOST),
+        KillPermanently(at=seconds(crash_s + 40 * MICROSECOND), node=GHOST),
         WriteFile(at=seconds(30), node=1),
         **FOUR_NODES,
         **more,

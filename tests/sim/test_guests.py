@@ -102,7 +102,7 @@ def test_calls_fail_when_pmxcfs_is_killed():
     run = run_measured(
         do.CutLinks(at=at(5), nodes=(3,)),
         do.CreateGuest(at=at(5.1), node=3),
-        do.KillProcess(at=at(5.2), node=3, process="pmxcfs"),
+        do.KillPermanently(at=at(5.2), node=3, process="pmxcfs"),
         do.DeleteFile(at=at(5.4), node=3, path="corosync.conf"),
         seconds=6,
     )
@@ -155,7 +155,7 @@ def test_storage_lock_makes_other_commands_wait():
 def test_lock_of_a_dead_node_blocks_until_it_expires():
     run = run_measured(
         do.MakeDirectory(at=at(5), node=3, path="priv/lock/storage-ceph"),
-        do.KillProcess(at=at(6), node=3),
+        do.KillPermanently(at=at(6), node=3),
         do.CreateGuest(at=at(20), node=1, storage="ceph"),
         do.CreateGuest(at=at(127), node=1, vmid=101, storage="ceph"),
         seconds=140,

@@ -123,7 +123,7 @@ def test_changed_timeout_applies_to_new_timers() -> None:
     session.intervene(do.SetTimeout(key="token", value=1000))
     session.advance(2 * SECOND)
     assert session.cursor.state.nodes[1].token_ms == 1125  # This includes the token coefficient for three nodes.
-    session.intervene(do.KillProcess(node=2))
+    session.intervene(do.KillPermanently(node=2))
     killed_ns = session.cursor_time_ns
     session.advance(6 * SECOND)
     lost = next(
@@ -139,7 +139,7 @@ def test_changed_timeout_applies_to_new_timers() -> None:
 def test_token_warning_can_be_disabled_while_its_timer_runs(after_ms: int, warning_count: int) -> None:
     """Check that `timer_function_orf_token_warning` rereads the percentage when it expires."""
     session = start_simulation()
-    session.intervene(do.KillProcess(node=2))
+    session.intervene(do.KillPermanently(node=2))
     session.advance(after_ms * MS)
     session.intervene(do.SetTimeout(key="token_warning", value=0))
     session.advance(SECOND)
@@ -208,7 +208,7 @@ def test_added_node_joins_with_its_vote() -> None:
     session.intervene(do.WriteFile(node=4, path="new.conf"))
     session.advance(SECOND)
     assert len(session.cursor.state.writes[1].changes[-1].applied) == 4
-    session.intervene(do.KillProcess(node=4))
+    session.intervene(do.KillPermanently(node=4))
     session.advance(SECOND)
     reloaded, conf = load_scenario_from_share_string(encode_share_string(serialize_session(session)))
     assert restore_session(reloaded, conf).timeline[-1] == session.timeline[-1]
@@ -234,7 +234,7 @@ def test_restart_is_accepted_if_only_an_ha_daemon_is_missing() -> None:
     restart = do.StartNode(node=2)
     assert session.find_intervention_error(restart) == "node 2 is already running"
 
-    session.intervene(do.KillProcess(node=2, process="pve-ha-crm"))
+    session.intervene(do.KillPermanently(node=2, process="pve-ha-crm"))
     assert session.find_intervention_error(restart) == ""
     session.intervene(restart)
     session.advance(4 * SECOND)

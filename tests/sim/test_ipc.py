@@ -10,7 +10,7 @@ from tests.sim.runs import find_events, run_cluster, run_file, seconds
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.effects import CpgDelivered
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import KillProcess, PauseProcess, StartNode, WriteFile
+from totemviz.sim.interventions import KillPermanently, PauseProcess, StartNode, WriteFile
 from totemviz.sim.world import World
 from totemviz.totem.effects import Log, MembershipInstalled, SetTimer, TokenReceived
 from totemviz.trace import events as ev
@@ -62,7 +62,7 @@ def test_large_file_is_synchronized_in_fragments() -> None:
     size = 1024 * 1024
     world = run_cluster(
         20,
-        KillProcess(at=seconds(4), node=3, process="pmxcfs"),
+        KillPermanently(at=seconds(4), node=3, process="pmxcfs"),
         WriteFile(at=seconds(5), node=1, path="large.cfg", content="y" * size),
         StartNode(at=seconds(8), node=3),
         host_model=HostModel.MEASURED,

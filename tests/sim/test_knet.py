@@ -54,7 +54,7 @@ def test_link_goes_down_after_the_pong_timeout_and_up_at_the_third_pong() -> Non
 def test_link_to_a_killed_corosync_goes_down_sooner_than_to_a_host_that_is_off() -> None:
     killed, off = (
         list_link_changes(run_cluster(6, fault(at=seconds(3), node=3)), 1, 3)[0][1]
-        for fault in (do.KillProcess, do.CutPower)
+        for fault in (do.KillPermanently, do.CutPower)
     )
     assert off - killed == pytest.approx(0.6), "the ICMP error counts at the next check, and the timeout a ping later"
 

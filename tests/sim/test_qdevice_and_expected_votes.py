@@ -62,7 +62,10 @@ def test_qdevice_decisions_match_recordings(case: str) -> None:
 
 def test_qdevice_votes_at_startup_and_after_restart() -> None:
     world = run_conf(
-        make_qdevice_conf("votes: 1"), 25, do.KillProcess(at=seconds(6), node=1), do.StartNode(at=seconds(9), node=1)
+        make_qdevice_conf("votes: 1"),
+        25,
+        do.KillPermanently(at=seconds(6), node=1),
+        do.StartNode(at=seconds(9), node=1),
     )
     assert [host.daemon and host.daemon.votequorum.total_votes for host in world.hosts.values()] == [3, 3]
 
@@ -110,7 +113,7 @@ def test_pvecm_expected_can_grant_quorum_but_not_remove_it() -> None:
 
 def test_pvecm_expected_fails_without_corosync() -> None:
     world = run_conf(
-        make_conf(2), 8, do.KillProcess(at=seconds(4), node=2), do.SetExpectedVotes(at=seconds(5), node=2, votes=1)
+        make_conf(2), 8, do.KillPermanently(at=seconds(4), node=2), do.SetExpectedVotes(at=seconds(5), node=2, votes=1)
     )
     assert [body.answer for _, body in find_events(world.timeline, ToolAnswered)] == ["LIBRARY"]
 

@@ -10,7 +10,7 @@ from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.export.logfiles import format_log_line, iter_log_lines
 from totemviz.pmxcfs.process_context import EPOCH_S
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import AnyIntervention, CutLinks, KillProcess, PauseProcess, RestoreLinks, StartNode
+from totemviz.sim.interventions import AnyIntervention, CutLinks, KillPermanently, PauseProcess, RestoreLinks, StartNode
 from totemviz.sim.scenario import HaSpec
 from totemviz.sim.world import World
 from totemviz.trace import events as ev
@@ -128,7 +128,7 @@ def test_55_second_hang_causes_a_warning_but_no_fencing() -> None:
 
 
 def test_killing_pmxcfs_fences_a_node_with_an_active_lrm() -> None:
-    world = run_with_ha(110, KillProcess(at=seconds(20), node=3, process="pmxcfs"))
+    world = run_with_ha(110, KillPermanently(at=seconds(20), node=3, process="pmxcfs"))
     assert len(get_event_times(world, ev.NodeFenced)) == 1
     assert round(get_event_times(world, ev.NodeFenced)[0] - get_event_times(world, ev.WatchdogFed)[-1], 3) == 72
 
@@ -145,7 +145,9 @@ def test_failed_renewal_is_retried_for_five_seconds() -> None:
 
 
 def test_lrm_logs_a_pmxcfs_outage_and_regains_its_lock() -> None:
-    world = run_with_ha(50, KillProcess(at=seconds(21), node=3, process="pmxcfs"), StartNode(at=seconds(35), node=3))
+    world = run_with_ha(
+        50, KillPermanently(at=seconds(21), node=3, process="pmxcfs"), StartNode(at=seconds(35), node=3)
+    )
     messages = get_log_lines(world, "pve-ha-lrm")
     refused = "cluster file system update failed - ipcc_send_rec[1] failed: Connection refused"
     no_status = "updating service status from manager failed: ipcc_send_rec[1] failed: Connection refused"
@@ -163,18 +165,20 @@ def test_lrm_logs_a_pmxcfs_outage_and_regains_its_lock() -> None:
 
 
 def test_starting_the_daemons_after_an_expiry_does_not_prevent_the_reset() -> None:
-    world = run_with_ha(22, KillProcess(at=seconds(8), node=3, process="pve-ha-lrm"), StartNode(at=seconds(10), node=3))
+    world = run_with_ha(
+        22, KillPermanently(at=seconds(8), node=3, process="pve-ha-lrm"), StartNode(at=seconds(10), node=3)
+    )
     assert "watchdog active - unable to restart watchdog-mux" in get_log_lines(world, "watchdog-mux")
     assert [round(time_s) for time_s in get_event_times(world, ev.NodeFenced)] == [19]
 
 
 def test_a_master_that_exits_is_no_longer_reported_as_the_master() -> None:
-    world = run_with_ha(9, KillProcess(at=seconds(8), node=1, process="pve-ha-crm"))
+    world = run_with_ha(9, KillPermanently(at=seconds(8), node=1, process="pve-ha-crm"))
     states = [body.new for _, body in find_events(world.timeline, ev.HaStateChanged, 1) if body.subject == "crm"]
     assert states[-2:] == ["master", "stopped"]
 
 
 def test_a_daemon_that_is_killed_while_paused_starts_again_without_the_pause() -> None:
     pause = PauseProcess(at=seconds(1), node=3, duration=seconds(30))
-    world = run_cluster(4, pause, KillProcess(at=seconds(1.5), node=3), StartNode(at=seconds(2), node=3))
+    world = run_cluster(4, pause, KillPermanently(at=seconds(1.5), node=3), StartNode(at=seconds(2), node=3))
     assert world.hosts[3].ring.listening

@@ -298,4 +298,4 @@ def load_scenario_from_share_string(text: str) -> tuple[Scenario, CorosyncConf]:
     if not decompressor.eof or zlib.crc32(content).to_bytes(CHECKSUM_BYTES, "big") != payload[:CHECKSUM_BYTES]:
         raise damaged
     text = content.decode("utf-8", "replace")
-    return resolve_scenario(parse_scenario(text, SHARE_STRING_LABEL), SHARE_STRING_LABEL, text)
+    return resolve_scenario(parse_scenario(text, SHARE_STRING_LABEL, is_saved=True), SHARE_STRING_LABEL, text)

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any
+
+FORMAT_VERSION = 2
+"""The value of `format` in a saved scenario. Version 1.0 of totemviz didn't write this key."""
 
 ACTIONS = {
     "cut": "partition",
@@ -55,6 +59,38 @@ def resolve_legacy_action_name(name: str) -> str:
     Current and unknown names are returned unchanged.
     """
     return ACTIONS.get(name, name)
+
+
+def upgrade_scenario(document: dict[str, Any], *, is_saved: bool = False) -> Any:
+    """Return a copy of a parsed scenario that has the current names and no `format` key.
+
+    In version 1.0, a killed daemon was never restarted, so `kill` becomes `kill_permanently` in the runs that it saved.
+    In a handwritten scenario, `kill` does what it does on a real node.
+
+    Args:
+        document: The parsed TOML document.
+        is_saved: Whether the document is known to come from totemviz. Otherwise, its saved positions reveal that.
+    """
+    document = upgrade_names(document)
+    if document.get("format") == FORMAT_VERSION:
+        del document["format"]
+        return document
+
+    tables = list(_iter_tables(document))
+    if is_saved or any("after_event" in table or "branches" in table for table in tables):
+        for table in tables:
+            if table.get("action") == "kill":
+                table["action"] = "kill_permanently"
+    return document
+
+
+def _iter_tables(value: Any) -> Iterator[dict[str, Any]]:
+    if isinstance(value, dict):
+        yield value
+        value = list(value.values())
+    if isinstance(value, list):
+        for item in value:
+            yield from _iter_tables(item)
 
 
 def upgrade_names(value: Any, table_name: str = "") -> Any:

@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import count
+from random import Random
 from typing import Any, TypeAlias
 
 from totemviz.corosync.daemon import CorosyncDaemon
@@ -38,7 +39,7 @@ from totemviz.sim.token_stall_causes import TokenStallCauses
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import EventId
-from totemviz.units import MS
+from totemviz.units import MS, US
 
 ResultCallback: TypeAlias = Callable[[CpgError], object]
 """Called with the result of a request to corosync."""
@@ -48,6 +49,13 @@ IPC_NS = 10_000
 
 ROUTINE_WAIT_NS = 50 * MS
 """The shortest wait that can explain a token timeout. Healthy disks cause shorter waits all the time."""
+
+MAX_CONSENSUS_LATENESS_NS = 200 * US
+"""The limit of the random time by which a consensus timer expires late.
+
+These timers race each other, and with exact timers, the same node would always win. What counts is the ratio to the
+time that forming a ring takes, so the value is fitted to how often real nodes won (`tests/sim/test_timer_races.py`).
+"""
 
 _FOLLOW_UP_EFFECTS = frozenset({totem.SendPacket, totem.SetTimer, pmxcfs.CpgCall, pmxcfs.DiskIo})
 """Effects whose cause is the handler's latest observation, instead of the input that it handles."""
@@ -74,6 +82,7 @@ class HostProcesses:
         record: Records an event of this host, given its cause and body, and returns the event ID.
         stall_causes: The tracker that is notified when corosync is blocked.
         clock: The host's wall clock.
+        rng: The source of the random lateness of timers.
 
     Attributes:
         daemon: The corosync daemon, or None if it isn't running.
@@ -91,6 +100,7 @@ class HostProcesses:
         record: Callable[[EventId, ev.Body], EventId],
         stall_causes: TokenStallCauses,
         clock: WallClock,
+        rng: Random,
     ) -> None:
         self.info = info
         self.model = model
@@ -98,6 +108,7 @@ class HostProcesses:
         self.record = record
         self.stall_causes = stall_causes
         self.frozen_until_ns = -1
+        self._rng = rng
         self._deferred_steps: list[Callable[[], None]] = []
         self.count_unread: Callable[[str], int] = lambda _: 0
         """Function that returns the number of unread IPC events of a process."""
@@ -363,7 +374,10 @@ class HostProcesses:
             self.execute_effects(process, end.args, cause)
 
     def _set_timer(self, process: str, effect: totem.SetTimer, cause: EventId) -> None:
-        self.timers.set(process, effect.timer, self.scheduler.now_ns + effect.delay_ns, cause)
+        deadline_ns = self.scheduler.now_ns + effect.delay_ns
+        if effect.timer is totem.TotemTimer.CONSENSUS:
+            deadline_ns += self._rng.randrange(MAX_CONSENSUS_LATENESS_NS)
+        self.timers.set(process, effect.timer, deadline_ns, cause)
 
     def _cancel_timer(self, process: str, effect: totem.CancelTimer, cause: EventId) -> None:
         self.timers.cancel(process, effect.timer)

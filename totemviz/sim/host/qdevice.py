@@ -238,6 +238,12 @@ class QdeviceDaemon:
         """The number of times that the node has lost power or been reset."""
         return self._processes.reset_count
 
+    @property
+    def is_running(self) -> bool:
+        """Whether the daemon is running and has registered with corosync."""
+        daemon = self._processes.daemon
+        return daemon is not None and daemon.votequorum.device.registered
+
     def start(self, cause: EventId) -> None:
         """Start the daemon if corosync is running with a valid QDevice configuration."""
         daemon = self._processes.daemon

@@ -157,7 +157,8 @@ class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shutdown"):
 class RestartService(Intervention, frozen=True, kw_only=True, tag="restart_service"):
     """Run `systemctl restart` for `process` on `node`. The service stays stopped for `downtime`.
 
-    `process` is `corosync`, `pmxcfs`, `pve-ha-crm`, or `pve-ha-lrm`.
+    `process` is `corosync`, `pmxcfs`, `pve-ha-crm`, or `pve-ha-lrm`. systemd also starts any stopped services that
+    this service depends on.
     """
 
     needs_power = True
@@ -170,7 +171,7 @@ class RestartService(Intervention, frozen=True, kw_only=True, tag="restart_servi
         host = world.hosts[self.node]
 
         def start(cause: EventId) -> None:
-            world.scheduler.after(int(self.downtime), host.start_service, self.process, cause)
+            world.scheduler.after(int(self.downtime), host.systemd.start, self.process, cause)
 
         host.stop_service(self.process, event, start)
 

@@ -24,22 +24,44 @@ def _explain_not_running(world: SimulationApi, nodeid: int, *processes: str) -> 
     return f"{' and '.join(processes)} on node {nodeid}: not running; start the node or the service first"
 
 
-class KillProcess(Intervention, frozen=True, kw_only=True, tag="kill"):
-    """Send SIGKILL to corosync and pmxcfs on `node`, or only to `process` if it is set.
-
-    `process` is `corosync`, `pmxcfs`, `pve-ha-crm`, `pve-ha-lrm`, or `watchdog-mux`.
-    """
+class KillIntervention(Intervention, frozen=True, kw_only=True):
+    """The base class for the interventions that send SIGKILL."""
 
     valid_processes = (COROSYNC, PMXCFS, *HA_DAEMONS)
     node: int
     process: str = ""
 
+    @property
+    def processes(self) -> tuple[str, ...]:
+        """The names of the processes to kill."""
+        return (self.process,) if self.process else (COROSYNC, PMXCFS)
+
     def explain_no_effect(self, world: SimulationApi) -> str:
-        return _explain_not_running(world, self.node, *((self.process,) if self.process else (COROSYNC, PMXCFS)))
+        return _explain_not_running(world, self.node, *self.processes)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        for process in (self.process,) if self.process else (COROSYNC, PMXCFS):
+        for process in self.processes:
             world.hosts[self.node].kill(process, event)
+
+
+class KillProcess(KillIntervention, frozen=True, kw_only=True, tag="kill"):
+    """Send SIGKILL to corosync and pmxcfs on `node`, or only to `process` if it is set.
+
+    `process` is `corosync`, `pmxcfs`, `pve-ha-crm`, `pve-ha-lrm`, or `watchdog-mux`. As on a real node, systemd
+    restarts pmxcfs, and starts corosync along with it. If only corosync is killed, it stays stopped unless the cluster
+    has a QDevice, whose service starts it again. The HA daemons stay stopped.
+    """
+
+
+class KillPermanently(KillIntervention, frozen=True, kw_only=True, tag="kill_permanently"):
+    """Kill corosync and pmxcfs on `node`, or only `process`, and keep systemd from restarting them.
+
+    They stay stopped until the node reboots, or until you use `restart` or `restart_service`.
+    """
+
+    def apply(self, world: SimulationApi, event: EventId) -> None:
+        world.hosts[self.node].systemd.masked.update(self.processes)
+        super().apply(world, event)
 
 
 class CutPower(Intervention, frozen=True, kw_only=True, tag="power_loss"):
