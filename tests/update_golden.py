@@ -23,10 +23,11 @@ GENERATORS = {
     "paper": (["-m", "totemviz.web.paper_differences"], "assets/docs/accuracy/totem-paper.md"),
     "manual": (["-m", "tests.manual.reference"], None),
     "real-and-simulated": (["-m", "tests.sim.real_and_simulated"], None),
+    "packet-loss": (["-m", "tests.sim.packet_loss"], None),
     "timing": (["-m", "tests.sim.fidelity"], None),
     "conformance": (["-m", "tests.conformance.table"], "assets/docs/accuracy/conformance.md"),
 }
-"""The Python arguments and the output file (or None) of each generator. The pictures and the last two take minutes."""
+"""The Python arguments and the output file (or None) of each generator. The pictures and the last three take minutes."""
 
 
 def main(names: list[str]) -> int:
