@@ -75,7 +75,7 @@ def simulate_run(nodes: int, percent: int, seed: int) -> Figures:
         if not LOSS_START_S <= time_s < LOSS_END_S:
             continue
         match event.body:
-            case HostLinkChanged(state="down"):
+            case HostLinkChanged(change="down"):
                 links_down += 1
             case QuorumChanged(quorate=False):
                 lost_at_s.setdefault(event.node, time_s)

@@ -74,6 +74,7 @@ class State(StrEnum):
     COROSYNC_EXITED = auto()
     PMXCFS_FAILED = auto()
     HA_DIED = auto()
+    JOIN_STORM = auto()
     TOKEN_TIMEOUT = auto()
     PMXCFS_BLOCKED = auto()
     TOKEN_STUCK = auto()

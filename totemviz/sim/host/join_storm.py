@@ -33,20 +33,17 @@ class JoinStormLimiter:
 
     Outside of a storm, all of them are. During a storm, most repetitions are omitted. The rest still restart the
     consensus timers of the other nodes, so the nodes stay stuck, as real nodes do.
-
-    Attributes:
-        storm_end_ns: The virtual time at which the latest storm ends, unless another join is omitted before then.
     """
 
     def __init__(self) -> None:
-        self.storm_end_ns = 0
+        self._storm_end_ns = 0
         self._join = b""
         self._repeats = 0
         self._window_end_ns = 0
 
     def is_storming(self, now_ns: int) -> bool:
         """Return whether a join was omitted recently."""
-        return now_ns < self.storm_end_ns
+        return now_ns < self._storm_end_ns
 
     def admit(self, now_ns: int, join: bytes) -> bool:
         """Return whether to send the encoded message `join`. A join with new content is always sent."""
@@ -60,7 +57,7 @@ class JoinStormLimiter:
         if self._repeats < STORM_REPEATS and not self.is_storming(now_ns):
             return True
 
-        self.storm_end_ns = now_ns + CALM_NS
+        self._storm_end_ns = now_ns + CALM_NS
         return False
 
 

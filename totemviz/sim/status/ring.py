@@ -77,6 +77,8 @@ class RingReporter(Reporter):
         if body.timer == totem.TotemTimer.TOKEN_WARNING:
             self._observed[node].is_token_late = True
             self._board.refresh(self._report_token, node)
+        elif self._board.get_state(node, Part.TOKEN) is State.JOIN_STORM:  # No event marks the end of a storm.
+            self._board.refresh(self._report_token, node)
 
     def _on_retransmit_check(self, node: int, body: totem.RetransmitChecked) -> None:
         """Handle a token visit."""
@@ -115,10 +117,14 @@ class RingReporter(Reporter):
             return Status(Part.TOKEN, State.TOKEN_STUCK if has_token and not is_removed else State.INACTIVE)
 
         observed = self._observed[host.nodeid]
+        is_forming = host.daemon.ring.state is not OPERATIONAL
+        if is_forming and host.join_limiter.is_storming(self._world.now_ns):
+            observed.timeout_peers = ()  # Otherwise, the end of the storm would look like another token timeout.
+            return Status(Part.TOKEN, State.JOIN_STORM)
         if observed.timeout_peers:
             deadline_ns = _get_consensus_deadline_ns(host)
             return Status(Part.TOKEN, State.TOKEN_TIMEOUT, peers=observed.timeout_peers, deadline_ns=deadline_ns)
-        if host.daemon.ring.state is not OPERATIONAL:
+        if is_forming:
             return Status(Part.TOKEN, State.FORMING, deadline_ns=_get_consensus_deadline_ns(host))
         if observed.is_token_late:
             deadline_ns = host.processes.timers.get_deadline_ns(COROSYNC, totem.TotemTimer.TOKEN_LOSS)
