@@ -1,4 +1,4 @@
-"""Tests for the analysis of logs, configuration files, and databases."""
+"""Tests for the analysis of logs and configuration files."""
 
 from __future__ import annotations
 

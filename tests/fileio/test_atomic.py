@@ -54,7 +54,7 @@ def test_commands_overwrite_files_only_with_force(tmp_path):
         ("run", "scenario.toml", *short[1:], "--out", "scenario.toml"),
         (*short, "--out", "run.jsonl"),
         (*short, "--pcap", "run.jsonl"),
-        (*short, "--diagram", "run.jsonl"),
+        (*short, "--timeline", "run.jsonl"),
         (*short, "--logs", "logs"),
     ):
         result = run_totemviz(*arguments, cwd=tmp_path)

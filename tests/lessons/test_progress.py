@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import shutil
 from pathlib import Path
 
 import pytest
 
 from totemviz.lessons.catalog import find_lesson
-from totemviz.lessons.progress import LEGACY_PROGRESS_FILE, ProgressStore
+from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import load_lesson
 from totemviz.lessons.task_solver import complete_phase
@@ -108,9 +107,8 @@ def test_outdated_record_restarts_the_lesson(tmp_path: Path) -> None:
         assert ProgressStore(tmp_path).resume(run.lesson).step_counter == (1, 4)
 
 
-@pytest.mark.parametrize("name", [LEGACY_PROGRESS_FILE, "lessons/domino.json"])
-def test_corrupt_file_is_renamed(tmp_path: Path, name: str) -> None:
-    path = tmp_path / name
+def test_corrupt_file_is_renamed(tmp_path: Path) -> None:
+    path = tmp_path / "lessons" / "domino.json"
     path.parent.mkdir(exist_ok=True)
     for number in (1, 2):
         path.write_text("{ no JSON")
@@ -118,18 +116,7 @@ def test_corrupt_file_is_renamed(tmp_path: Path, name: str) -> None:
         assert progress.records == {}
         assert "\n" not in progress.warning
         assert str(path) in progress.warning
-        backup = tmp_path / f"{name}.broken-{number}"
+        backup = path.with_name(f"domino.json.broken-{number}")
         assert backup.name in progress.warning
         assert backup.read_text() == "{ no JSON"
         assert not path.exists()
-
-
-def test_progress_with_review_dates_and_daily_outages_still_loads(tmp_path: Path) -> None:
-    """Commit 7eb13f9a also saved spaced repetition dates (`again.json`) and a record for each daily outage."""
-    shutil.copytree(Path(__file__).parent / "data" / "progress-7eb13f9a", tmp_path, dirs_exist_ok=True)
-    progress = ProgressStore(tmp_path)
-    assert progress.warning == ""
-    assert progress.get_glyph(find_lesson("four-stages")) == "✓"
-    resumed = progress.resume(find_lesson("domino"))
-    assert resumed.index == 0, "the lesson has been rewritten, so it starts again"
-    assert not list(tmp_path.rglob("*.broken-*"))

@@ -9,7 +9,7 @@ import pytest
 
 from totemviz.lessons.catalog import find_lesson, load_all_lessons
 from totemviz.lessons.schema import LessonError, parse_lesson
-from totemviz.lessons.tracks import COURSE_ORDER, RENAMED_LESSONS
+from totemviz.lessons.tracks import COURSE_ORDER
 
 DATA = Path(__file__).parent / "data"
 VALID_LESSON = (DATA / "valid_lesson.toml").read_text(encoding="utf-8")
@@ -63,7 +63,3 @@ def test_catalog_finds_lessons_by_name() -> None:
 
 def test_every_lesson_is_in_exactly_one_track() -> None:
     assert sorted(COURSE_ORDER) == sorted(load_all_lessons())
-
-
-def test_renamed_lesson_is_found_by_its_former_name() -> None:
-    assert {old: find_lesson(old).name for old in RENAMED_LESSONS} == RENAMED_LESSONS

@@ -119,7 +119,7 @@ def list_user_texts() -> list[tuple[str, str]]:
     texts = []
     folders = (ROOT / "totemviz", ROOT / "lessons", ROOT / "assets/docs")
     for path in sorted((ROOT / "README.md", *(path for folder in folders for path in folder.rglob("*.*")))):
-        if path.suffix not in (".py", ".toml", ".md", ".html") or path.name == "anonymize.toml":  # A list of words.
+        if path.suffix not in (".py", ".toml", ".md", ".html"):
             continue
         source = path.read_text(encoding="utf-8")
         if path.suffix == ".py":

@@ -90,10 +90,7 @@ def damage_capture(content: bytes, kind: str) -> bytes:
 def test_damage_is_reported_in_every_format(kind: str, tmp_path: Path) -> None:
     path = tmp_path / "pve1.pcap"
     path.write_bytes(damage_capture(gzip.decompress(HEALTHY.read_bytes()), kind))
-    check = run_totemviz("explain", "--check", path, HEALTHY_KEY)
-    assert (check.returncode, check.stdout[:8]) == (3, "UNKNOWN:")
-    assert "Warning:" in check.stdout
-    for options in (), ("--markdown",), ("--anonymous",):
+    for options in (), ("--markdown",):
         assert "Warning:" in run_totemviz("explain", *options, path, HEALTHY_KEY).stdout
     for command in "explain", "replay":
         result = json.loads(run_totemviz(command, "--json", path, HEALTHY_KEY).stdout)
@@ -102,7 +99,7 @@ def test_damage_is_reported_in_every_format(kind: str, tmp_path: Path) -> None:
 
 
 def test_intact_capture_passes_the_check() -> None:
-    assert run_totemviz("explain", "--check", HEALTHY, HEALTHY_KEY).returncode == 0
+    assert json.loads(run_totemviz("explain", "--json", HEALTHY, HEALTHY_KEY).stdout)["verdict"] == "quiet"
 
 
 def test_restart_in_a_capture_says_nothing_about_a_log_or_the_machine() -> None:

@@ -6,7 +6,6 @@ Run `python -m tests.session.test_forum_posts` to update the expected reports.
 from __future__ import annotations
 
 import json
-import re
 import sys
 from pathlib import Path
 from unittest.mock import patch
@@ -44,21 +43,14 @@ def list_findings(text: str) -> list[tuple[str, ...]]:
 
 
 @pytest.mark.slow
-def test_reports_match_golden_file_and_can_be_anonymized():
+def test_reports_match_golden_file():
     assert explain_all_posts() == EXPECTED_REPORTS.read_text(encoding="utf-8")
-    for post in sorted(POSTS.glob("*.txt")):
-        report = run_totemviz("explain", "--markdown", "--anonymous", post).stdout
-        assert not re.search(r"pve[0-9]|pve-[abc]\b|prox1|alpha|gamma|\b10\.\d", report), (
-            "names and addresses must be replaced"
-        )
 
 
 def test_options_can_come_first_and_text_can_be_an_argument(tmp_path):
     post = POSTS / "pulled-the-plug.txt"
-    report = run_totemviz("--markdown", "--anonymous", post).stdout
-    assert report == run_totemviz(post, "--anonymous", "--markdown").stdout
-    disk_full_post = "root@pve:~# df\n/dev/sda 90 90 0 100% /\nroot@pve:~# ping 127.0.0.1"
-    assert "`/` is full on node-a" in run_totemviz(disk_full_post, "--anonymous").stdout
+    report = run_totemviz("--markdown", post).stdout
+    assert report == run_totemviz(post, "--markdown").stdout
     text = tmp_path / "text"
     text.write_text("A new membership (1.2b1) was formed. Members left: 2 3")
     with text.open() as file, patch.object(sys, "stdin", file):  # Simulate piped input.

@@ -245,10 +245,8 @@ def test_restart_is_accepted_if_only_an_ha_daemon_is_missing() -> None:
     ("fields", "expected"),
     [
         ('action = "partition", nodes = ["qnetd", 1]', {(0, 2), (2, 0), (1, 2), (2, 1)}),
-        ('action = "partition", nodes = [0, 1]', {(0, 2), (2, 0), (1, 2), (2, 1)}),  # 0 is the former name.
         ('action = "partition", nodes = [1], keep_qnetd = true', {(1, 2), (2, 1)}),
         ('action = "partition_one_way", source = 1, target = "qnetd"', {(1, 0)}),
-        ('action = "cut_one_way", source = 1, target = 0', {(1, 0)}),  # former name
         ('action = "loss", percent = 5, source = 1, target = 0', {(1, 0), (1, 2)}),
         ('action = "loss", percent = 5, source = "qnetd"', {(0, 1), (0, 2)}),
         ('action = "loss", percent = 5, nodes = [2]', {(0, 2), (2, 0), (1, 2), (2, 1)}),

@@ -269,7 +269,7 @@ def build_log_command(path: Path, data: bytes) -> list[str]:
     """Return a command that explains a log in one of the output formats, or replays it."""
     commands = (
         ["explain"],
-        ["explain", "--markdown", "--anonymous"],
+        ["explain", "--markdown"],
         ["explain", "--json"],
         ["replay", "--transcript"],
     )

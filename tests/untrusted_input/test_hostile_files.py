@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import io
+import json
 import lzma
 import re
 import tarfile
@@ -31,10 +32,10 @@ HEALTHY_LOG = "".join(
 ).encode()
 
 
-def check(path: Path) -> tuple[int, bool]:
-    """Return the exit code of `explain --check`, and whether its status line has a warning about the input."""
-    result = run_totemviz("explain", "--check", path)
-    return result.returncode, "Warning: " in result.stdout
+def check(path: Path) -> tuple[str, bool]:
+    """Return the verdict of `explain`, and whether its report has a warning about the input."""
+    report = json.loads(run_totemviz("explain", "--json", path).stdout)
+    return report["verdict"], bool(report.get("warnings"))
 
 
 @pytest.mark.parametrize("compress", [gzip.compress, lzma.compress, zstandard.compress], ids=["gzip", "xz", "zstd"])
@@ -42,15 +43,15 @@ def test_truncated_compressed_log_is_never_ok(compress: Callable[[bytes], bytes]
     path, half = tmp_path / "syslog.1", len(HEALTHY_LOG) // 2
     content = compress(HEALTHY_LOG[:half]) + compress(HEALTHY_LOG[half:])
     path.write_bytes(content)
-    assert check(path) == (0, False)
+    assert check(path) == ("quiet", False)
     path.write_bytes(content[:-40])
-    assert check(path) == check(tmp_path) == (3, True)
+    assert check(path) == check(tmp_path) == ("cannot_tell", True)
 
 
 def test_unreadable_file_in_a_directory_is_reported(tmp_path: Path) -> None:
     (tmp_path / "pve1.log").write_bytes(HEALTHY_LOG)
     (tmp_path / "pve2.log.gz").write_bytes(b"\x1f\x8b\xff\xff\xff")
-    assert check(tmp_path) == (3, True)
+    assert check(tmp_path) == ("cannot_tell", True)
 
 
 def test_archive_that_ends_between_two_files_is_reported(tmp_path: Path) -> None:
@@ -60,16 +61,9 @@ def test_archive_that_ends_between_two_files_is_reported(tmp_path: Path) -> None
         member.size = len(HEALTHY_LOG)
         archive.addfile(member, io.BytesIO(HEALTHY_LOG))
         end = archive.offset
-    assert check(path)[0] == 0
+    assert check(path)[0] == "quiet"
     path.write_bytes(path.read_bytes()[:end])
-    assert check(path)[0] == 3
-
-
-def test_internal_error_is_unknown_under_check(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (tmp_path / "log").write_bytes(HEALTHY_LOG)
-    monkeypatch.setattr("totemviz.diagnosis.report_from_inputs.diagnose", lambda *_, **__: 1 / 0)
-    result = run_totemviz("explain", "--check", tmp_path / "log")
-    assert (result.returncode, result.stdout.partition(" (")[0]) == (3, "UNKNOWN: Internal error")
+    assert run_totemviz("explain", path).returncode == 2
 
 
 @pytest.mark.parametrize(
@@ -82,7 +76,7 @@ def test_internal_error_is_unknown_under_check(tmp_path: Path, monkeypatch: pyte
 )
 def test_skipped_input_gets_a_warning(line: str, tmp_path: Path) -> None:
     (tmp_path / "log").write_bytes(HEALTHY_LOG[:2000].rpartition(b"\n")[0] + f"\n{line}\n".encode())
-    assert check(tmp_path / "log") == (3, True)
+    assert check(tmp_path / "log") == ("cannot_tell", True)
 
 
 def test_log_with_only_a_skipped_line_is_not_called_empty(tmp_path: Path) -> None:

@@ -11,9 +11,6 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from totemviz.diagnosis.anonymize import Anonymizer
-from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
-from totemviz.session.input_loading import InputOpener
 from totemviz.web.log_analyzer import analyze_files, render_shared_timeline_picture
 
 DIAGNOSIS_TESTS = Path(__file__).parents[1] / "diagnosis"
@@ -49,25 +46,14 @@ def test_picture_shows_the_incident_that_the_summary_describes(tmp_path: Path) -
     assert "fenced" in read_text(analyze(tmp_path / "journal.txt")["chart"])
 
 
-def test_shared_link_has_the_picture_and_hides_names_if_anonymous() -> None:
+def test_shared_link_has_the_picture() -> None:
     result = analyze(EXAMPLE_LOGS / "card-hangs.log")
-    for (_, html), expected_name in ((result["post"], "alpha"), (result["anonymousPost"], "node-a")):
-        (encoded,) = re.findall(r"#outage=([\w=-]+)", html)
-        shared = json.loads(render_shared_timeline_picture(encoded))
-        assert shared["html"] in result["html"].replace("alpha", expected_name)
-        assert {name for name in ("alpha", "node-a") if name in shared["chart"]} == {expected_name}
-        assert (shared["chart"] == result["chart"]) == (expected_name == "alpha")
+    (encoded,) = re.findall(r"#outage=([\w=-]+)", result["post"][1])
+    shared = json.loads(render_shared_timeline_picture(encoded))
+    assert shared["html"] in result["html"]
+    assert shared["chart"] == result["chart"]
     for damaged in ("", "!", encoded[:50], "eJyLjgUAARUAuQ=="):
         assert "Copy the entire link" in json.loads(render_shared_timeline_picture(damaged))["error"]
-
-
-@pytest.mark.parametrize("log", ALL_LOGS, ids=lambda log: f"{log.parent.name}-{log.stem}")
-def test_pseudonyms_do_not_change_which_nodes_the_picture_has(log: Path) -> None:
-    with InputOpener() as opener:
-        inputs, anonymizer = opener.open_inputs([str(log)]), Anonymizer()
-        masked = assign_node_ids(inputs.anonymize_diagnosis(anonymizer).history)
-        original = assign_node_ids(inputs.diagnosis.history)
-    assert sorted(masked, key=masked.get) == [anonymizer.mask(name) for name in sorted(original, key=original.get)]
 
 
 def test_a_forged_link_cannot_inject_markup() -> None:
@@ -85,4 +71,4 @@ def test_log_without_a_sequence_of_events_has_no_picture() -> None:
 def test_every_picture_is_valid_and_fits_into_a_link(log: Path) -> None:
     result = analyze(log)
     assert not result["chart"] or read_text(result["chart"]).strip()
-    assert all(len(link) < MAX_LINK_LENGTH for link in re.findall(r"#outage=[\w=-]+", result["anonymousPost"][1]))
+    assert all(len(link) < MAX_LINK_LENGTH for link in re.findall(r"#outage=[\w=-]+", result["post"][1]))

@@ -11,7 +11,6 @@ from totemviz.api.arguments import find_nodeid
 from totemviz.errors import UserError, suggest_names
 from totemviz.sim.interventions import INTERVENTION_TYPES, AnyIntervention, Intervention
 from totemviz.sim.interventions.base import QNETD
-from totemviz.sim.legacy_names import upgrade_names
 from totemviz.sim.strict_toml import decode_duration, parse_validation_error
 from totemviz.trace.events import NodeInfo
 
@@ -45,10 +44,6 @@ def build_intervention(action: str, fields: Mapping[str, object], nodes: Collect
         UserError: The action, a field, or a node doesn't exist, or a field is missing or has the wrong type.
     """
     values = {name: _resolve_nodes(name, value, nodes) for name, value in fields.items()}
-    # ID 0 means the QNetd host only in old files. Here it means all nodes, so a partition must reject it.
-    endpoints = {name: values[name] for name in ("nodes", "source", "target") if name in values}
-    values = upgrade_names({**values, "action": action}) | endpoints
-    action = str(values.pop("action"))
     if (kind := INTERVENTION_TYPES.get(action)) is None:
         hint = suggest_names(INTERVENTION_TYPES, action)
         raise UserError(f"Unknown action {action!r}; {hint}. To see all actions, run: totemviz run --actions")

@@ -28,8 +28,16 @@ ERRNO_HINTS = {
 }
 """The suggested fix for each file system error."""
 
-RENAMED_OPTIONS = {"--told": "--narrate"}  # The key is the former name.
-"""The current name of each option that had a different name in an earlier version."""
+REMOVED_FEATURES = {
+    "database": "To inspect a copy of config.db, open it with sqlite3.",
+    "explain --anonymous": "Replace private names and addresses in the report before you post it.",
+    "lint --anonymous": "Replace private names and addresses in the report before you post it.",
+    "explain --check": "In scripts, use the verdict field from totemviz explain --json.",
+    "run --diagram": "Use --animation FILE --view sequence instead.",
+    "replay --diagram": "Use --animation FILE --view sequence instead.",
+    "lesson --new": 'Copy a bundled lesson instead. See "Write a lesson" in the manual.',
+}
+"""What to use instead of each command and option that version 1.0 had."""
 
 
 def format_os_error(error: OSError) -> str:
@@ -51,8 +59,10 @@ def exit_on_error() -> Iterator[None]:
         _exit_with_error(str(error))
     except click.UsageError as error:
         command = error.ctx.command_path if error.ctx is not None else "totemviz"
-        if isinstance(error, click.NoSuchOption) and (new_name := RENAMED_OPTIONS.get(error.option_name)):
-            _exit_with_error(f"{error.option_name} was renamed. Use {new_name} instead.", command)
+        if isinstance(error, click.NoSuchOption):
+            usage = f"{command.split()[-1]} {error.option_name}"
+            if usage in REMOVED_FEATURES:
+                _exit_with_error(f"{error.option_name} was removed. {REMOVED_FEATURES[usage]}", command)
         message = error.format_message()
         period = "" if message.endswith((".", "?", "?)")) else "."
         _exit_with_error(f"{message}{period} For help, run: {command} --help", command)

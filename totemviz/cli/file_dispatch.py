@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from totemviz.cli.errors import REMOVED_FEATURES
 from totemviz.cli.output import show_progress_bar, track_fraction, warn
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
@@ -20,15 +21,6 @@ from totemviz.fileio.input_streams import is_literal_text_argument
 
 if TYPE_CHECKING:
     from totemviz.session.input_loading import Inputs
-
-REMOVED_COMMANDS = {
-    "conf": "The conf command was renamed. Run: totemviz lint FILE",
-    "config": "The config command was renamed. Run: totemviz settings",
-    "night": "The night command was replaced by challenges. To list them, run: totemviz lesson",
-    "page": "The page command has moved. Run: python -m totemviz.web DIR",
-    "ask": "The ask command was removed. To look up a log line or an error message, run: totemviz explain 'TEXT'",
-}
-"""The error message for each command that no longer exists."""
 
 _OUTPUT_OPTIONS = ("--out", "--pcap")
 """Options whose value is an output file, which must not be mistaken for an input."""
@@ -142,8 +134,8 @@ def _select_command(args: list[str]) -> str | None:
     if _is_input(first):
         names = (arg for previous, arg in pairwise(("", *args)) if previous not in _OUTPUT_OPTIONS and _is_input(arg))
         return open_inputs(names).command
-    if first in REMOVED_COMMANDS:
-        raise UserError(REMOVED_COMMANDS[first])
+    if first in REMOVED_FEATURES:
+        raise UserError(f"The {first} command was removed. {REMOVED_FEATURES[first]}")
     if Path(first).suffix or "/" in first:
         raise UserError(f"{first}: No such file or command. For help, run: totemviz --help")
     return None

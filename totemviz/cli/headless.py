@@ -247,7 +247,7 @@ def _write_files(simulation: Simulation, options: HeadlessOptions, event_range: 
         from totemviz.session.comparison_runs import compare_with_other_model
 
         comparison = compare_with_other_model(world.scenario, world.conf_at_start)
-    write_svg_images(world.timeline, options.figures, event_range, options.start or "", "", comparison)
+    write_svg_images(world.timeline, options.figures, event_range, comparison)
     for nodeid, name in options.database_exports:
         write_atomic(Path(name), world.hosts[nodeid].disk.export(CONFIG_DB), private=True)
 

@@ -1,9 +1,8 @@
-"""`totemviz lesson`: lists, starts, checks, and creates lessons."""
+"""`totemviz lesson`: lists, starts, and checks lessons."""
 
 from __future__ import annotations
 
 from collections.abc import Coroutine
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
@@ -23,15 +22,11 @@ _PROGRESS_STEPS = 200
 @click.command()
 @click.argument("name", metavar="[NAME | FILE.toml | SOLUTION]", required=False)
 @click.option("--check", is_flag=True, help="Test every path through the lesson or level, and report any problems.")
-@click.option("--new", is_flag=True, help="Create a lesson draft in FILE.toml from your most recent session.")
-def lesson(name: str | None, check: bool, new: bool) -> Coroutine[None, None, int] | int:
+def lesson(name: str | None, check: bool) -> Coroutine[None, None, int] | int:
     """List the lessons, puzzles, and challenges, or start one."""
     from totemviz.lessons.catalog import find_lesson, find_level
     from totemviz.lessons.puzzles.sharing import split_solution
 
-    if new:
-        _write_draft(Path(name or ""))
-        return 0
     if name is not None:
         level_name, solution = split_solution(name)
         if (level := find_level(level_name)) is not None:
@@ -125,26 +120,3 @@ def _check_lesson(selected: Lesson) -> int:
     if not exit_code:
         print_line(f"{selected.path}: No problems found. Every path reaches the end of the lesson.")
     return exit_code
-
-
-def _write_draft(path: Path) -> None:
-    """Write a lesson draft whose tasks repeat the most recent autosaved session."""
-    from totemviz.lessons.draft_generator import generate_lesson_draft
-    from totemviz.session.storage_paths import list_autosave_paths
-    from totemviz.sim.scenario import load_scenario
-
-    if path.suffix != ".toml":
-        raise UserError("--new needs the name of the file to create, such as my-lesson.toml.")
-    if path.exists():
-        raise UserError(f"{path} already exists. Use a different file name.")
-    if not (session_paths := list_autosave_paths()):
-        raise UserError(
-            "There is no saved session to create a lesson from. Start the simulator, perform the steps that you want "
-            "to teach, and quit. If a lesson is open, switch to free play first."
-        )
-    try:
-        text = generate_lesson_draft(*load_scenario(session_paths[0]), path.stem.replace("-", " "))
-    except ValueError as error:
-        raise UserError(f"{session_paths[0]}: {error}") from None
-    path.write_text(text, encoding="utf-8")
-    print_line(f"Created {path}. Replace each … with your own text, and then run: totemviz lesson --check {path}")

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 @click.command()
 @click.argument("file", metavar="FILE")
 @add_report_options
-def lint(file: str, output_format: str | None, anonymous: bool) -> int:
+def lint(file: str, output_format: str | None) -> int:
     """Check a corosync.conf for errors and risky settings.
 
     The report shows whether corosync accepts the file, which node failures the cluster tolerates, the effective
@@ -27,30 +27,25 @@ def lint(file: str, output_format: str | None, anonymous: bool) -> int:
 
     If corosync would reject the file, or if the file is damaged, the exit code is 2.
     """
-    from totemviz.diagnosis.anonymize import Anonymizer
     from totemviz.diagnosis.report_from_inputs import build_conf_report
     from totemviz.fileio.input_streams import InputSource
 
     inputs = open_inputs([file])
     sources = inputs.sources[FileType.CONF] or [InputSource(file)]
-    if inputs.primary_type is FileType.CONF:
-        report = inputs.build_report(anonymous=anonymous)
-    else:
-        report = build_conf_report(sources[0], Anonymizer() if anonymous else None)
-    return print_lint_report(report, output_format, anonymous=anonymous)
+    report = inputs.build_report() if inputs.primary_type is FileType.CONF else build_conf_report(sources[0])
+    return print_lint_report(report, output_format)
 
 
-def print_lint_report(report: Report, output_format: str | None, *, anonymous: bool) -> int:
+def print_lint_report(report: Report, output_format: str | None) -> int:
     """Print the report on a corosync.conf, and return the exit code of `totemviz lint`.
 
     Args:
         report: The report to print.
         output_format: "json", "markdown", or None for text.
-        anonymous: Whether names and addresses were masked. If so, the user is reminded to check the result.
 
     Returns:
         The exit code: 2 if corosync would reject the file or if the file is damaged, and otherwise 0.
     """
-    print_report(report, output_format, anonymous=anonymous)
+    print_report(report, output_format)
     is_rejected = any(finding["kind"] == "refused" for finding in report.json_fields["findings"])
     return EXIT_BAD_INPUT if is_rejected or report.warnings else 0

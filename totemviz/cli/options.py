@@ -32,16 +32,11 @@ force_option = click.option("--force", is_flag=True, help="Overwrite existing fi
 
 
 def add_report_options(command: CommandT) -> CommandT:
-    """Decorate a click command with the options `--markdown`, `--json`, and `--anonymous`.
+    """Decorate a click command with the options `--markdown` and `--json`.
 
-    The command receives the parameters `output_format` ("markdown", "json", or None) and `anonymous`.
+    The command receives the parameter `output_format` ("markdown", "json", or None).
     """
     for option in (
-        click.option(
-            "--anonymous",
-            is_flag=True,
-            help="Replace names and addresses with placeholders. Read the result before you post it.",
-        ),
         click.option("--json", "output_format", flag_value="json", help="Print the report as a JSON object."),
         click.option(
             "--markdown", "output_format", flag_value="markdown", help="Print the report as Markdown for a forum post."

@@ -95,18 +95,16 @@ def discard_stdout() -> None:
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def print_report(report: Report, output_format: str | None, *, anonymous: bool) -> None:
+def print_report(report: Report, output_format: str | None) -> None:
     """Print a diagnosis report.
 
     Args:
         report: The report to print.
         output_format: "json", "markdown", or None for text. On a terminal, text is colored, and if the report is
             taller than the window, its headline and first item are repeated at the end.
-        anonymous: Whether the report was built from masked input. If so, the user is reminded to check it.
     """
     from msgspec.structs import replace
 
-    from totemviz.diagnosis.anonymize import REVIEW_NOTICE
     from totemviz.diagnosis.report import (
         DEFAULT_WIDTH,
         ReportLineType,
@@ -131,8 +129,6 @@ def print_report(report: Report, output_format: str | None, *, anonymous: bool) 
             lines += [(ReportLineType.TITLE, ""), (ReportLineType.TITLE, "Summary")]
             lines += render_lines_with_roles(replace(report, sections=tuple(first_item)), width)
         _print_colored(lines, report.host_names)
-    if anonymous:
-        warn(REVIEW_NOTICE)
 
 
 def _print_colored(lines: Iterable[tuple[ReportLineType, str]], host_names: Iterable[str]) -> None:

@@ -24,7 +24,6 @@ class SvgOptions(NamedTuple):
     """The command-line options that request SVG images. None means not given.
 
     Attributes:
-        diagram: The file for the sequence diagram.
         timeline: The file for the Timeline view.
         animation: The file for the animation.
         view: The view to animate, which is one of `VIEWS`.
@@ -32,7 +31,6 @@ class SvgOptions(NamedTuple):
         compare: Whether the Timeline view shows a second run.
     """
 
-    diagram: str | None
     timeline: str | None
     animation: str | None
     view: str | None
@@ -60,7 +58,7 @@ class SvgOptions(NamedTuple):
     @property
     def paths(self) -> list[str]:
         """The paths of the requested SVG files. The list is empty if no image was requested."""
-        return [name for name in (self.diagram, self.timeline, self.animation) if name is not None]
+        return [name for name in (self.timeline, self.animation) if name is not None]
 
 
 def _parse_size(_context: click.Context, _option: click.Parameter, text: str | None) -> tuple[int, int] | None:
@@ -74,7 +72,7 @@ def _parse_size(_context: click.Context, _option: click.Parameter, text: str | N
 
 
 def add_svg_options(command: CommandT) -> CommandT:
-    """Decorate a click command with `--diagram`, `--timeline`, `--animation`, and the options that modify them.
+    """Decorate a click command with `--timeline`, `--animation`, and the options that modify them.
 
     Use `SvgOptions.pop_from` to collect their values.
     """
@@ -100,23 +98,18 @@ def add_svg_options(command: CommandT) -> CommandT:
             help="Write an animated SVG image. Short ranges are shown step by step, and long ranges as a time lapse.",
         ),
         click.option("--timeline", metavar="FILE", help="Write the Timeline view of the incident in SVG format."),
-        click.option("--diagram", metavar="FILE", help="Write a sequence diagram of the messages in SVG format."),
     ):
         command = option(command)
     return command
 
 
-def write_svg_images(
-    timeline: Timeline, options: SvgOptions, events: range, start: str, until: str, comparison: ComparisonRun | None
-) -> None:
+def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, comparison: ComparisonRun | None) -> None:
     """Write the SVG images that the options request.
 
     Args:
         timeline: All events of the run or recording.
         options: The output files, the view, and the size.
         events: The IDs of the events to show. The Timeline image shows the incident at the start of this range.
-        start: The value of `--from` that selected `events`, or "".
-        until: The value of `--until` that selected `events`, or "".
         comparison: The second run for `--compare`, which this function simulates, or None.
 
     Raises:
@@ -130,10 +123,6 @@ def write_svg_images(
         from totemviz.session.jobs import run_job
 
         run_job(comparison.advance_job(timeline[-1].time_ns))
-    if options.diagram is not None:
-        from totemviz.tui.svg.sequence_diagram import SequenceDiagramFigure
-
-        write_atomic(Path(options.diagram), SequenceDiagramFigure(timeline, start, until).render_svg())
     if options.timeline is not None:
         from totemviz.tui.drawing.palette import create_palette
         from totemviz.tui.drawing.theme import DARK

@@ -11,9 +11,7 @@ from typing import NoReturn
 from msgspec.structs import replace
 
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently
-from totemviz.diagnosis.anonymize import Anonymizer
 from totemviz.diagnosis.incident import Diagnosis, diagnose
-from totemviz.diagnosis.incident.anonymize_diagnosis import anonymize_diagnosis, register_private_names
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.report import Report
 from totemviz.errors import UserError
@@ -34,8 +32,8 @@ MIN_POST_WORDS = 8
 _COMPLAINT = re.compile(r"\b(?:hang|hung|freez|froze|crash|fenced|stuck|unresponsive|time[sd]? ?out)", re.IGNORECASE)
 
 
-def build_conf_report(source: InputSource, anonymizer: Anonymizer | None = None) -> Report:
-    """Read a corosync.conf and return its lint report. If `anonymizer` is given, it masks names and addresses.
+def build_conf_report(source: InputSource) -> Report:
+    """Read a corosync.conf and return its lint report.
 
     Raises:
         UserError: The source isn't a corosync.conf, or can't be parsed at all.
@@ -43,17 +41,8 @@ def build_conf_report(source: InputSource, anonymizer: Anonymizer | None = None)
     """
     from totemviz.diagnosis.lint.report import build_lint_report  # noqa: PLC0415 - imports the simulator, which most inputs don't need
 
-    report = build_lint_report(*parse_leniently(*_mask_conf(_read_conf_text(source), source.name, anonymizer)))
-    return replace(report, warnings=_format_warnings(source.warnings, anonymizer))
-
-
-def _mask_conf(text: str, name: str, anonymizer: Anonymizer | None) -> tuple[str, str]:
-    """Return the (text, file name) of a corosync.conf, which are masked if there is an anonymizer."""
-    return (text, name) if anonymizer is None else (anonymizer.mask_conf(text), "corosync.conf")
-
-
-def _format_warnings(warnings: Iterable[InputWarning], anonymizer: Anonymizer | None) -> tuple[str, ...]:
-    return tuple(str(anonymizer.mask_warning(warning) if anonymizer else warning) for warning in warnings)
+    report = build_lint_report(*parse_leniently(_read_conf_text(source), source.name))
+    return replace(report, warnings=tuple(map(str, source.warnings)))
 
 
 def _describe_conf_errors(errors: Iterable[str]) -> tuple[str, ...]:
@@ -116,32 +105,28 @@ class DiagnosisInputs:
         If logs accompany a file that corosync would reject, the error is added to `conf_errors` instead of being
         raised.
         """
-        return self._parse_confs(self.conf_errors)
-
-    def _parse_confs(self, errors: list[str], anonymizer: Anonymizer | None = None) -> CorosyncConf | None:
-        """Return the newest corosync.conf, and append the errors that might explain the incident to `errors`."""
         confs = []
         for source in self.sources[FileType.CONF]:
             if source.content is None:
                 try:
-                    confs.append(parse(*_mask_conf(_read_conf_text(source), source.name, anonymizer)))
+                    confs.append(parse(_read_conf_text(source), source.name))
                 except ConfError as error:
                     if not (self.sources[FileType.LOG] or self.sources[FileType.STATUS]):
                         raise
                     # An invalid file might be the cause of the incident in the logs.
-                    errors.append(str(error))
+                    self.conf_errors.append(str(error))
                 continue
             text = _read_text(source)
             if FILLER_NODE_PREFIX in text:
                 continue  # The node list is incomplete, so votes can't be calculated.
             closed_text = text + "\n}" * (text.count("{") - text.count("}"))
             try:  # A pasted file might be only a fragment, or might be the cause of the incident.
-                cluster, faults = parse_leniently(*_mask_conf(closed_text, source.name, anonymizer))
+                cluster, faults = parse_leniently(closed_text, source.name)
             except ConfError as error:
-                errors += [str(error)] if FILLER_MARKER not in text else []
+                self.conf_errors += [str(error)] if FILLER_MARKER not in text else []
             else:
                 confs.append(cluster)
-                errors += map(str, faults)
+                self.conf_errors += map(str, faults)
         return max(confs, key=lambda conf: conf.config_version, default=None)
 
     @cached_property
@@ -199,14 +184,6 @@ class DiagnosisInputs:
             statuses += outputs
         return statuses
 
-    def anonymize_diagnosis(self, anonymizer: Anonymizer) -> Diagnosis:
-        """Return a copy of `diagnosis` in which `anonymizer` has replaced all private names with pseudonyms."""
-        register_private_names(anonymizer, self.diagnosis)
-        masked, errors = anonymize_diagnosis(self.diagnosis, anonymizer), list[str]()
-        masked.history.conf = self._parse_confs(errors, anonymizer)
-        masked.conf_errors = _describe_conf_errors(errors)
-        return masked
-
     @property
     def _is_capture_only(self) -> bool:
         """Whether the inputs include a capture but no log."""
@@ -222,19 +199,15 @@ class DiagnosisInputs:
         """The decoded packet captures. The first access reads them, and raises `CaptureError` if there are none."""
         return load_recording(self.sources[FileType.CAPTURE], self.keys, self.conf, self.on_capture_progress)
 
-    def build_report(self, *, anonymous: bool = False) -> Report:
-        """Return the lint report for a corosync.conf, or the incident report for other inputs.
-
-        If `anonymous` is true, the report is built from a masked copy of the inputs.
-        """
-        anonymizer = Anonymizer() if anonymous else None
+    def build_report(self) -> Report:
+        """Return the lint report for a corosync.conf, or the incident report for other inputs."""
         try:
             if self.primary_type is FileType.CONF:
-                report = build_conf_report(self.sources[FileType.CONF][0], anonymizer)
+                report = build_conf_report(self.sources[FileType.CONF][0])
             else:
-                report = build_incident_report(self.anonymize_diagnosis(anonymizer) if anonymizer else self.diagnosis)
+                report = build_incident_report(self.diagnosis)
         except LogError:
             if not self.sources[FileType.CONF]:
                 raise
-            report = build_conf_report(self.sources[FileType.CONF][0], anonymizer)  # The other file isn't a log.
-        return replace(report, warnings=_format_warnings(self.warnings, anonymizer))
+            report = build_conf_report(self.sources[FileType.CONF][0])  # The other file isn't a log.
+        return replace(report, warnings=tuple(map(str, self.warnings)))

@@ -68,8 +68,7 @@ class InputWarning(NamedTuple):
 
     Attributes:
         file: The name of the input.
-        message: Sentences that state the problem and the fix. They must not quote the input, because `--anonymous`
-            prints them unchanged.
+        message: Sentences that state the problem and the fix.
         is_damage: Whether data is missing or corrupt, so that the input can't prove that nothing failed.
     """
 

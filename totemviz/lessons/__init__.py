@@ -5,9 +5,9 @@ timeline.
 
 `schema` loads and validates a lesson file, `catalog` lists the lessons, and `tracks` puts them in order.
 `runner.LessonRun` follows a learner through one lesson, using `task_tracker` for tasks and `quiz` for questions.
-`progress` saves the result between sessions. For lesson authors, `draft_generator` turns a saved run into a lesson, and
-`playthrough_validator` plays every path through a lesson. `paper_scenarios` has the runs that show where corosync
-differs from the Totem paper. `assignments` checks the scenario files that the students of a course hand in.
+`progress` saves the result between sessions. For lesson authors, `playthrough_validator` plays every path through a
+lesson. `paper_scenarios` has the runs that show where corosync differs from the Totem paper. `assignments` checks
+the scenario files that the students of a course hand in.
 
 The subpackage `puzzles` has the levels of the track "Break the protocol," which are games rather than guided steps.
 """

@@ -13,7 +13,7 @@ from totemviz.lessons.challenges import CHALLENGE_LESSON, CHALLENGE_PREFIX, list
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.lessons.puzzles.level import Level, load_level
 from totemviz.lessons.schema import Lesson, LessonError, load_lesson
-from totemviz.lessons.tracks import PUZZLE_TRACK, RENAMED_LESSONS
+from totemviz.lessons.tracks import PUZZLE_TRACK
 
 
 def load_all_lessons() -> dict[str, Lesson]:
@@ -25,8 +25,7 @@ def find_lesson(name: str) -> Lesson:
     """Load a lesson by its name or path.
 
     Args:
-        name: The current or former name of a bundled lesson, a challenge such as "challenge-3", or a path that ends
-            with `.toml`.
+        name: The name of a bundled lesson, a challenge such as "challenge-3", or a path that ends with `.toml`.
 
     Raises:
         LessonError: The lesson doesn't exist or is invalid.
@@ -40,7 +39,6 @@ def find_lesson(name: str) -> Lesson:
                 return challenge.build_lesson()
         raise LessonError(f"There is no challenge {name!r}. Use {challenges[0].name} to {challenges[-1].name}.")
     paths = {path.stem: path for path in _list_lesson_paths()}
-    name = RENAMED_LESSONS.get(name, name)
     if name not in paths:
         advice = suggest_names([*paths, *PUZZLE_TRACK.lessons], name)
         raise LessonError(f"There is no lesson {name!r}; {advice}, or the path of a .toml file.")

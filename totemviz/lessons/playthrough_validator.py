@@ -9,7 +9,6 @@ from itertools import combinations, groupby
 import msgspec
 
 from totemviz.debugger.cursor import StepUnit
-from totemviz.lessons.draft_generator import find_todo_placeholders
 from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, UndoAction, WaitAction
 from totemviz.lessons.pacing_validator import solve_and_validate_pacing
 from totemviz.lessons.runner import LessonRun, Phase
@@ -45,7 +44,6 @@ def validate_lesson(lesson: Lesson) -> Iterator[str]:
 
     The first pass also checks the pacing of each task (see `solve_and_validate_pacing`).
     """
-    yield from find_todo_placeholders(lesson)
     run = LessonRun.open(lesson)
     while run.step is not None:
         before = run.progress_key

@@ -20,13 +20,9 @@ from totemviz.lessons.puzzles.level import Level
 from totemviz.lessons.quiz import QuizAnswer
 from totemviz.lessons.runner import LessonRun, LessonRunSnapshot
 from totemviz.lessons.schema import Lesson
-from totemviz.lessons.tracks import RENAMED_LESSONS
 from totemviz.session.storage_paths import PROGRESS_SUBDIR, get_state_dir, write_private_file
 from totemviz.sim.scenario import Scenario, ScenarioError, dump_scenario, parse_scenario, validate_scenario
 from totemviz.trace.events import Event
-
-LEGACY_PROGRESS_FILE = "lessons.json"
-"""The file in which version 0.1.0 stored the progress of all lessons."""
 
 T = TypeVar("T")
 GLYPH_FINISHED, GLYPH_STARTED, GLYPH_NOT_STARTED = "✓", "▸", "·"
@@ -107,13 +103,10 @@ class ProgressStore:
 
     def reload(self) -> None:
         """Reread the progress files, to pick up changes from other instances of the app."""
-        records = self._read_json(self._state_dir / LEGACY_PROGRESS_FILE, dict[str, ProgressRecord]) or {}
+        records = {}
         for path in sorted((self._state_dir / PROGRESS_SUBDIR).glob("*.json"), key=_get_mtime_ns):
             if (record := self._read_json(path, ProgressRecord)) is not None:
                 records[path.stem] = record
-        for old_name, name in RENAMED_LESSONS.items():
-            if old_name in records:
-                records.setdefault(name, records.pop(old_name))
         self.records = records | self._unsaved
 
     @property

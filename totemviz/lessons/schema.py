@@ -29,7 +29,6 @@ from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.tracks import PUZZLE_TRACK
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
-from totemviz.sim.legacy_names import upgrade_names
 from totemviz.sim.scenario import (
     Scenario,
     ScenarioError,
@@ -302,7 +301,7 @@ def parse_lesson(text: str, path: Path) -> Lesson:
     `path` is used in error messages, and to locate the variants file.
     """
     try:
-        file = parse_toml(text, _LessonFile, _get_error_hint, upgrade_names)
+        file = parse_toml(text, _LessonFile, _get_error_hint)
     except TomlError as error:
         raise LessonError(f"{path}:{error}") from None
     scenario, conf = _resolve_lesson_scenario(file, text, path)
@@ -387,7 +386,7 @@ def _load_variants(path: Path) -> tuple[LessonVariant, ...]:
     """
     text = read_small_text(path)
     try:
-        variants = parse_toml(text, _VariantsFile, _get_error_hint, upgrade_names).variants
+        variants = parse_toml(text, _VariantsFile, _get_error_hint).variants
     except TomlError as error:
         raise LessonError(f"{path}:{error}") from None
     names = [variant.name for variant in variants]

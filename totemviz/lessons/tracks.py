@@ -42,9 +42,6 @@ MENU_TRACKS = [*TRACKS.values()]
 """All tracks in the order of the menus. The puzzles come second, because they need only the first track."""
 MENU_TRACKS.insert(1, PUZZLE_TRACK)
 
-RENAMED_LESSONS: dict[str, str] = _COURSE["renamed"]
-"""The current name of a lesson, by the name that it had in an earlier version."""
-
 
 def find_track(lesson_name: str) -> Track | None:
     """Return the track that contains a lesson, or None if the lesson isn't part of the course."""

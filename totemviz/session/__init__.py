@@ -2,8 +2,7 @@
 
 The TUI and the lessons work only with `session.Session`, which holds a timeline, a cursor, and breakpoints.
 `simulation.Simulation` adds a simulated cluster that extends the timeline and accepts interventions. An intervention in
-the past creates a branch (`branches`). `live_capture` and `capture_preview` provide sessions whose timelines grow as
-packets are read.
+the past creates a branch (`branches`). `capture_preview` provides a session that grows as packets are read.
 
 `input_loading` opens a session from the user's files. `serialize` and `autosave` save sessions. Long operations are
 cancellable `jobs` that report their progress.

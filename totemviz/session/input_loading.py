@@ -41,7 +41,6 @@ from totemviz.replay.logs.to_timeline import (
     merge_capture_with_logs,
 )
 from totemviz.session.capture_preview import CapturePreviewSession, read_to_first_anomaly
-from totemviz.session.live_capture import LiveSession
 from totemviz.session.serialize import restore_session
 from totemviz.session.session import Session
 from totemviz.sim.scenario import load_scenario, make_default_scenario
@@ -297,8 +296,7 @@ class Inputs(DiagnosisInputs):
     def open_session(self, *, load_fully: bool = False) -> Session:
         """Open a session: a recording at its first anomaly, or a simulation with the cluster running.
 
-        A capture from a pipe opens as a live session. A large capture opens before it is fully read, unless
-        `load_fully` is true.
+        A large capture file opens before it is fully read, unless `load_fully` is true.
 
         Raises:
             UserError: The inputs are invalid, or are of a type that can't be shown.
@@ -310,12 +308,8 @@ class Inputs(DiagnosisInputs):
             return restore_session(
                 *load_scenario(Path(self.sources[self.primary_type][0].path)), self.sources[self.primary_type][0].name
             )
-        if not self.sources[FileType.LOG] and not all(source.size for source in self.sources[FileType.CAPTURE]):
-            live = LiveSession(CaptureLoader(self.sources[FileType.CAPTURE], self.keys, self.conf), time.monotonic)
-            if (recording := live.wait_for_start()) is None:
-                return live
-            self.recording = recording
-        elif self._is_capture_only and not load_fully:
+        is_piped = not all(source.size for source in self.sources[FileType.CAPTURE])
+        if self._is_capture_only and not load_fully and not is_piped:
             loader = CaptureLoader(self.sources[FileType.CAPTURE], self.keys, self.conf, self.on_capture_progress)
             loader.synchronize_clocks()
             if (partial := read_to_first_anomaly(loader, self.sources[FileType.CAPTURE])) is not None:

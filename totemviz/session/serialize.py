@@ -179,7 +179,7 @@ def _restore_branch_job(
         branch.cursor.move_to(saved.position)
     else:
         session.restore_warning = REPLAYED_BY_TIME_WARNING
-        branch.cursor.move_to(_find_position_by_time(branch, saved))
+        branch.cursor.move_to(branch.timeline.position_at(int(saved.cursor_time or saved.position_time or 0)))
     time_ns = min(int(saved.cursor_time or 0), branch.world.now_ns)
     if branch.timeline.position_at(time_ns) == branch.cursor.position:
         branch.left_at_ns = time_ns
@@ -191,25 +191,9 @@ def _is_reproduced(branch: Branch, saved: SavedBranch) -> bool:
     """Return whether the saved event IDs of a branch still mark the same moments after its replay."""
     if branch.world.has_diverged:
         return False
-    if saved.position_time is None:
-        # Version 0.1.0 saved no time. It simulates a healthy cluster as this version does, but not the faults.
-        return not branch.world.applied
     if saved.position >= len(branch.timeline):
         return False
     return saved.position < 0 or branch.timeline[saved.position].time_ns == saved.position_time
-
-
-def _find_position_by_time(branch: Branch, saved: SavedBranch) -> int:
-    """Return the ID of the event that is closest to the saved cursor.
-
-    Without a saved time, the cursor goes just before the intervention that followed it, or to the end of the branch.
-    """
-    if saved.position_time is not None:
-        return branch.timeline.position_at(int(saved.cursor_time or saved.position_time))
-    for scripted, applied in zip(branch.world.script, branch.world.applied, strict=False):
-        if scripted.after_event >= saved.position:
-            return applied.intervention.after_event
-    return len(branch.timeline) - 1
 
 
 def _create_branch_job(

@@ -59,12 +59,12 @@ def find_line_number(text: str, key_path: list[str]) -> int:
 
 
 def parse_toml(
-    text: str, struct_type: type[T], get_hint: Callable[[str], str], upgrade: Callable[[Any], Any] | None = None
+    text: str, struct_type: type[T], get_hint: Callable[[str], str], prepare: Callable[[Any], Any] | None = None
 ) -> T:
     """Parse TOML text into a struct. Durations are written as strings with a unit.
 
-    `get_hint` receives the message of a schema error, and returns text to append to it. `upgrade` converts the
-    parsed document from an older format before it is validated.
+    `get_hint` receives the message of a schema error, and returns text to append to it. `prepare` converts the
+    parsed document before it is validated.
 
     Raises:
         TomlError: The text is malformed, doesn't fit the schema, or exceeds a limit.
@@ -76,8 +76,8 @@ def parse_toml(
         raise TomlError(f"{number}: this dotted key has too many parts; remove it")
     try:
         tree = tomllib.loads(text)
-        if upgrade is not None:
-            tree = upgrade(tree)
+        if prepare is not None:
+            tree = prepare(tree)
     except tomllib.TOMLDecodeError as error:
         match = re.search(r"\(at line (\d+), column (\d+)\)", str(error))
         line = match[1] if match else str(text.count("\n") + 1)

@@ -199,7 +199,7 @@ class CompressedTimeline(Timeline):
 
     Use it like a `Timeline`, except for `fork`. Uneventful token visits of a capture are stored as a `CompactTokenRun`
     and expanded only when they are read. Above `max_bytes_in_memory`, the blocks move to a temporary file, so memory
-    use stays bounded during a long live capture or headless run.
+    use stays bounded during a long headless run.
     """
 
     def __init__(self, max_bytes_in_memory: int | None = None) -> None:

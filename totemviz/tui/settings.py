@@ -20,7 +20,7 @@ from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.input_streams import read_small_text
 from totemviz.session.storage_paths import get_settings_path
 from totemviz.sim.strict_toml import TomlError, parse_toml, parse_validation_error
-from totemviz.tui.commands.table import COMMANDS, Keymap, resolve_command_id
+from totemviz.tui.commands.table import COMMANDS, Keymap
 
 MIN_SPEED, MAX_SPEED = 0.0001, 1000.0
 MAX_WARNINGS = 20
@@ -84,12 +84,8 @@ def load_settings(path: Path | None = None, environment: Mapping[str, str] = os.
         except ValueError as error:
             ignored.append(f"{source}: {parse_validation_error(str(error))[0]}")
     keys: dict[str, Any] = {}
-    for name, value in _as_table(file.get("keys")).items():  # TOML parses an unquoted stage.next as a nested table.
+    for name, value in _as_table(file.get("keys")).items():  # TOML parses an unquoted step.next as a nested table.
         keys |= {f"{name}.{suffix}": key for suffix, key in _as_table(value).items()} or {name: value}
-    # An earlier name must not replace the keys of a command that is also listed under its current name.
-    keys = {resolve_command_id(name): key for name, key in keys.items()} | {
-        name: key for name, key in keys.items() if resolve_command_id(name) == name
-    }
     for name in [*keys]:
         if problem := _check_custom_key(keys, name):
             del keys[name]

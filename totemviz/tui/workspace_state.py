@@ -203,7 +203,7 @@ class Workspace:
         self.show_notice(self.describe_pause() or self._describe_demo_start())
 
     def _read_in_background(self, session: Session) -> None:
-        """Keep reading a live capture or a large file. A live capture plays, and a file ends with its diagnosis."""
+        """Keep reading a large file, and show its diagnosis at the end."""
 
         def read_events() -> None:
             until_s = time.monotonic() + FRAME_BUDGET_S
@@ -219,8 +219,6 @@ class Workspace:
         # A timer that isn't paused can tick before `set_interval` returns.
         timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, read_events, pause=True)
         timer.resume()
-        if session.is_live:
-            self.play()
 
     def start_demo(self, end_ns: int, start_ns: int | None = None) -> None:
         """Prepare the session to be watched as a demo, and tell the user how to start playback.
@@ -417,28 +415,25 @@ class Workspace:
         """Start playback, forward or backward. At the end of a recording, forward playback only shows a notice."""
         self.pause()
         session = self.session
-        if not backward:
-            session.start_following()
-            if notice := self._describe_recording_end():
-                self.show_notice(notice)
-                return
+        if not backward and (notice := self._describe_recording_end()):
+            self.show_notice(notice)
+            return
         self.clock.start(session.cursor_time_ns, backward=backward)
         self._event_count_at_start = len(session.timeline)
         self._frame_timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, self._play_frame)
         self.show_notice("")
 
     def pause(self) -> None:
-        """Stop playback. This also stops a new simulation's startup, and stops following a live capture."""
+        """Stop playback. This also stops a new simulation's startup."""
         self.cancel_boot()
         self.clock.stop()
-        self.session.is_following = False
         if self._frame_timer is not None:
             self._frame_timer.stop()
             self._frame_timer = None
 
     def _describe_recording_end(self) -> str:
         """Return a notice if the cursor is at the end of a recording, and otherwise ""."""
-        if not self.session.cursor.at_end or self.session.can_intervene or self.session.is_following:
+        if not self.session.cursor.at_end or self.session.can_intervene:
             return ""
         return f"This is the end of the recording. Press {self.keymap.describe('start')} to rewind."
 
@@ -464,7 +459,7 @@ class Workspace:
     def _play_frame(self) -> None:
         if not self.clock.playing:
             return
-        if not (self._screen.is_active or self.session.is_following):  # Don't advance behind a dialog.
+        if not self._screen.is_active:  # Don't advance behind a dialog.
             self.clock.start(self.clock.time_ns, backward=self.clock.backward)
             return
         notice = self.notice

@@ -14,7 +14,6 @@ from typing import Any
 import msgspec
 from textual.theme import Theme
 
-from totemviz.diagnosis.anonymize import Anonymizer
 from totemviz.diagnosis.report import Report, render_markdown
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
@@ -39,8 +38,8 @@ def analyze_files(names: list[str], prefers_light: bool = False) -> str:
 
     - `error` is a message that says why the input can't be analyzed.
     - `openInSimulator` is true, because the input is a capture, a scenario, or a saved run.
-    - `html` is the report, and `chart` is the timeline as SVG, or "" if there is none. `post` and `anonymousPost` are
-      the report for a forum, each as a pair of Markdown and HTML.
+    - `html` is the report, and `chart` is the timeline as SVG, or "" if there is none. `post` is the report for a
+      forum, as a pair of Markdown and HTML.
     """
     try:
         with InputOpener() as opener:
@@ -73,21 +72,19 @@ def _analyze(inputs: Inputs, theme: Theme) -> dict[str, Any]:
     if inputs.primary_type not in (FileType.LOG, FileType.STATUS, FileType.CONF):
         return {"openInSimulator": True}
     report, chart = inputs.build_report(), _build_chart(inputs, theme)
-    anonymous_chart = _build_chart(inputs, theme, anonymous=True)
     return {
         "html": "".join(_render_report(report)),
         "chart": render_picture_svg(chart) if chart is not None else "",
         "post": _render_forum_post(report, chart),
-        "anonymousPost": _render_forum_post(inputs.build_report(anonymous=True), anonymous_chart),
     }
 
 
-def _build_chart(inputs: Inputs, theme: Theme, *, anonymous: bool = False) -> TimelinePicture | None:
+def _build_chart(inputs: Inputs, theme: Theme) -> TimelinePicture | None:
     """Return the timeline picture, or None if the input shows no sequence of events."""
     if inputs.primary_type is FileType.CONF:
         return None
     try:
-        return draw_incident_picture(inputs.anonymize_diagnosis(Anonymizer()) if anonymous else inputs.diagnosis, theme)
+        return draw_incident_picture(inputs.diagnosis, theme)
     except LogError:  # The input is a corosync.conf together with a text file that isn't a log.
         return None
 

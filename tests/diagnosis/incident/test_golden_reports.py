@@ -16,7 +16,7 @@ from totemviz.diagnosis.report import render_text
 
 LOGS = sorted(Path(__file__).with_name("golden").glob("*.log"))
 FORUM_REPORT = Path(__file__).with_name("golden") / "card-hangs.md"
-"""The expected Markdown report for one log, anonymized and with the cluster's corosync.conf."""
+"""The expected Markdown report for one log, with the cluster's corosync.conf."""
 
 
 def render_report(path: Path) -> str:
@@ -30,7 +30,6 @@ def render_forum_report() -> str:
         "explain",
         FORUM_REPORT.with_suffix(".log"),
         "--markdown",
-        "--anonymous",
         "--conf",
         FORUM_REPORT.with_suffix(".conf"),
     ).stdout

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from functools import cache
 from itertools import pairwise
-from xml.etree import ElementTree
 
 import pytest
 
@@ -15,7 +14,6 @@ from tests.tui.cluster.situations import at, open_capture, seek, simulate
 from tests.tui.snapshots import TextSnapshot
 from tests.tui.synthetic import B, Playable, Story, domino
 from tests.tui.timeline.situations import read_files
-from totemviz.errors import UserError
 from totemviz.export.transcript import narrate_timeline
 from totemviz.narration.headline import render_headline
 from totemviz.session.session import Session
@@ -24,11 +22,9 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
-from totemviz.trace.timeline import Timeline
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Tone
-from totemviz.tui.svg.sequence_diagram import SequenceDiagramFigure
 from totemviz.tui.views.details.events_page import compile_event_filter
 from totemviz.tui.views.sequence.folding import Detail, fold_rows
 from totemviz.tui.views.sequence.painter import SequencePainter
@@ -227,18 +223,6 @@ def test_filter_hides_other_events():
     everything = read_lines(draw(session, end, (100, 200)))
     only_a = read_lines(draw(session, end, (100, 200), event_filter=compile_event_filter("A", session)))
     assert 1 < len([*filter(None, only_a)]) < len([*filter(None, everything)])
-
-
-def test_svg_figure_escapes_node_names():
-    story = Story()
-    story.timeline = Timeline()
-    info = ev.NodeInfo(1, '<script>"&\x1b', letter="")
-    story.add(0, ev.RunStarted("recorded", "", (info, ev.NodeInfo(2, "b"), ev.NodeInfo(3, "c")), {}), cause=-1)
-    story.rotate(2)
-    figure = SequenceDiagramFigure(story.timeline, "0s", "happened(token_received, b)").render_svg()
-    assert '<script>"&' in "".join(ElementTree.fromstring(figure).itertext())
-    with pytest.raises(UserError, match="never reached"):
-        SequenceDiagramFigure(story.timeline, "2s")
 
 
 @pytest.mark.parametrize("nodes", [3, 5, 8])

@@ -26,7 +26,7 @@ EVENT_CATEGORIES = (FindingCategory.FAILURE, FindingCategory.CAUSE, FindingCateg
 
 
 class HealthStatus(IntEnum):
-    """The overall result of a diagnosis, numbered like the exit codes of monitoring plugins.
+    """The overall result of a diagnosis.
 
     `QUIET` (0) means that only routine events happened, and `WORTH_A_LOOK` (1) that something unusual but harmless
     happened. `SOMETHING_BROKE` (2) means a failure, and `CANNOT_TELL` (3) that the input is inconclusive.

@@ -17,7 +17,6 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import COROSYNC
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention, WriteFile
 from totemviz.sim.interventions.base import QNETD
-from totemviz.sim.legacy_names import resolve_legacy_action_name
 from totemviz.sim.scenario import convert_to_toml_table
 from totemviz.sim.strict_toml import decode_duration, parse_validation_error
 from totemviz.state.node import NodeSnapshot
@@ -95,7 +94,7 @@ def parse_intervention(
         raise FaultInputError("A closing quotation mark is missing. Example: message='two words'") from None
     if kind is None:
         action = next((word for word in words if word.startswith("action=")), "")
-        kind = INTERVENTION_TYPES.get(resolve_legacy_action_name(action.removeprefix("action=")))
+        kind = INTERVENTION_TYPES.get(action.removeprefix("action="))
         if kind is None:
             raise FaultInputError(f"Name an action, as in {example}. `totemviz run --actions` lists them.")
         words.remove(action)

@@ -60,8 +60,6 @@ def choose_footer_hints(
     """
     session, page_keys = context.session, _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
     hints = [KeyHint("lesson.next", "lesson", priority=1)] if has_lesson else []
-    if session.is_live and not session.is_following:
-        hints.append(KeyHint("end", priority=1))
     # A single step changes almost nothing in the Timeline view, so the view's own keys matter more than the step size.
     size_hint = KeyHint("step.size", f"by {step_size}", priority=-1 if page in (Page.TIMELINE, Page.WHY) else 0)
     hints += [

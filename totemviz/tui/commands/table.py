@@ -387,33 +387,6 @@ START_MENU = (
 )
 """The IDs of the commands on the start screen, in order."""
 
-_RENAMED_IDS = {
-    "stage.next": "step.next",
-    "stage.back": "step.back",
-    "trouble.next": "problem.next",
-    "trouble.back": "problem.back",
-    "stops": "breakpoints",
-    "flights": "packets",
-    "answer": "report",
-    "clear": "back",
-    "course": "lessons",
-    "words": "help",
-    "picture": "screenshot",
-    "lesson.on": "page.down",
-    "lesson.up": "page.up",
-    "tab.space-time": "view.sequence",
-    "tab.bytes": "tab.packet",
-    "tab.code": "tab.source",
-}
-
-
-def resolve_command_id(name: str) -> str:
-    """Return the current ID of a command that was renamed, or `name` itself if it isn't a former ID.
-
-    Settings files and lessons can still use the former IDs.
-    """
-    return _RENAMED_IDS.get(name, name)
-
 
 class Keymap(dict[str, Command]):
     """All commands by ID, with the user's own keys in place of the default keys.

@@ -112,10 +112,8 @@ class PlaybackController:
         self.workspace.show_notice("")
 
     def seek_to_end(self) -> None:
-        """Move to the last event. In a live capture, also follow new events."""
+        """Move to the last event."""
         self.seek_to_event(len(self.workspace.session.timeline) - 1, picked=False)
-        if self.workspace.session.is_live:
-            self.workspace.play()
 
     def seek_to_problem(self, times_ns: Iterable[int], direction: int) -> None:
         """Move the cursor to the next or previous problem, or show a notice if there is none.

@@ -75,10 +75,6 @@ class PlaybackClock:
         frame_start_s = self._now_s()
         elapsed_s = min(MAX_FRAME_GAP_S, frame_start_s - self._last_s)
         self._last_s = frame_start_s
-        if session.is_following:
-            has_more = session.follow(int(elapsed_s * SECOND))
-            self.time_ns = session.cursor_time_ns
-            return has_more
         self.is_lagging = False
         if self.backward:  # Moving backward costs the same for any distance, so it needs no chunks.
             has_more = session.rewind(max(1, int(elapsed_s * self.speed * SECOND)))
@@ -102,6 +98,5 @@ class PlaybackClock:
                 self._chunk_ns = max(US, self._chunk_ns // 4)
             if not session.can_intervene and not has_more and session.cursor.at_end:
                 self.time_ns = session.cursor_time_ns
-                session.start_following()
-                return session.is_following
+                return False
         return True

@@ -89,7 +89,7 @@ class SessionOpener:
             return
         if session.cursor.position < 0 and not session.can_intervene:
             session.cursor.move_to(0)
-        if not session.can_intervene and not session.is_live and len(session.timeline):
+        if not session.can_intervene and len(session.timeline):
             _open_on_timeline_if_troubled(session)
         workspace.open(session)
         if session.example_name:

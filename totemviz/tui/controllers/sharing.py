@@ -9,7 +9,6 @@ from itertools import chain, count
 from pathlib import Path
 
 from totemviz.fileio.atomic import write_atomic
-from totemviz.session.live_capture import LiveSession
 from totemviz.session.serialize import SHARE_URL_FRAGMENT, describe_private_data, encode_share_string, serialize_session
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario, dump_scenario
@@ -38,13 +37,11 @@ class SaveAndShareController:
     def share(self) -> None:
         """Copy the simulation to the clipboard as a share string or a link, and offer to save it to a file.
 
-        If the simulation includes the user's own files, ask for confirmation first. A live capture is saved as a trace
-        file instead. Any other recording can't be shared, so a notice says to share its files.
+        If the simulation includes the user's own files, ask for confirmation first. A recording can't be shared,
+        so a notice says to share its files.
         """
         workspace, session = self.workspace, self.workspace.session
-        if isinstance(session, LiveSession):
-            self._save_live_capture(session)
-        elif isinstance(session, Simulation):
+        if isinstance(session, Simulation):
             workspace.pause()
             workspace.refresh()
             scenario = serialize_session(session)
@@ -58,15 +55,6 @@ class SaveAndShareController:
                 self._share(scenario)
         else:
             workspace.show_notice("To share a recording, share the files that you opened.")
-
-    def _save_live_capture(self, session: LiveSession) -> None:
-        def save(name: str) -> None:
-            job = session.save_job(Path(name).expanduser())
-            self.workspace.run_job(job, lambda _: self._report_saved(name), "Saving the capture")
-
-        label = "File name. The file will contain all traffic so far, without encryption."
-        field = PromptField(label, find_unused_filename("capture", ".jsonl.gz"))
-        self.workspace.show_dialog(PromptDialog("Save the capture", [field], validate_new_filename, "save"), save)
 
     def _share(self, scenario: Scenario) -> None:
         text, instructions = (

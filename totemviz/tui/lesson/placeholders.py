@@ -12,10 +12,9 @@ from totemviz.debugger.step_sizes import StepSize
 from totemviz.errors import suggest_names
 from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN, UI_PLACEHOLDERS
 from totemviz.lessons.schema import Lesson, LessonError
-from totemviz.sim.legacy_names import resolve_legacy_action_name
 from totemviz.trace.events import BODY_BY_KIND
 from totemviz.tui.commands.faults import ALL_FAULTS
-from totemviz.tui.commands.table import COMMANDS, Keymap, resolve_command_id
+from totemviz.tui.commands.table import COMMANDS, Keymap
 from totemviz.tui.views.cluster.revealable_layers import SHOW_NAMES
 from totemviz.tui.views.names import PAGES_BY_NAME
 
@@ -58,7 +57,7 @@ def get_fault_labels() -> dict[str, str]:
 
 def _resolve_key(name: str) -> str:
     """Return the ID of the command that `{key:NAME}` stands for."""
-    return STEP_KEYS[name][0] if name in STEP_KEYS else resolve_command_id(name)
+    return STEP_KEYS[name][0] if name in STEP_KEYS else name
 
 
 def _list_key_names(text: str) -> list[str]:
@@ -90,7 +89,7 @@ def fill_ui_placeholders(text: str, keymap: Keymap) -> str:
         if kind == "key" and _resolve_key(name) in keymap:
             return f"`{keymap.describe(_resolve_key(name))}`"
         if kind == "fault":
-            return get_fault_labels()[resolve_legacy_action_name(name)]
+            return get_fault_labels()[name]
         return name if kind == "see" else match[0]
 
     return PLACEHOLDER_PATTERN.sub(substitute, text)
@@ -126,7 +125,7 @@ def _find_problems(tree: object) -> Iterator[tuple[str, str]]:
     known = {"key": [command.id for command in COMMANDS], "fault": [*get_fault_labels()]}
     for match in PLACEHOLDER_PATTERN.finditer(tree):
         kind, name = match.groups()
-        name = resolve_legacy_action_name(name) if kind == "fault" else _resolve_key(name)
+        name = name if kind == "fault" else _resolve_key(name)
         if kind in UI_PLACEHOLDERS and kind in known and name not in known[kind]:
             yield f"unknown {kind}; {suggest_names(known[kind], name)}", match[0]
     id_by_label = {command.key_label: command.id for command in COMMANDS if command.keys}

@@ -35,10 +35,5 @@ DETAILS_PAGES = (Page.EVENTS, Page.LOG, Page.PACKET, Page.SOURCE, Page.FILES, Pa
 CHALLENGE_PAGES = (Page.LOG, Page.NODE)
 """The pages that don't give away the cause of an outage."""
 
-PAGES_BY_NAME = {
-    **{page.value: page for page in Page},
-    "space-time": Page.SEQUENCE,
-    "bytes": Page.PACKET,
-    "code": Page.SOURCE,
-}
-"""All pages by the names that lessons and saved runs use, including the names from earlier versions."""
+PAGES_BY_NAME = {page.value: page for page in Page}
+"""All pages by the names that lessons and saved runs use."""

@@ -7,7 +7,6 @@ from textual.reactive import var
 
 from totemviz.narration.formatting import (
     format_count,
-    format_duration,
     format_rules,
     format_wall_time,
 )
@@ -45,14 +44,10 @@ def _put_button(canvas: Canvas, x: int, line: Line, *, is_selected: bool, comman
 
 def _draw_clock(context: RenderContext) -> Line:
     """Draw the time at the cursor and the state of playback."""
-    session, run = context.session, context.state.run
+    run = context.state.run
     time = format_wall_time(context.state, context.now_ns) if run and run.epoch_ns else f"{context.now_ns / 1e9:.6f} s"
     time = time if context.state.has_times else "no times"
     speed = f"{'<' if context.is_lagging else ''}{context.speed:g}× " if context.playing or context.speed != 1 else ""
-    if session.is_following:
-        speed = "live "
-    elif session.is_live and not context.playing:
-        speed = f"{format_duration(max(0, session.now_ns - context.now_ns))} ago "
     return [(f" {time} ", Tone.HEAD), ("▶ ", Tone.SUCCESS) if context.playing else ("‖ ", Tone.DIM), (speed, Tone.DIM)]
 
 
@@ -72,7 +67,7 @@ def _describe_run(context: RenderContext) -> tuple[str, str]:
     if run is None:
         return "", ""
     if context.is_recording:
-        return run.title, "live capture" if context.session.is_live else "recording"
+        return run.title, "recording"
     if context.in_lesson:  # A beginner needs to know the model only if it isn't realistic.
         return "", "article model" if run.host_model == "article" else ""
     kind = f"{run.host_model} model" if run.host_model else ""

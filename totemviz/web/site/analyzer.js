@@ -3,7 +3,7 @@ import { copyToClipboard } from "./clipboard.js";
 
 const ACTIONS_HTML = `
     <p><button id="copy">Copy report and link</button>
-    <label><input id="include-names" type="checkbox"> Include host names and addresses</label></p>
+    Both include host names and addresses.</p>
     <p><button id="open-logs">Open in the simulator</button></p>`;
 
 const byId = id => document.getElementById(id);
@@ -60,7 +60,7 @@ export async function analyze(files, openInSimulator) {
     if (result.openInSimulator) openInSimulator(files);
     if (!result.post) return;
     byId("copy").onclick = async () => {
-        await copyToClipboard(...(byId("include-names").checked ? result.post : result.anonymousPost));
+        await copyToClipboard(...result.post);
         byId("copy").textContent = "Copied";
     };
     byId("open-logs").onclick = () => openInSimulator(files);

@@ -137,7 +137,7 @@ class TimelineView(CanvasWidget, Navigable):
             runs,
             context.now_ns,
             context.position,
-            can_grow=session.can_intervene or session.is_live,
+            can_grow=session.can_intervene,
             planned_end_ns=int(scenario.stop_after) if scenario is not None and scenario.interventions else 0,
             is_compact=self._is_compact,
             explanation=self._explain(context, history) if can_explain else None,

@@ -1,0 +1,82 @@
+"""Settings, lesson progress, and saved runs from version 1.0.0 still load.
+
+That version wrote the files in `data/version-1.0`, so don't update them.
+"""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from tests.commands import run_totemviz
+from totemviz.lessons.catalog import find_lesson
+from totemviz.lessons.progress import ProgressStore
+from totemviz.lessons.task_solver import complete_phase
+from totemviz.session.autosave import list_autosaves
+from totemviz.session.serialize import load_scenario_from_share_string, restore_session, serialize_session
+from totemviz.session.storage_paths import get_autosave_dir
+from totemviz.sim.scenario import load_scenario
+from totemviz.trace.events import Intervened
+from totemviz.tui.settings import load_settings
+
+FILES = Path(__file__).parent / "data" / "version-1.0"
+
+
+@pytest.fixture
+def progress(tmp_path: Path) -> ProgressStore:
+    shutil.copytree(FILES / "lessons", tmp_path / "lessons")
+    return ProgressStore(tmp_path)
+
+
+def test_settings() -> None:
+    settings = load_settings(FILES / "settings.toml", environment={})
+    assert settings.ignored == ()
+    assert settings.theme == "totemviz-light"
+    assert settings.speed == 2
+    assert settings.keys["step.next"] == "l"
+
+
+def test_finished_lessons_and_solved_levels(progress: ProgressStore) -> None:
+    assert progress.warning == ""
+    assert progress.finished_names == {"token", "break-order"}
+    assert progress.get_fewest_moves("break-order") == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["four-stages", "quorum"])
+def test_unfinished_lesson_continues_to_its_end(progress: ProgressStore, name: str) -> None:
+    run = progress.resume(find_lesson(name))
+    assert run.index == 2
+    while not run.finished:
+        complete_phase(run)
+
+
+@pytest.mark.slow
+def test_saved_run_repeats_every_intervention_at_its_time() -> None:
+    scenario, conf = load_scenario(FILES / "saved.toml")
+    session = restore_session(scenario, conf)
+    for branch, saved in zip(session.branches, scenario.session.branches, strict=True):
+        times_ns = [event.time_ns for event in branch.timeline if isinstance(event.body, Intervened)]
+        assert times_ns == [item.at for item in saved.interventions or scenario.interventions]
+    assert not restore_session(serialize_session(session), conf).warning, "saving it again makes it exact"
+
+
+def test_share_string() -> None:
+    scenario, _ = load_scenario_from_share_string((FILES / "share-string.txt").read_text(encoding="utf-8"))
+    assert scenario == load_scenario(FILES / "saved.toml")[0]
+
+
+def test_autosave_is_offered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TOTEMVIZ_STATE_DIR", str(tmp_path))
+    get_autosave_dir().mkdir()
+    shutil.copy(FILES / "saved.toml", get_autosave_dir())
+    assert len(list_autosaves()) == 1
+
+
+@pytest.mark.slow
+def test_event_file_is_replayed(tmp_path: Path) -> None:
+    result = run_totemviz("replay", FILES / "run.jsonl.gz", "--transcript", "--timeline", tmp_path / "run.svg")
+    assert result.returncode == 0
+    assert "disk_fault" in result.stdout

@@ -1,0 +1,40 @@
+"""Keeps the meaning of the runs that version 1.0 saved."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+FORMAT_VERSION = 2
+"""The value of `format` in a saved scenario. Version 1.0 of totemviz didn't write this key."""
+
+
+def upgrade_scenario(document: dict[str, Any], *, is_saved: bool = False) -> Any:
+    """Update a parsed scenario in place, remove its `format` key, and return it.
+
+    In version 1.0, a killed daemon was never restarted, so `kill` becomes `kill_permanently` in the runs that it saved.
+    In a handwritten scenario, `kill` does what it does on a real node.
+
+    Args:
+        document: The parsed TOML document.
+        is_saved: Whether the document is known to come from totemviz. Otherwise, its saved positions reveal that.
+    """
+    if document.get("format") == FORMAT_VERSION:
+        del document["format"]
+        return document
+
+    tables = list(_iter_tables(document))
+    if is_saved or any("after_event" in table or "branches" in table for table in tables):
+        for table in tables:
+            if table.get("action") == "kill":
+                table["action"] = "kill_permanently"
+    return document
+
+
+def _iter_tables(value: Any) -> Iterator[dict[str, Any]]:
+    if isinstance(value, dict):
+        yield value
+        value = list(value.values())
+    if isinstance(value, list):
+        for item in value:
+            yield from _iter_tables(item)
