@@ -6,7 +6,8 @@ private, and can change in any version.
 
 TYPE_CHECKING = False  # Importing `typing` would slow down the start of the program.
 if TYPE_CHECKING:
-    from totemviz.api.outcome import ChainStep, Outcome, WriteTimes
+    from totemviz.analysis.measurements import WriteTimes
+    from totemviz.analysis.outcome import ChainStep, Outcome
     from totemviz.api.picture import Picture
     from totemviz.api.recording import Event, Recording, load
     from totemviz.api.repeated_runs import OutcomeGroup, Outcomes, repeat
@@ -37,8 +38,8 @@ def __getattr__(name: str) -> object:
     if name in __all__:
         from importlib import import_module  # noqa: PLC0415
 
-        for module_name in ("run", "outcome", "recording", "picture", "repeated_runs"):
-            if hasattr(module := import_module(f"totemviz.api.{module_name}"), name):
+        for module_name in ("api.run", "analysis.outcome", "api.recording", "api.picture", "api.repeated_runs"):
+            if hasattr(module := import_module(f"totemviz.{module_name}"), name):
                 return getattr(module, name)
     raise AttributeError(f"module 'totemviz' has no attribute {name!r}")
 

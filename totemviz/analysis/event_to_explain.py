@@ -9,8 +9,8 @@ from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.corosync.effects import ConfigReloaded
-from totemviz.narration.headline import MERGE_DETECT, NarrationTopics, select_statements
 from totemviz.narration.statements import Statement, guests, nodes, quorum, ring, watchdog
+from totemviz.narration.statements.selection import MERGE_DETECT, NarrationTopics, select_statements
 from totemviz.state.cluster import ClusterState
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, DUPLICATE_STATUSES, GUEST_OUTAGES, Component, FactKey, Status

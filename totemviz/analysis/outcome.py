@@ -9,8 +9,11 @@ from collections.abc import Iterable
 
 import msgspec
 
+from totemviz.analysis.cards import list_incidents
+from totemviz.analysis.measurements import WriteTimes
 from totemviz.analysis.outcome_text import format_outcome
 from totemviz.narration.clauses import Phraser
+from totemviz.narration.formatting import list_node_labels
 from totemviz.narration.summary import summarize
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guarantees import check_guarantees
@@ -18,6 +21,7 @@ from totemviz.state.periods import group_by_state, list_periods
 from totemviz.state.spans import Span
 from totemviz.state.watchdog_timer import measure_time_to_reset_ns
 from totemviz.trace.status import Part, State
+from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
 
 
@@ -37,32 +41,6 @@ class ChainStep(msgspec.Struct, frozen=True):
     text: str
     nodes: tuple[str, ...]
     count: int
-
-
-class WriteTimes(msgspec.Struct, frozen=True):
-    """How long the writes to /etc/pve took, from the first fault on.
-
-    These are the writes that you or the scenario requested. If there are none, HA's own writes are measured instead.
-
-    Attributes:
-        by_ha: Whether these are HA's own writes.
-        since_s: The time from which HA's own writes are measured.
-        succeeded: The number of writes that succeeded.
-        failed: The number of requested writes that failed.
-        hanging: The number of writes that have been waiting for more than a second, and haven't returned yet.
-        median_s: The median duration of the successful writes, or None if there are none.
-        longest_s: The longest duration of a successful write, or None if there is none.
-        usual_s: The median duration of HA's writes before the first fault, or None for requested writes.
-    """
-
-    by_ha: bool
-    since_s: float
-    succeeded: int
-    failed: int
-    hanging: int
-    median_s: float | None
-    longest_s: float | None
-    usual_s: float | None
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):
@@ -91,7 +69,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         hanging: The nodes on which corosync is paused or blocked at the end.
         without_pmxcfs: The nodes on which pmxcfs is blocked, has failed, or has stopped at the end.
         pending_resets_s: The time left until a reset, for each node whose watchdog is counting down at the end.
-        downtime_s: The total time that each guest was down, up to the end of the run. A requested stop doesn't count.
+        downtime_s: The total time that each guest was down, up to the end of the run.
         guests_down: The guests that are down at the end.
         guarantees: The status of each guarantee at the end, as from `Recording.guarantees`.
         chain: The steps of the incident, as from `Recording.chain`.
@@ -147,12 +125,13 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     __repr__ = __str__  # A notebook shows the result of `finish` in this way.
 
 
-def build_outcome(state: ClusterState, now_ns: int, since_ns: int = 0) -> Outcome:
+def build_outcome(state: ClusterState, now_ns: int, timeline: Timeline, *, since_ns: int = 0) -> Outcome:
     """Return what the spans of `state` show. The summary is empty if they show nothing notable.
 
     Args:
         state: The cluster state at the end of the run.
         now_ns: The time at which the run ends.
+        timeline: The events of the run.
         since_ns: The end of the startup. A state that began earlier doesn't count, unless it lasts until `now_ns`.
     """
     periods = [each for each in list_periods(state.spans, now_ns) if each.start_ns >= since_ns or each.end_ns is None]
@@ -181,10 +160,26 @@ def build_outcome(state: ClusterState, now_ns: int, since_ns: int = 0) -> Outcom
         hanging=list_now(State.COROSYNC_PAUSED, State.COROSYNC_BLOCKED, State.FROZEN),
         without_pmxcfs=list_now(State.PMXCFS_DOWN, State.PMXCFS_FAILED, State.PMXCFS_PAUSED, State.PMXCFS_BLOCKED),
         pending_resets_s=_list_pending_resets_s(state, now_ns),
-        downtime_s=total_s(State.GUEST_DOWN, State.GUEST_ERROR),
-        guests_down=list_now(State.GUEST_DOWN, State.GUEST_ERROR),
+        downtime_s=total_s(State.GUEST_DOWN),
+        guests_down=list_now(State.GUEST_DOWN),
         guarantees=list_guarantees(state),
-        chain=(),
+        chain=list_chain(state, now_ns, timeline, since_ns=since_ns),
+    )
+
+
+def list_chain(state: ClusterState, now_ns: int, timeline: Timeline, *, since_ns: int = 0) -> tuple[ChainStep, ...]:
+    """Return the cards of all incidents from `since_ns` to `now_ns`, oldest first."""
+    cards = [card for incident in list_incidents(state.spans, timeline, now_ns) for card in incident.cards]
+    return tuple(
+        ChainStep(
+            time_s=card.time_ns / SECOND,
+            kind=card.kind,
+            text=" ".join(card.describe(lambda nodeids: " ".join(list_node_labels(state, nodeids)), now_ns)),
+            nodes=_name_owners(state, (span for span in card.spans if span.node)),
+            count=card.count,
+        )
+        for card in sorted(cards, key=lambda card: card.time_ns)
+        if card.spans[-1].start_ns >= since_ns
     )
 
 

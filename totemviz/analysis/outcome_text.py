@@ -9,12 +9,12 @@ from totemviz.ha.daemon_base import ROUND_S
 from totemviz.narration.formatting import (
     format_count,
     format_duration,
+    format_guests,
     format_sentence,
     join_with_and,
     name_nodes,
     pluralize,
 )
-from totemviz.narration.templates import format_guests
 from totemviz.units import SECOND
 
 if TYPE_CHECKING:

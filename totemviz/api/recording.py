@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 
 from totemviz.analysis.causal_chain import explain_event, find_last_event
+from totemviz.analysis.outcome import ChainStep, Outcome, build_outcome, list_chain, list_guarantees
 from totemviz.api.arguments import check_event_kind, find_nodeid
-from totemviz.api.outcome import ChainStep, list_chain, list_guarantees
 from totemviz.api.picture import Picture, draw_picture
 from totemviz.debugger.cursor import Cursor
 from totemviz.errors import UserError
@@ -106,7 +106,11 @@ class Recording:
 
     def chain(self) -> tuple[ChainStep, ...]:
         """Return the steps that the Timeline view shows as cards, oldest first. A healthy cluster has none."""
-        return list_chain(self._session)
+        return list_chain(self._session.cursor.state, self._session.cursor_time_ns, self._session.timeline)
+
+    def outcome(self) -> Outcome:
+        """Return the worst things that the recording shows, with their likely cause."""
+        return build_outcome(self._session.cursor.state, self._session.cursor_time_ns, self._session.timeline)
 
     def guarantees(self) -> dict[str, str]:
         """Return the status of each guarantee of the cluster at the current time.
@@ -116,7 +120,7 @@ class Recording:
             `holding`, `broken`, `pending` (a delivery or a repair can still restore it), or `unknown` (the recording
             doesn't show enough).
         """
-        return list_guarantees(self._session)
+        return list_guarantees(self._session.cursor.state)
 
     def picture(self, view: str = "timeline", *, columns: int = 120) -> Picture:
         """Draw a view of the simulator.

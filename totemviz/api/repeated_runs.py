@@ -10,26 +10,23 @@ from typing import NamedTuple
 
 import msgspec
 
-from totemviz.api.arguments import parse_duration
-from totemviz.api.outcome import Outcome
-from totemviz.api.outcome_text import (
+from totemviz.analysis.outcome import Outcome
+from totemviz.analysis.outcome_text import (
     USUAL_WATCHDOG_MARGIN_S,
-    count_quorate_partitions,
     describe_broken_guarantees,
+    describe_omissions,
     format_facts,
     format_time,
     format_time_range,
     join_clauses,
     list_broken_guarantees,
-    name_nodes,
-    pluralize,
-    round_downtime,
 )
+from totemviz.api.arguments import parse_duration
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import shift_interventions
 from totemviz.errors import UserError
 from totemviz.ha.daemon_base import ROUND_S
-from totemviz.narration.formatting import format_count, format_sentence
+from totemviz.narration.formatting import format_count, format_sentence, name_nodes, pluralize
 from totemviz.session.process_pool import count_cpus, open_process_pool
 from totemviz.sim.scenario import dump_scenario, embed_conf, parse_scenario, resolve_scenario
 from totemviz.units import MS, Duration
@@ -152,14 +149,13 @@ class _Ending(NamedTuple):
     inquorate: int
     lost_quorum: int
     removed: int
-    left: int
 
 
 def _classify(outcome: Outcome) -> _Ending:
     """Return how a run ended. Once a node is fenced, the lesser consequences don't distinguish runs."""
-    lesser = outcome.pending_resets_s, outcome.inquorate, outcome.without_quorum_s, outcome.removed, outcome.left
+    lesser = outcome.pending_resets_s, outcome.inquorate, outcome.without_quorum_s, outcome.removed
     counts = [0 if outcome.fenced else len(nodes) for nodes in lesser]
-    return _Ending(list_broken_guarantees(outcome), count_quorate_partitions(outcome) > 1, len(outcome.fenced), *counts)
+    return _Ending(list_broken_guarantees(outcome), "split_brain" in outcome.states_s, len(outcome.fenced), *counts)
 
 
 def group_trials(trials: Sequence[Trial], base_shift_ns: int = 0) -> Outcomes:
@@ -198,21 +194,20 @@ def _describe_ending(outcomes: Sequence[Outcome]) -> list[str]:
         names, *others = dict.fromkeys(tuple(get_nodes(outcome)) for outcome in outcomes)
         if not names:
             return []
-        subject = f"{len(names)} of {len(first.letters)} nodes" if others else name_nodes(names, first)
+        subject = f"{len(names)} of {len(first.letters)} nodes" if others else name_nodes(names)
         return [f"{subject} {pluralize(names, singular, plural or singular)}"]
 
     broken = list_broken_guarantees(first)
     clauses = [describe_broken_guarantees(broken)] if broken else []
-    if count_quorate_partitions(first) > 1:
-        clauses.append("several partitions ended with quorum")
+    if "split_brain" in first.states_s:
+        clauses.append("several partitions had quorum at the same time")
     if first.fenced:
         return clauses + describe(lambda outcome: outcome.fenced, "was fenced", "were fenced")
-    removed = "removed from the membership"
+    removed = "out of the membership"
     clauses += (
         describe(lambda outcome: outcome.inquorate, "ended without quorum")
         or describe(lambda outcome: outcome.without_quorum_s, "lost quorum temporarily")
         or describe(lambda outcome: outcome.removed, f"was {removed}", f"were {removed}")
-        or describe(lambda outcome: outcome.left, "left the membership")
         or ["no node lost quorum"]
     )
     if first.pending_resets_s:
@@ -222,6 +217,7 @@ def _describe_ending(outcomes: Sequence[Outcome]) -> list[str]:
 
 def format_outcomes(result: Outcomes, examples: Sequence[str]) -> Iterator[str]:
     """Yield the lines that describe repeated runs. `examples` has the text that reproduces each group's first run."""
+    yield from describe_omissions(result.groups[0].outcomes[0])
     if len(result.groups) > 1:
         yield result.summary
         yield from (f"  {group.summary}" for group in result.groups)
@@ -239,16 +235,16 @@ def _iter_ranges(outcomes: Sequence[Outcome]) -> Iterator[tuple[str, str]]:
         return [max(times_s.values(), default=0) for times_s in times_by_run]
 
     margins_s = [outcome.watchdog_margin_s for outcome in outcomes if outcome.watchdog_margin_s]
-    if not outcomes[0].fenced and min(margins_s, default=USUAL_WATCHDOG_MARGIN_S) < USUAL_WATCHDOG_MARGIN_S:
-        yield "Watchdogs", f"The closest watchdog came within {format_time_range(margins_s)} of its timeout."
+    if min(margins_s, default=USUAL_WATCHDOG_MARGIN_S) < USUAL_WATCHDOG_MARGIN_S:
+        yield "Watchdogs", f"The smallest margin of a surviving node was {format_time_range(margins_s)}."
     if pending := sum(bool(outcome.pending_resets_s) for outcome in outcomes):
         yield "Watchdogs", f"In {format_count(pending, 'run')}, a watchdog was still counting down at the end."
     if any(outages_s := find_longest(outcome.without_quorum_s for outcome in outcomes)):
         yield "Quorum", f"The longest time that a node had no quorum was {format_time_range(outages_s)}."
     if any(downtimes_s := find_longest(outcome.downtime_s for outcome in outcomes)):
-        unfinished = sum(outcome.guests_down != outcome.guests_stopped for outcome in outcomes)
+        unfinished = sum(bool(outcome.guests_down) for outcome in outcomes)
         note = f" In {format_count(unfinished, 'run')}, a guest was still down at the end." if unfinished else ""
-        yield "Guests", f"The longest downtime was {format_time_range(map(round_downtime, downtimes_s))}.{note}"
+        yield "Guests", f"The longest downtime was {format_time_range(downtimes_s)}.{note}"
     writes = [outcome.writes for outcome in outcomes if outcome.writes is not None]
     if medians_s := [times.median_s for times in writes if times.median_s is not None]:
         subject = "HA's successful writes to /etc/pve" if writes[0].by_ha else "Successful writes"

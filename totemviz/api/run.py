@@ -12,12 +12,11 @@ from itertools import chain
 from pathlib import Path
 from typing import Self
 
+from totemviz.analysis.outcome import Outcome
 from totemviz.api.arguments import MAX_RUN_NS, parse_duration
 from totemviz.api.faults import build_intervention
-from totemviz.api.outcome import Outcome, build_outcome
 from totemviz.api.recording import Event, Recording
-from totemviz.api.scenario_builder import READY_TIME, ClusterOptions, build_scenario
-from totemviz.api.settling import is_settled
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.debugger.breakpoints import PauseReason
 from totemviz.debugger.conditions import Condition, compile_condition
@@ -25,10 +24,12 @@ from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
 from totemviz.pmxcfs.linux_errno import get_errno_name, strerror
 from totemviz.session.jobs import Job
+from totemviz.session.outcome import measure_outcome
 from totemviz.session.serialize import describe_private_data, extract_current_branch, serialize_session
+from totemviz.session.settling import is_settled
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario, dump_scenario
-from totemviz.sim.scenario_limits import MIB
+from totemviz.sim.scenario_limits import MIB, READY_TIME
 from totemviz.sim.world import World
 from totemviz.trace.events import RunStarted, WriteStarted
 from totemviz.trace.timeline import CompressedTimeline
@@ -178,7 +179,7 @@ class Run(Recording):
         """Run the simulation until its outcome is known, and return that outcome.
 
         The run continues until all faults are over and nothing has changed for a minute. It waits longer for a
-        watchdog that is counting down, a node that boots, or a guest that HA might recover, but at most for 10 minutes
+        watchdog or an HA lock to time out, for a node to boot, or for a guest to recover, but at most for 10 minutes
         after the last fault. If the scenario sets `stop_after`, the run ends at that time instead. A run without any
         faults ends at 60 s.
         """
@@ -188,7 +189,7 @@ class Run(Recording):
 
     def outcome(self) -> Outcome:
         """Return what has happened so far, without running any further."""
-        return build_outcome(self._session)
+        return measure_outcome(self._session)
 
     def inject(self, action: str, /, **fields: object) -> Self:
         """Inject a fault or run a command now, and return this run. No time passes.

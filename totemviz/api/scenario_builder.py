@@ -37,14 +37,11 @@ from totemviz.sim.scenario import (
     switch_off,
     validate_scenario,
 )
-from totemviz.sim.scenario_limits import MAX_NODES, find_limit_violation
+from totemviz.sim.scenario_limits import MAX_NODES, READY_TIME, find_limit_violation
 from totemviz.sim.storage.disk_profiles import find_profile_error
 from totemviz.sim.world import build_node_infos
 from totemviz.totem.config import TOTEM_KEYS
-from totemviz.units import SECOND, Duration
-
-READY_TIME = Duration(20 * SECOND)
-"""The time by which a new cluster runs as usual, with every HA daemon in its regular rounds."""
+from totemviz.units import Duration
 
 
 class ClusterOptions(NamedTuple):

@@ -17,7 +17,7 @@ from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.atomic import check_directory_writable, check_output_path, write_atomic
 
 if TYPE_CHECKING:
-    from totemviz.api.outcome import Outcome
+    from totemviz.analysis.outcome import Outcome
     from totemviz.api.recording import Event
     from totemviz.api.run import Run
     from totemviz.api.scenario_builder import ClusterOptions

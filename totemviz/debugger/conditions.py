@@ -34,7 +34,7 @@ from totemviz.narration.formatting import PACKET_LABELS
 from totemviz.state.cluster import ClusterState
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.watchdog import read_watchdog
+from totemviz.state.watchdog_timer import measure_time_to_reset_ns
 from totemviz.state.writes import WriteProgress
 from totemviz.trace.events import BODY_BY_KIND, Event, NodeInfo
 from totemviz.units import TIME_OF_DAY_PATTERN, UNITS_NS, parse_time_of_day
@@ -54,11 +54,6 @@ class EvaluationContext(NamedTuple):
     event: Event | None
     now_ns: int
     node: NodeSnapshot | None = None
-
-
-def _measure_time_to_reset_ns(node: NodeSnapshot, now_ns: int) -> int | None:
-    watchdog = read_watchdog(node, now_ns)
-    return watchdog.get_left_ns(now_ns) if watchdog.is_counting_down else None
 
 
 def _elapsed_ns(since_ns: int, context: EvaluationContext) -> int:
@@ -135,7 +130,7 @@ NODE_ATTRIBUTES = {
     "reset_in": ConditionAttribute(
         TIME,
         "The time until the watchdog resets the node, if it is counting down.",
-        lambda node, context: _measure_time_to_reset_ns(node, context.now_ns),
+        lambda node, context: measure_time_to_reset_ns(context.state.spans, node.info.nodeid, context.now_ns),
     ),
     "quorate": ConditionAttribute(BOOLEAN, "Whether the node has quorum.", lambda node, context: node.quorate),
     "votes": ConditionAttribute(NUMBER, "The votes in the node's membership.", lambda node, context: node.votes),

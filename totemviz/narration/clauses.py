@@ -53,14 +53,14 @@ class Phraser:
             wording = wording.replace(" for {duration}", "")
         return self._fill_clause(wording, group, follows)
 
-    def describe_fully(self, group: Sequence[Span]) -> str:
+    def describe_fully(self, group: Sequence[Span], *, follows: Sequence[Span] = ()) -> str:
         """Return the clause of `describe`, with a note if the state has recurred or is only inferred."""
         notes = []
         if min(Counter(span.key for span in group).values()) > 1:
             notes.append("more than once")
         if any(span.is_inferred for span in group):
             notes.append("inferred")
-        clause = self.describe(group)
+        clause = self.describe(group, follows=follows)
         return f"{clause} ({', '.join(notes)})" if notes else clause
 
     def describe_timer(self, group: Sequence[Span]) -> str:

@@ -13,30 +13,21 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from contextlib import suppress
+from functools import cache
 from posixpath import basename
 from typing import Any, Literal, NamedTuple, TypeAlias
 
-from msgspec.structs import replace
-
 from totemviz.corosync import effects as corosync
-from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.narration import formatting
 from totemviz.narration.message_text import describe_message
-from totemviz.narration.templates import format_host, load_templates, render_template
+from totemviz.narration.templates import load_templates, render_template
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.wire import DcdbMessageType
 from totemviz.sanitize import escape_controls
 from totemviz.state.cluster import ClusterState
-from totemviz.state.guest_recovery import (
-    LOCK_EXPIRY_NS,
-    MAX_LOCK_EXPIRY_NS,
-    is_lock_timeout_restarted,
-    was_clock_set_during_timeout,
-)
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.token import is_duplicate_token
-from totemviz.state.votes import count_votes
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
 from totemviz.trace import events as ev
@@ -49,7 +40,6 @@ from totemviz.trace.multicast_dissector import (
     iter_file_changes,
 )
 from totemviz.trace.timeline import Timeline
-from totemviz.units import SECOND
 
 MILESTONE_TIMERS = ("token loss", "consensus", "token warning", "token retransmit")
 
@@ -73,7 +63,7 @@ class EventStyle(NamedTuple):
 
 
 class EventDisplaySpec(NamedTuple):
-    """The entry of `EVENT_TEXTS` that says how one type of event is described and displayed.
+    """The entry of `load_event_texts` that says how one type of event is described and displayed.
 
     `is_milestone` and `style` can also be functions that compute the value from the event's body.
 
@@ -82,13 +72,11 @@ class EventDisplaySpec(NamedTuple):
             returns the text.
         is_milestone: Whether the event stays visible when routine steps of a causal chain are collapsed.
         style: How the event list draws the event.
-        is_headline: Whether the narration shows the event's own description.
     """
 
     description: str | Callable[[Any, str, ClusterState], str]
     is_milestone: bool | Callable[[Any], bool] = False
     style: EventStyle | Callable[[Any], EventStyle] = EventStyle()
-    is_headline: bool = False
 
 
 def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | None = None) -> str:
@@ -103,23 +91,22 @@ def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | No
         timeline: The event's timeline, which is needed to say what a received or lost message was for, and
             whether a received token is a duplicate.
     """
-    description, node = EVENT_TEXTS[type(event.body)].description, formatting.format_node(state, event.node)
-    if isinstance(event.body, totem.MembershipInstalled) and event.inferred and state.is_from_logs:
-        # The members are only assumed, so they are omitted.
-        text = _describe_membership_installed(replace(event.body, members=()), node, state)
-    elif callable(description):
+    description = load_event_texts()[type(event.body)].description
+    node = formatting.format_node(state, event.node)
+    if callable(description):
         text = description(event.body, node, state)
     else:
-        packet, is_current = _name_packet(event.body, state, timeline), _is_current(event.body, state)
-        variables = {"node": node, "packet": packet, "is_current": is_current, "is_inferred": event.inferred}
-        if isinstance(event.body, ev.DatagramReceived):
-            variables["is_duplicate"] = timeline is not None and _brings_duplicate_token(event, timeline)
-        text = render_template(description, event.body, state, **variables)
-    if isinstance(event.body, totem.MembershipInstalled) and event.body.members[1:] and not event.inferred:
-        text += formatting.format_id_assumption(state)
-    # The text of an assignment states only what the log shows.
-    is_assignment = isinstance(event.body, ev.GuestStarted) and not event.body.source
-    return f"{text} (inferred)" if is_only_implied(event, state) and not is_assignment else text
+        text = render_template(
+            description,
+            event.body,
+            state,
+            node=node,
+            packet=_name_packet(event.body, state, timeline),
+            is_current=_get_current_node(event.body, state) is not None,
+            is_inferred=event.inferred,
+            is_duplicate=timeline is not None and _brings_duplicate_token(event, timeline),
+        )
+    return f"{text} (inferred)" if event.inferred else text
 
 
 def is_only_implied(event: ev.Event, state: ClusterState) -> bool:
@@ -132,12 +119,9 @@ def is_only_implied(event: ev.Event, state: ClusterState) -> bool:
 
 def _brings_duplicate_token(arrival: ev.Event, timeline: Timeline) -> bool:
     """Return whether a node ignores the packet that it has just received, because it is a duplicate token."""
+    if not isinstance(arrival.body, ev.DatagramReceived):
+        return False
     return arrival.id + 1 < len(timeline) and is_duplicate_token(timeline[arrival.id + 1].body)
-
-
-def _is_current(body: ev.Body, state: ClusterState) -> bool:
-    """Return whether `state` is the cluster state just after the event that has this body."""
-    return state.last_event is not None and state.last_event.body is body
 
 
 def _get_current_node(body: ev.Body, state: ClusterState) -> NodeSnapshot | None:
@@ -178,13 +162,13 @@ def describe_membership_storm(timeline: Timeline) -> str:
 
 def is_milestone(event: ev.Event) -> bool:
     """Return whether an event is important enough to stay visible when a chain of causes is shortened."""
-    milestone = EVENT_TEXTS[type(event.body)].is_milestone
+    milestone = load_event_texts()[type(event.body)].is_milestone
     return milestone if isinstance(milestone, bool) else milestone(event.body)
 
 
 def get_event_style(event: ev.Event) -> EventStyle:
     """Return the style in which the event list draws an event."""
-    style = EVENT_TEXTS[type(event.body)].style
+    style = load_event_texts()[type(event.body)].style
     return style if isinstance(style, EventStyle) else style(event.body)
 
 
@@ -193,7 +177,7 @@ def _describe_timeouts_changed(body: ev.TimeoutsChanged, node: str, state: Clust
         return "the timeouts are no longer known, because a reload can change them"
     where = "all nodes" if node == formatting.format_node(state, ev.WORLD) else node
     values = f"token {body.timeouts_ms.get('token', 0)} ms, consensus {body.timeouts_ms.get('consensus', 0)} ms"
-    return f"the timeouts on {where} {'are set to' if state.is_simulated else 'are now'} {values}"
+    return f"the timeouts on {where} are now {values}"
 
 
 def _label_nodes_in_intervention(body: ev.Intervened, state: ClusterState) -> str:
@@ -206,21 +190,23 @@ def _describe_intervened(body: ev.Intervened, _node: str, state: ClusterState) -
 
 
 def _describe_datagram_sent(body: ev.DatagramSent, node: str, state: ClusterState) -> str:
-    """Describe a sent packet. A recording has no events for what pmxcfs does, so its multicasts get more detail."""
     target = formatting.format_node(state, body.target)
     with suppress(wire.WireError):
         if body.kind == "memb_join" and isinstance(join := wire.decode(body.data), wire.Join) and join.is_leave:
             return f"{node} sends a leave message to {target}"
     if body.kind != "mcast":
         return f"{node} sends {formatting.PACKET_LABELS.get(body.kind, f'a packet of type {body.kind}')} to {target}"
-    contents = state.deliveries.read_packet(body.data)
-    if state.is_simulated:
-        return f"{node} sends {describe_message(contents)} to {target}"
-    if (old := extract_recovered_message(body.data)) is not None:
+    return _describe_multicast_sent(body.data, node, target, state)
+
+
+def _describe_multicast_sent(data: bytes, node: str, target: str, state: ClusterState) -> str:
+    contents = state.deliveries.read_packet(data)
+    if (old := extract_recovered_message(data)) is not None:
         change = next(iter_file_changes(old), None)
         resent = f"{node} resends message {old.seq} of the old membership {old.ring_id} to {target}"
         return f"{resent}: {describe_message(contents) if change is None else _describe_file_change(change)}"
-    if (change := extract_file_change(body.data)) is not None:
+    has_file_change = any(content.purpose is Purpose.FILE_CHANGE for content in contents)
+    if has_file_change and (change := extract_file_change(data)) is not None:
         return f"{node} sends a change to {target}: {_describe_file_change(change)}"
     if updates := [content.path or "the version" for content in contents if content.purpose is Purpose.SYNC_UPDATE]:
         count = formatting.format_count(len(updates), "update")
@@ -274,12 +260,8 @@ def _explain_write_error(body: ev.WriteFinished, node: str, state: ClusterState)
 
 
 def _describe_retransmit_checked(body: totem.RetransmitChecked, node: str, state: ClusterState) -> str:
-    last = state.last_event
-    if state.is_from_logs or (not state.is_simulated and last is not None and last.body is body and not last.inferred):
-        # The line shows the list on the incoming token, so the request usually comes from an earlier node.
-        seqs = " ".join(f"{seq:x}" for seq in body.requested) if state.is_from_logs else ""
-        listed = f"{seqs} (hexadecimal)" if seqs else formatting.format_seqs(body.requested)
-        return f"{node} finds {listed if body.requested else 'messages'} in the token's retransmit list"
+    if state.is_from_logs:  # The line shows the list on the incoming token, which usually comes from an earlier node.
+        return f"{node} logs the token's retransmit list"
     parts = []
     if body.resent:
         parts.append(f"resends {'messages' if body.resent[1:] else 'message'} {formatting.format_seqs(body.resent)}")
@@ -299,36 +281,21 @@ def _get_state_entered_style(body: totem.StateEntered) -> EventStyle:
 
 
 def _describe_membership_installed(body: totem.MembershipInstalled, node: str, state: ClusterState) -> str:
-    # These nodes were in another ring in the meantime.
-    rejoined = [nodeid for nodeid in body.joined if nodeid in body.left]
-    is_alone = len(body.members) == 1
-    joined = [nodeid for nodeid in body.joined if nodeid not in rejoined and not is_alone]
-    gone = [nodeid for nodeid in body.left if nodeid not in (*body.members, *rejoined)]
-    silent = [nodeid for nodeid in gone if nodeid in body.unannounced]
-    left = [nodeid for nodeid in gone if nodeid not in silent]
-    groups = (
-        (joined, "joined", "joined"),
-        (rejoined, "rejoined", "rejoined"),
-        (left, "left", "left"),
-        # An excerpt might lack the line that says whether a node sent a leave message.
-        (silent, "was removed", "were removed")
-        if state.is_from_logs
-        else (silent, "is considered failed", "are considered failed"),
-    )
-    changes = [
-        f"{formatting.format_nodes(state, group)} {singular if len(group) == 1 else plural}"
-        for group, singular, plural in groups
-        if group
-    ]
-    if state.is_simulated and not gone and 1 < len(body.joined) == len(body.members) - 1:
-        # From the point of view of a single node that returns, all other nodes have joined.
-        changes = [f"{node} rejoined" if rejoined else f"{node} was alone until now"]
-    tail = f" ({', '.join(changes)})" if changes else ""
-    # The membership might have formed before a recording began.
-    verb = "forms" if body.joined or body.left or state.is_simulated else "is in"
-    membership = f"membership {body.ring_id}" if body.ring_id.seq else "a membership"
-    members = f" with {formatting.format_nodes(state, body.members)}" if body.members else ""
-    return f"{node} {verb} {membership}{' alone' if is_alone else members}{tail}"
+    text = f"{node} installs membership {body.ring_id}" if body.ring_id.seq else f"{node} installs a membership"
+    joined = set(body.joined)
+    if len(body.members) == 1:
+        text += " alone"
+        joined.clear()
+    elif body.members:
+        text += f" with {formatting.format_nodes(state, body.members)}"
+    gone = set(body.left).difference(body.members, body.joined)
+    groups = {
+        "joined": joined,
+        "left": gone.difference(body.unannounced),
+        "dropped out": gone.intersection(body.unannounced),
+    }
+    changes = [f"{formatting.format_nodes(state, sorted(group))} {verb}" for verb, group in groups.items() if group]
+    return f"{text} ({', '.join(changes)})" if changes else text
 
 
 def _describe_cpg_confchg(body: corosync.CpgConfchg, node: str, state: ClusterState) -> str:
@@ -351,15 +318,7 @@ def _describe_cpg_delivered(body: corosync.CpgDelivered, node: str, state: Clust
 
 def _describe_quorum_changed(body: corosync.QuorumChanged, node: str, state: ClusterState) -> str:
     counted = f" ({formatting.format_votes(body)})" if body.votes != ev.UNKNOWN else ""
-    current = _get_current_node(body, state)
-    if state.qdevice is not None and not body.quorate and current is not None:
-        lost = formatting.list_node_labels(state, [nodeid for nodeid in state.nodes if nodeid not in body.members])
-        lacks_vote = body.votes <= count_votes(state, body.members)
-        if lost or lacks_vote:
-            counted += f" without {formatting.join_with_and([*lost, *['the QDevice'] * lacks_vote])}"
-    is_unmounted = current is not None and current.pmxcfs_exit
-    effect = ", so its /etc/pve is read-only" if state.has_pmxcfs and not is_unmounted else ""
-    return f"{node} {'has quorum' if body.quorate else f'has no quorum{effect}'}{counted}"
+    return f"{node} has quorum{counted}" if body.quorate else f"{node} has no quorum{counted}"
 
 
 def _describe_change_applied(body: pmxcfs.ChangeApplied, node: str, state: ClusterState) -> str:
@@ -371,92 +330,55 @@ def _describe_change_applied(body: pmxcfs.ChangeApplied, node: str, state: Clust
     return f"{node} applies {change}, which brings /etc/pve to version {body.version}"
 
 
-def _describe_silence(silent_s: int, node: str, state: ClusterState) -> str:
-    """Describe how long watchdog-mux has gone without an update.
-
-    watchdog-mux tracks each HA daemon separately, and measures the time with the wall clock.
-    """
-    peers = (peer for nodeid, peer in state.nodes.items() if formatting.format_node(state, nodeid) == node)
-    is_clock_set = any(peer.clock_ahead_ns or peer.clock_jumped_ns >= 0 for peer in peers)
-    clock = f" by {node}'s clock" if is_clock_set else ""
-    return f"an HA daemon hasn't updated it for {silent_s} s{clock}"
-
-
-def _describe_watchdog_warned(body: ev.WatchdogWarned, node: str, state: ClusterState) -> str:
-    return f"{node}'s watchdog is about to expire ({_describe_silence(body.silent_s, node, state)})"
-
-
-def _describe_watchdog_expired(body: ev.WatchdogExpired, node: str, state: ClusterState) -> str:
-    expired = (
-        f"{node}'s watchdog has expired ({_describe_silence(body.silent_s, node, state)})"
-        if body.silent_s
-        else f"{node}'s watchdog gets no more updates (an HA daemon has exited without disarming it)"
-    )
-    if (current := _get_current_node(body, state)) is None:
-        return expired
-    if current.is_watchdog_broken:
-        return f"{expired}, but the watchdog is broken and can't reset {node}"
-    return f"{expired}, so a reset is due within {RESET_AFTER_EXPIRY_S} s"
-
-
 def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterState) -> str:
     owner = body.agent_host
     other = "the HA master's lock" if body.lock_name == "ha_manager_lock" else f"the lock {body.path}"
-    lock = f"{format_host(state, owner)}'s HA lock" if owner else other
-    if body.age_s == ev.UNKNOWN:
-        return f"{node} finds that {lock} had already expired"
-    expired, event = f"{node} finds that {lock} has expired", state.last_event
-    timer = state.nodes[event.node] if event and event.body == body else None
-    is_late = owner and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS
-    if is_late and timer and not was_clock_set_during_timeout(timer, body.lock_name):
-        return f"{node} finds that {lock} had already expired {body.age_s - LOCK_EXPIRY_NS // SECOND} s earlier"
-    if timer and is_lock_timeout_restarted(timer, body.lock_name):
-        return f"{expired}, {body.age_s} s after pmxcfs restarted the timeout during a start or resync"
-    return f"{expired}, because it has seen no renewal for {body.age_s} s by its own clock"
+    lock = f"{formatting.format_host(state, owner)}'s HA lock" if owner else other
+    return f"{node} finds that {lock} has expired"
 
 
-_TEXTS_FROM_TOML = {
-    ev.BODY_BY_KIND[name]: EventDisplaySpec(
-        row["template"],
-        row.get("milestone", False),
-        EventStyle(row.get("style", "text"), row.get("is_token", False)),
-        row.get("headline", False),
-    )
-    for name, row in load_templates("event_text").items()
-}
-
-EVENT_TEXTS: dict[type, EventDisplaySpec] = {
-    **_TEXTS_FROM_TOML,
+_DESCRIBED_IN_CODE: dict[type, EventDisplaySpec] = {
     ev.Intervened: EventDisplaySpec(
-        _describe_intervened,
-        True,
-        lambda body: EventStyle() if body.is_scripted else EventStyle("data"),
-        is_headline=True,
+        _describe_intervened, is_milestone=True, style=lambda body: EventStyle("text" if body.is_scripted else "data")
     ),
     ev.TimeoutsChanged: EventDisplaySpec(_describe_timeouts_changed),
     ev.DatagramSent: EventDisplaySpec(_describe_datagram_sent),
-    ev.DatagramQueued: _TEXTS_FROM_TOML[ev.DatagramQueued]._replace(
-        is_milestone=lambda body: body.kind == "orf_token",
-        style=lambda body: EventStyle("problem" if body.kind == "orf_token" else "dim"),
-    ),
-    ev.TimerExpired: _TEXTS_FROM_TOML[ev.TimerExpired]._replace(
-        is_milestone=lambda body: body.timer in MILESTONE_TIMERS
-    ),
-    ev.WriteStarted: _TEXTS_FROM_TOML[ev.WriteStarted]._replace(is_milestone=lambda body: body.write > 0),
-    ev.WriteFinished: EventDisplaySpec(_describe_write_finished, is_headline=True),
-    ev.WatchdogExpired: EventDisplaySpec(_describe_watchdog_expired, is_milestone=True),
+    ev.WriteFinished: EventDisplaySpec(_describe_write_finished),
     totem.RetransmitChecked: EventDisplaySpec(
         _describe_retransmit_checked, is_milestone=lambda body: bool(body.resent or body.requested)
     ),
-    totem.StateEntered: _TEXTS_FROM_TOML[totem.StateEntered]._replace(style=_get_state_entered_style),
     totem.MembershipInstalled: EventDisplaySpec(
-        _describe_membership_installed, True, EventStyle("head"), is_headline=True
+        _describe_membership_installed, is_milestone=True, style=EventStyle("head")
     ),
     corosync.CpgConfchg: EventDisplaySpec(_describe_cpg_confchg),
     corosync.CpgDelivered: EventDisplaySpec(_describe_cpg_delivered),
-    corosync.QuorumChanged: EventDisplaySpec(_describe_quorum_changed, is_milestone=True, is_headline=True),
-    pmxcfs.ChangeApplied: EventDisplaySpec(_describe_change_applied, is_headline=True),
-    ev.WatchdogWarned: EventDisplaySpec(_describe_watchdog_warned, is_milestone=True),
+    corosync.QuorumChanged: EventDisplaySpec(_describe_quorum_changed, is_milestone=True),
+    pmxcfs.ChangeApplied: EventDisplaySpec(_describe_change_applied),
     pmxcfs.LockExpired: EventDisplaySpec(_describe_lock_expired, is_milestone=True),
 }
-"""The description and style of each type of event. Every event type needs an entry here or in the TOML file."""
+
+_MILESTONE_TESTS: dict[type, Callable[[Any], bool]] = {
+    ev.DatagramQueued: lambda body: body.kind == "orf_token",
+    ev.TimerExpired: lambda body: body.timer in MILESTONE_TIMERS,
+    ev.WriteStarted: lambda body: body.write > 0,
+}
+
+_STYLE_CHOICES: dict[type, Callable[[Any], EventStyle]] = {
+    ev.DatagramQueued: lambda body: EventStyle("problem" if body.kind == "orf_token" else "dim"),
+    totem.StateEntered: _get_state_entered_style,
+}
+
+
+@cache
+def load_event_texts() -> dict[type, EventDisplaySpec]:
+    """Return the description and style of each type of event, from this module and from `event_text.toml`."""
+    specs = dict(_DESCRIBED_IN_CODE)
+    for kind, row in load_templates("event_text").items():
+        body_type = ev.BODY_BY_KIND[kind]
+        style = EventStyle(row.get("style", "text"), row.get("is_token", False))
+        specs[body_type] = EventDisplaySpec(
+            row["template"],
+            _MILESTONE_TESTS.get(body_type, row.get("milestone", False)),
+            _STYLE_CHOICES.get(body_type, style),
+        )
+    return specs

@@ -28,6 +28,9 @@ ALL_NODES = 0
 MAX_LISTED_NODES = 5
 """Maximum number of nodes that are listed individually. Longer lists use ranges."""
 
+MAX_NAMED_GUESTS = 2
+"""The maximum number of guests that are listed by name. Larger groups are counted."""
+
 _NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
 
 RULE_NAMES = {
@@ -142,6 +145,21 @@ def format_node(state: ClusterState, nodeid: int) -> str:
 def format_guest(guest: str) -> str:
     """Format an HA service ID for display. For example, `vm:130` becomes `VM 130`. Other text isn't changed."""
     return guest.upper().replace(":", " ") if ":" in guest else guest
+
+
+def format_host(state: ClusterState, host_name: str) -> str:
+    """Return the label (such as `B`) of the node with this host name, or the host name itself if no node has it."""
+    for nodeid, node in state.nodes.items():
+        if node.info.name == host_name:
+            return format_node(state, nodeid)
+    return host_name
+
+
+def format_guests(resource_ids: Collection[str]) -> str:
+    """Format HA service IDs such as `vm:130` as `VM 130 and CT 131`, or as `3 guests` above `MAX_NAMED_GUESTS`."""
+    if len(resource_ids) > MAX_NAMED_GUESTS:
+        return f"{len(resource_ids)} guests"
+    return " and ".join(map(format_guest, resource_ids))
 
 
 def list_node_labels(state: ClusterState, nodeids: Collection[int]) -> list[str]:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Collection, Sequence
 from typing import TypeAlias
 
-from totemviz.narration.formatting import format_duration, format_guest, format_seconds, join_with_and
+from totemviz.narration.formatting import MAX_NAMED_GUESTS, format_duration, format_guest, format_seconds, join_with_and
 from totemviz.state.spans import Span
 from totemviz.state.state_table import FIELD_PATTERN, load_table
 from totemviz.trace.events import WORLD
@@ -28,7 +28,7 @@ def fill_wording(wording: str, spans: Sequence[Span], format_nodes: NodeFormatte
     values = {
         "who": format_nodes(nodes) if nodes else "",
         "peers": format_nodes(peers) if peers else "",
-        "name": join_with_and(names),
+        "name": f"{len(names)} guests" if len(names) > MAX_NAMED_GUESTS and not nodes else join_with_and(names),
         "detail": spans[0].status.detail,
         "left": format_time_left(spans, now_ns),
         "duration": _format_longest(spans, now_ns),

@@ -12,10 +12,13 @@ from totemviz.state.causes import CauseGraph
 from totemviz.state.periods import collect_roots, group_by_state, has_single_fault, is_part_of
 from totemviz.state.spans import Span, SpanLog
 from totemviz.state.state_table import Severity
-from totemviz.trace.status import State
+from totemviz.trace.status import Part, State
 
 MAX_ORIGINS = 2
 """How many kinds of faults a sentence names as causes."""
+
+_INTERNAL_PARTS = (Part.FSYNC, Part.TOKEN, Part.LOCK, Part.WATCHDOG)
+"""The parts whose states can explain an effect, but aren't worth naming as a second effect."""
 
 
 def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[str]:
@@ -35,8 +38,10 @@ def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[s
     worst = group_by_state(periods)[0]
     causes = _find_causes(log, worst, periods)
     related, unrelated = _split_other_faults(periods, worst, causes)
-    effects = [worst, *group_by_state(related)[:1]]
-    sentences = [", and ".join(map(phraser.describe_fully, effects))]
+    effects = phraser.describe_fully(worst)
+    if related:
+        effects += f", and {phraser.describe_fully(group_by_state(related)[0], follows=worst)}"
+    sentences = [effects]
     if causes:
         verb = "happened" if has_single_fault(log, periods) else "probably happened"
         sentences.append(f"this {verb} because {_explain(log, causes, phraser)}")
@@ -66,7 +71,7 @@ def _split_other_faults(
     unrelated = []
     for period in periods:
         is_covered = period.status.part is worst[0].status.part or period.state in cause_states
-        if is_covered or period.row.severity is not Severity.FAULT:
+        if is_covered or period.status.part in _INTERNAL_PARTS or period.row.severity is not Severity.FAULT:
             continue
         if roots.isdisjoint(period.roots):
             unrelated.append(period)

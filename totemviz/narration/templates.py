@@ -36,19 +36,17 @@ In addition to Jinja2's built-in filters, templates can use these:
 from __future__ import annotations
 
 import tomllib
-from collections.abc import Callable, Collection, Mapping, Sized
+from collections.abc import Callable, Mapping, Sized
 from pathlib import Path
 from typing import Any
 
 from totemviz.narration import forecast_text, formatting
+from totemviz.narration.formatting import format_guests, format_host
 from totemviz.state.cluster import ClusterState
 from totemviz.templating import TemplateEngine
 from totemviz.totem.states import GatherReason
 from totemviz.trace.events import UNKNOWN
 from totemviz.units import MS
-
-MAX_NAMED_GUESTS = 2
-"""The maximum number of guests that are listed by name. Larger groups are counted."""
 
 
 def load_templates(name: str) -> dict[str, dict[str, Any]]:
@@ -72,21 +70,6 @@ def render_template(source: str, subject: object, cluster: ClusterState, **overr
     for name in ENGINE.find_variables(source).difference(variables):
         variables[name] = getattr(subject, name)
     return ENGINE.render(source, variables)
-
-
-def format_host(cluster: ClusterState, host_name: str) -> str:
-    """Return the label (such as `B`) of the node with this host name, or the host name itself if no node has it."""
-    for nodeid, node in cluster.nodes.items():
-        if node.info.name == host_name:
-            return formatting.format_node(cluster, nodeid)
-    return host_name
-
-
-def format_guests(resource_ids: Collection[str]) -> str:
-    """Format HA service IDs such as `vm:130` as `VM 130 and CT 131`, or as `3 guests` above `MAX_NAMED_GUESTS`."""
-    if len(resource_ids) > MAX_NAMED_GUESTS:
-        return f"{len(resource_ids)} guests"
-    return " and ".join(map(formatting.format_guest, resource_ids))
 
 
 def _format_endpoint(cluster: ClusterState, nodeid: int | str) -> str:

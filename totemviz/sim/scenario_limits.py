@@ -16,6 +16,9 @@ from totemviz.units import SECOND, Duration, SignedDuration
 
 HOUR = 3600 * SECOND
 YEAR = 366 * 24 * HOUR
+READY_TIME = Duration(20 * SECOND)
+"""The time by which a new cluster runs as usual, with every HA daemon in its regular rounds."""
+
 MIB = 1024 * 1024
 
 MAX_SCENARIO_BYTES = 2 * MIB

@@ -120,6 +120,9 @@ class SpanLog:
     def __iter__(self) -> Iterator[Span]:
         return iter(self._spans.values())
 
+    def __reversed__(self) -> Iterator[Span]:
+        return reversed(self._spans.values())
+
     def __getitem__(self, span_id: EventId) -> Span:
         return self._spans[span_id]
 

@@ -9,13 +9,14 @@ from textwrap import TextWrapper
 from textual.reactive import var
 
 from totemviz.narration.formatting import wrap_around
-from totemviz.narration.headline import NarrationTopics, select_statements
+from totemviz.narration.headline import RING_PARTS, Topics, list_sentences
 from totemviz.narration.watched_value_text import describe_watched_values
 from totemviz.sanitize import escape_controls
+from totemviz.trace.status import Part
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Tone
-from totemviz.tui.views.cluster.revealable_layers import ALL_LAYERS, HA_LAYERS, VALUE_ONLY, Layer
+from totemviz.tui.views.cluster.revealable_layers import ALL_LAYERS, VALUE_ONLY, Layer
 from totemviz.tui.views.cluster.scene_builder import is_too_fast_to_follow
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 
@@ -32,19 +33,17 @@ def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> li
     """
     if layers == VALUE_ONLY:
         return describe_watched_values(context.state)
-    topics = NarrationTopics(
+    shows_hosts = bool(layers & {Layer.QUORUM, Layer.DISK, Layer.GUESTS, Layer.WATCHDOG, Layer.LOCK})
+    parts = frozenset(Part) if shows_hosts else RING_PARTS
+    topics = Topics(
+        steps=not is_too_fast_to_follow(context),
         stages=Layer.STAGES in layers,
         copies=Layer.COPIES in layers,
         sync=Layer.SYNC in layers,
         writes=Layer.PMXCFS in layers,
-        hosts=bool(layers & {Layer.QUORUM, Layer.DISK, *HA_LAYERS}),
-        countdown=Layer.WATCHDOG in layers,
-        single_steps=not is_too_fast_to_follow(context),
-        advice=layers == ALL_LAYERS,
+        parts=parts if Layer.WATCHDOG in layers else parts - {Part.WATCHDOG},
     )
-    state = context.state
-    statements = select_statements(state, context.now_ns, topics)
-    return [sentence for statement in statements for sentence in statement.render_sentences(state)]
+    return list_sentences(context.state, context.now_ns, topics)
 
 
 def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tuple[str, int]]:

@@ -1,0 +1,147 @@
+"""The outcome of a simulation. Unlike a recording, a simulation can also show what didn't happen, and how nearly."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from totemviz.analysis import outcome_text as text
+from totemviz.analysis.measurements import MEASURED_EVENTS, WriteTimes, measure_watchdog_margins_s, measure_writes
+from totemviz.analysis.outcome import Outcome, build_outcome
+from totemviz.narration.clauses import Phraser
+from totemviz.narration.formatting import name_nodes
+from totemviz.session.simulation import Simulation
+from totemviz.sim.scenario_limits import READY_TIME
+from totemviz.state.cluster import ClusterState
+from totemviz.state.periods import group_by_state
+from totemviz.trace.status import Part, State
+from totemviz.units import SECOND
+
+SLOWDOWN_FACTOR = 10
+"""The summary mentions writes if their median duration has grown by this factor."""
+
+_PARTS_WITH_CONSEQUENCES = (Part.WATCHDOG, Part.HA, Part.TOKEN)
+"""The parts whose timers bring a new consequence. Other timers only end an injected fault."""
+
+
+def measure_outcome(session: Simulation) -> Outcome:
+    """Return the outcome of a simulation whose cursor is at the end."""
+    state = session.cursor.state
+    now_ns = session.world.now_ns
+    faults_ns = [applied.intervention.at for applied in session.world.applied]
+    started_ns = min([_find_end_of_startup_ns(state, now_ns), *faults_ns])
+    outcome = build_outcome(state, now_ns, session.timeline, since_ns=started_ns)
+    outcome = _add_memberships(outcome, state, started_ns)
+    outcome = _add_measurements(outcome, session, min(faults_ns, default=0) or READY_TIME)
+    return replace(outcome, summary=_complete_summary(outcome, state, now_ns))
+
+
+def _find_end_of_startup_ns(state: ClusterState, now_ns: int) -> int:
+    """Return when the last node first had quorum, or `now_ns` if a node is still waiting for it."""
+    quorate_ns: dict[int, int] = {}
+    for span in state.spans:
+        if span.status.part is Part.QUORUM and span.state is State.OK:
+            quorate_ns.setdefault(span.node, span.start_ns)
+    return max(quorate_ns.get(nodeid, now_ns) for nodeid in state.nodes)
+
+
+def _add_memberships(outcome: Outcome, state: ClusterState, started_ns: int) -> Outcome:
+    partitions: dict[tuple[int, ...], list[str]] = {}
+    kept_quorum = []
+    supported = []
+    for nodeid, node in sorted(state.nodes.items()):
+        name = node.info.name
+        if name in outcome.quorate + outcome.inquorate and node.members:
+            partitions.setdefault(node.members, []).append(name)
+        quorum = state.spans.get_current(nodeid, Part.QUORUM)
+        if name in outcome.quorate and quorum is not None and quorum.start_ns <= started_ns:
+            kept_quorum.append(name)
+        if state.spans.get_state(nodeid, Part.QDEVICE) is State.OK:
+            supported.append(name)
+    return replace(
+        outcome,
+        partitions=tuple(map(tuple, partitions.values())),
+        kept_quorum=tuple(kept_quorum),
+        qdevice_votes_for=None if state.qdevice is None else tuple(supported),
+    )
+
+
+def _add_measurements(outcome: Outcome, session: Simulation, since_ns: int) -> Outcome:
+    """Add the figures that spans don't have. Waits are measured from `since_ns` on."""
+    state = session.cursor.state
+    now_ns = session.world.now_ns
+    events = [event for event in session.timeline if type(event.body) in MEASURED_EVENTS]
+    margins_s = {
+        state.nodes[nodeid].info.name: margin_s
+        for nodeid, margin_s in sorted(measure_watchdog_margins_s(events, now_ns).items())
+    }
+    timeouts_s = {node.info.name: node.token_ms / 1000 for node in state.nodes.values()}
+    session.history.update(now_ns)
+    return replace(
+        outcome,
+        has_ha=session.world.has_ha,
+        downtime_s=dict.fromkeys(sorted(state.guests), 0.0) | outcome.downtime_s,
+        watchdog_margin_s=min(filter(None, margins_s.values()), default=None),
+        watchdog_margins_s=margins_s,
+        writes=measure_writes(events, since_ns, now_ns, has_ha=session.world.has_ha),
+        longest_token_wait_s=session.history.data.token_waits.get_peak(min(since_ns, now_ns), now_ns) / SECOND,
+        token_timeout_s=min(timeouts_s.values()),
+        token_timeouts_s=timeouts_s,
+    )
+
+
+def _complete_summary(outcome: Outcome, state: ClusterState, now_ns: int) -> str:
+    phraser = Phraser.with_host_names(state, now_ns)
+    sentences = [
+        _describe_broken_guarantees(outcome),
+        outcome.summary,
+        _describe_slowdown(outcome.writes),
+        *(_describe_pending_timer(state, phraser) or [_describe_survival(outcome)]),
+    ]
+    return " ".join(phraser.to_sentence(sentence) for sentence in sentences if sentence)
+
+
+def _describe_broken_guarantees(outcome: Outcome) -> str:
+    """Return a clause about the broken guarantees, unless the summary already opens with the damage."""
+    broken = text.list_broken_guarantees(outcome)
+    is_described = State.GUEST_TWICE in outcome.states_s or State.WRITE_LOST in outcome.states_s
+    return text.describe_broken_guarantees(broken) if broken and not is_described else ""
+
+
+def _describe_slowdown(writes: WriteTimes | None) -> str:
+    if writes and writes.usual_s and writes.median_s and writes.median_s > SLOWDOWN_FACTOR * writes.usual_s:
+        return (
+            f"writes to /etc/pve slowed from {text.format_time(writes.usual_s)} to {text.format_time(writes.median_s)}"
+        )
+    return ""
+
+
+def _describe_pending_timer(state: ClusterState, phraser: Phraser) -> list[str]:
+    """Describe the worst state whose timer is still running, in which case the outcome isn't final."""
+    for group in group_by_state(state.spans.list_problems(phraser.now_ns)):
+        timer = phraser.describe_timer(group)
+        if timer and group[0].status.part in _PARTS_WITH_CONSEQUENCES:
+            return [f"at the end, {phraser.describe(group)}", timer]
+    return []
+
+
+def _describe_survival(outcome: Outcome) -> str:
+    """Return clauses about the worse things that didn't happen, and about a near miss."""
+    clauses = list(_iter_quorum_clause(outcome))
+    if outcome.has_ha and not outcome.fenced:
+        # HA also calls it fencing when it takes the lock of an offline node.
+        clauses.append("no watchdog reset a node" if State.OFF in outcome.states_s else "no node was fenced")
+    near_miss = text.describe_closest_watchdog(outcome, text.SMALL_WATCHDOG_MARGIN_S)
+    return ", but ".join(filter(None, (", and ".join(clauses), near_miss)))
+
+
+def _iter_quorum_clause(outcome: Outcome) -> Iterator[str]:
+    if not outcome.quorate:
+        yield "no node has quorum at the end"
+    elif outcome.forming:
+        yield "a new membership is still forming at the end"
+    elif len(outcome.kept_quorum) == len(outcome.letters):
+        yield "no node lost quorum"
+    elif outcome.kept_quorum:
+        yield f"{name_nodes(outcome.kept_quorum)} kept quorum"
