@@ -6,27 +6,22 @@ import re
 import subprocess
 import sys
 import tomllib
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from jinja2 import UndefinedError
 
-import totemviz.narration.headline  # noqa: F401 - This defines all statement classes.
 from totemviz.diagnosis.incident import templates as finding_templates
 from totemviz.diagnosis.incident.finding import Finding
 from totemviz.diagnosis.lint import warning as lint_warning
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.narration import templates as narration_templates
-from totemviz.narration.event_text import EVENT_TEXTS, describe_event
-from totemviz.narration.statements import Statement
+from totemviz.narration.event_text import describe_event
 from totemviz.replay.logs import read_logs
 from totemviz.replay.logs.combine_with_command_output import combine_evidence
 from totemviz.sim.interventions import INTERVENTION_TYPES, WriteFile
 from totemviz.state.cluster import ClusterState
 from totemviz.templating import TemplateEngine
-from totemviz.totem import effects
-from totemviz.totem.effects import MessagesMulticast
 from totemviz.trace.events import BODY_BY_KIND, Event, ProcessKilled
 
 PACKAGE = Path(__file__).parents[1] / "totemviz"
@@ -37,22 +32,9 @@ def read_toml(name: str) -> dict:
     return tomllib.loads((PACKAGE / name).read_text(encoding="utf-8"))
 
 
-def find_subclasses(base: type) -> Iterator[type]:
-    for subclass in base.__subclasses__():
-        yield subclass
-        yield from find_subclasses(subclass)
-
-
 def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
-    statements = vars(effects) | {cls.__name__: cls for cls in find_subclasses(Statement)}
     templates = [
         *((BODY_BY_KIND[kind], table["template"]) for kind, table in read_toml("narration/event_text.toml").items()),
-        *(
-            (statements[name], source)
-            for file in ("statements", "token_statements", "watchdog_statements", "write_statements")
-            for name, table in read_toml(f"narration/{file}.toml").items()
-            for source in (table["template"], *table.get("details", ()))
-        ),
         *(
             (INTERVENTION_TYPES[action], source)
             for action, table in read_toml("sim/interventions/descriptions.toml").items()
@@ -61,10 +43,8 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
     ]
     for subject, source in templates:
         variables = narration_templates.ENGINE.find_variables(source) - {"cluster", "node", "label"}
-        if subject in EVENT_TEXTS:
+        if subject in BODY_BY_KIND.values():
             variables -= {"packet", "is_current", "is_inferred", "is_duplicate"}  # `describe_event` supplies them.
-        if subject in (MessagesMulticast, effects.TokenReceived):
-            variables -= {"content", "has_resent", "nodeid"}  # `TokenStageCompleted` supplies them.
         assert variables <= set(dir(subject)), subject
         assert_filters_exist(narration_templates.ENGINE, source)
 

@@ -42,9 +42,12 @@ def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[s
     if related:
         effects += f", and {phraser.describe_fully(group_by_state(related)[0], follows=worst)}"
     sentences = [effects]
-    if causes:
+    storms = [period for period in periods if period.state is State.JOIN_STORM]
+    if causes := [cause for cause in causes if cause.state is not State.JOIN_STORM]:
         verb = "happened" if has_single_fault(log, periods) else "probably happened"
         sentences.append(f"this {verb} because {_explain(log, causes, phraser)}")
+    if storms and worst != storms:  # A storm is always named, because the simulator omits most of its packets.
+        unrelated = storms
     if unrelated:
         sentences.append(f"in addition, {phraser.describe_fully(group_by_state(unrelated)[0])}")
     return [phraser.to_sentence(sentence) for sentence in sentences]

@@ -15,11 +15,14 @@ from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario_limits import READY_TIME
 from totemviz.state.cluster import ClusterState
 from totemviz.state.periods import group_by_state
+from totemviz.trace.events import NotModeled
 from totemviz.trace.status import Part, State
 from totemviz.units import SECOND
 
 SLOWDOWN_FACTOR = 10
 """The summary mentions writes if their median duration has grown by this factor."""
+
+_READ_EVENTS = MEASURED_EVENTS | {NotModeled}
 
 _PARTS_WITH_CONSEQUENCES = (Part.WATCHDOG, Part.HA, Part.TOKEN)
 """The parts whose timers bring a new consequence. Other timers only end an injected fault."""
@@ -71,7 +74,7 @@ def _add_measurements(outcome: Outcome, session: Simulation, since_ns: int) -> O
     """Add the figures that spans don't have. Waits are measured from `since_ns` on."""
     state = session.cursor.state
     now_ns = session.world.now_ns
-    events = [event for event in session.timeline if type(event.body) in MEASURED_EVENTS]
+    events = [event for event in session.timeline if type(event.body) in _READ_EVENTS]
     margins_s = {
         state.nodes[nodeid].info.name: margin_s
         for nodeid, margin_s in sorted(measure_watchdog_margins_s(events, now_ns).items())
@@ -80,6 +83,7 @@ def _add_measurements(outcome: Outcome, session: Simulation, since_ns: int) -> O
     session.history.update(now_ns)
     return replace(
         outcome,
+        not_modeled=tuple(event.body.subject for event in events if isinstance(event.body, NotModeled)),
         has_ha=session.world.has_ha,
         downtime_s=dict.fromkeys(sorted(state.guests), 0.0) | outcome.downtime_s,
         watchdog_margin_s=min(filter(None, margins_s.values()), default=None),
