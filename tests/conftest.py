@@ -30,10 +30,12 @@ collect_ignore = [] if IS_NIGHTLY else ["bench"]
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(config, items):
-    """Deselect the tests that this run or this computer can't include, so that no test has to skip itself."""
+    """Add the implied marks, and deselect the tests that this run or this computer can't include."""
     for item in items:
         if item.get_closest_marker("needs") or item.get_closest_marker("nightly"):
             item.add_marker(pytest.mark.slow)
+        if {"snapshot", "update_snapshots"}.intersection(item.fixturenames):
+            item.add_marker(pytest.mark.golden)
     yield  # pytest applies -m and -k here.
     config.hook.pytest_deselected(items=[item for item in items if not can_run(item)])
     items[:] = filter(can_run, items)

@@ -1,22 +1,21 @@
-"""Regenerates golden files and generated assets: `python -m tests.update_golden [NAME...]`.
+"""Regenerates stories, snapshots, and generated assets: `python -m tests.update_golden [NAME...]`.
 
 Review the diff afterward, because a changed golden file means a change that users will see.
 """
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
-PYTEST = ["-m", "pytest", "-q", "-n", "auto"]
+# syrupy deletes unused snapshots reliably only in a single process.
+UPDATE = ["-m", "pytest", "-m", "golden", "--snapshot-update"]
 GENERATORS = {
-    "golden": ([*PYTEST, "-k", "golden or sentences or report", "tests"], None),
-    "posts": (["-m", "tests.session.test_forum_posts"], None),
-    "stories": (["-m", "tests.diagnosis.incident.test_golden_reports"], None),
-    "screens": ([*PYTEST, "--snapshot-update", "tests/tui"], None),
+    "stories": ([*UPDATE, "-n", "auto", "tests/stories"], None),
+    "screens": ([*UPDATE, "tests/tui"], None),
+    "golden": ([*UPDATE, "--ignore", "tests/stories", "--ignore", "tests/tui"], None),
     "pictures": (["-m", "tests.manual.pictures"], None),
     "states": (["-m", "tests.totem.diagram", "assets/docs/images/membership-states.svg"], None),
     "ha": (["-m", "tests.ha.states"], "assets/docs/reference/ha-states.md"),
@@ -35,21 +34,23 @@ def main(names: list[str]) -> int:
     if unknown := [name for name in names if name not in GENERATORS]:
         print(f"there is no {unknown[0]}; use {', '.join(GENERATORS)}", file=sys.stderr)
         return 2
-    failed = 0
+    failed = []
     for name in names or GENERATORS:
         arguments, file = GENERATORS[name]
         print(f"· {name}", file=sys.stderr)
         result = subprocess.run(
             [sys.executable, *arguments],
             cwd=ROOT,
-            env=os.environ | {"UPDATE_GOLDEN": "1"},
             stdout=subprocess.PIPE if file else None,
             check=False,
         )
         if file and result.returncode == 0:
             (ROOT / file).write_bytes(result.stdout)
-        failed += result.returncode != 0
-    return failed
+        if result.returncode != 0:
+            failed.append(name)
+    if failed:
+        print(f"These generators failed: {' '.join(failed)}", file=sys.stderr)
+    return len(failed)
 
 
 if __name__ == "__main__":

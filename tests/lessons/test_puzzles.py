@@ -84,7 +84,6 @@ def test_the_guarantees_on_the_screen_agree_with_the_verdict(name: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.background
 @pytest.mark.parametrize("name", LEVELS)
 def test_exhaustive_search_finds_no_problem(name: str) -> None:
     assert check_level(LEVELS[name]).problems == []
