@@ -19,7 +19,7 @@ from tests.conformance.node_traffic import (
 )
 from tests.conformance.reachability import Reachability
 from tests.conformance.ring_driver import RingDriver
-from totemviz.recording.observers.node_silences import FOREVER_NS
+from totemviz.recording.observers.traffic import FOREVER_NS
 from totemviz.totem import token as token_visit
 from totemviz.totem.config import TotemConfig
 from totemviz.totem.effects import TotemTimer

@@ -12,9 +12,9 @@ import msgspec
 
 from tests.conformance.node_traffic import MAX_RESPONSE_NS, NodeTraffic, get_ring_seq
 from totemviz.recording.capture_loader import load_recording
+from totemviz.recording.observers import links
 from totemviz.recording.observers.event_builder import EventBuilder
-from totemviz.recording.observers.link_state import LinkObserver
-from totemviz.recording.observers.node_silences import FOREVER_NS
+from totemviz.recording.observers.traffic import FOREVER_NS
 from totemviz.recording.packets.crypto import Keyring
 from totemviz.totem.config import RING_SEQ_STEP, TotemConfig
 from totemviz.trace.events import HostLinkChanged
@@ -68,7 +68,7 @@ def load_complete_capture(path: Path, keys: Keyring | None = None) -> Timeline:
     nodes, it also can't tell which node made the capture, and so it doesn't assume that join messages have arrived.
     """
     with (
-        patch.object(LinkObserver, "_are_pongs_missing", return_value=True),
+        patch.object(links, "MIN_MISSING_PONGS", 0),
         patch.object(EventBuilder, "_is_arrival_evident", return_value=True),
     ):
         return load_recording([path], keys=keys).timeline

@@ -25,7 +25,7 @@ from tests.conformance.node_traffic import (
     SentDatagram,
 )
 from tests.conformance.reachability import Reachability
-from totemviz.recording.observers.node_silences import FOREVER_NS
+from totemviz.recording.observers.traffic import FOREVER_NS
 from totemviz.totem.config import SOCKET_BUFFER_PACKETS, TotemConfig, Transport
 from totemviz.totem.effects import (
     CancelTimer,

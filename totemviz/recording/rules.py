@@ -56,7 +56,7 @@ class Rule(Enum):
     )
     RING = (
         "C2",
-        "Tokens and join messages show token visits, protocol states, timeouts, and memberships.",
+        "Tokens and join messages show token visits, retransmissions, protocol states, timeouts, and memberships.",
         "`totemsrp.c`",
     )
     VOTES = (
@@ -76,8 +76,8 @@ class Rule(Enum):
     )
     WRITES = (
         "C6",
-        "Commit tokens show which writes were lost or resent.",
-        "`totemsrp.c`",
+        "Commit tokens show which writes were lost or resent, and the updates of pmxcfs show whose files were copied.",
+        "`totemsrp.c`, `dcdb.c`",
     )
 
     def __init__(self, label: str, inference: str, source: str) -> None:

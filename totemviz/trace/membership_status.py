@@ -44,6 +44,23 @@ class MembershipStatuses:
                 statuses[nodeid] = Status(Part.MEMBERSHIP, State.SEPARATED, peers=other_side)
         return self._keep_changes(statuses)
 
+    def change(self, nodeid: int, joined: Collection[int], gone: Collection[int]) -> dict[int, Status]:
+        """Apply a membership of which the log of `nodeid` shows only the changes. The result is as for `install`."""
+        statuses = {peer: Status(Part.MEMBERSHIP, State.UNKNOWN) for peer in joined if peer != nodeid}
+        if statuses:
+            statuses[nodeid] = Status(Part.MEMBERSHIP, State.UNKNOWN)
+        if len(gone) == 1:  # One node is never the larger side.
+            statuses |= dict.fromkeys(gone, Status(Part.MEMBERSHIP, State.REMOVED, peers=(nodeid,)))
+        elif gone and self._states.get(nodeid) is not State.REMOVED:
+            statuses[nodeid] = Status(Part.MEMBERSHIP, State.SEPARATED, peers=tuple(gone))
+        return self._keep_changes(statuses)
+
+    def forget(self, nodeid: int) -> dict[int, Status]:
+        """Note that a recording no longer shows a node, and return the statuses that this changes, by node ID."""
+        if nodeid not in self._states:
+            return {}
+        return self._keep_changes({nodeid: Status(Part.MEMBERSHIP, State.UNKNOWN)})
+
     def stop(self, nodeid: int) -> dict[int, Status]:
         """Note that corosync has stopped on a node, and return the statuses that this changes, by node ID."""
         if self._states.get(nodeid, State.REMOVED) is State.REMOVED:

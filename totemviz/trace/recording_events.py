@@ -90,6 +90,10 @@ class NodeSilent(Observation, frozen=True, gc=False, tag="node_silent", omit_def
         return self.until_ns == UNKNOWN or time_ns < self.until_ns
 
 
+class SourceEnded(Observation, frozen=True, gc=False, tag="source_ended"):
+    """The node's log or capture ends or has a gap, so whatever only that source showed is now unknown."""
+
+
 class CaptureGap(Observation, frozen=True, gc=False, tag="not_recorded", omit_defaults=True):
     """A gap in a capture: `lasted_ns` of traffic is missing, because tcpdump or its node wasn't running.
 

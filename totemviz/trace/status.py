@@ -95,6 +95,8 @@ class State(StrEnum):
     NO_QDEVICE_VOTE = auto()
 
     # Writes and commands
+    WRITE_UNREPLICATED = auto()
+    WRITE_RESTORED = auto()
     WRITE_FAILED = auto()
     WRITE_SLOW = auto()
     COMMAND_FAILED = auto()
@@ -134,6 +136,9 @@ class State(StrEnum):
     # Normal reactions
     TOKEN_RESENT = auto()
     MESSAGE_RESENT = auto()
+    WRITE_RECOVERED = auto()
+    CAUGHT_UP = auto()
+    FILE_WRITTEN = auto()
     GUEST_MIGRATED = auto()
     NEW_MASTER = auto()
     MAINTENANCE = auto()

@@ -1,1 +1,14 @@
-"""Inference of node state and events from decoded packets."""
+"""Inference of events from decoded packets, by the rules C1 to C6 in `totemviz.recording.rules`.
+
+`traffic_collector` stores the packets, and `traffic` presents them by node. The observers in this table read them, and
+`event_builder` puts the results in order.
+
+| Rule | Modules |
+|---|---|
+| C1 | `node_identity`, `coverage`, `restarts` |
+| C2 | `ring_facts`, `token_visits`, `token_runs`, `node_state`, `isolation`, `retransmits`, `token_timeout` |
+| C3 | `quorum` |
+| C4 | `links`, `silences` |
+| C5 | `blocked_pmxcfs` |
+| C6 | `writes` |
+"""

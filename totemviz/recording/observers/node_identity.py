@@ -1,4 +1,4 @@
-"""Identification of the nodes in a capture: the owner of each address, and the capturing node."""
+"""Rule C1: the node that owns each address, and the node on which each capture was made."""
 
 from __future__ import annotations
 
@@ -10,14 +10,17 @@ from itertools import pairwise
 import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.recording.observers.capture_gaps import CAPTURE_GAP_NS
-from totemviz.recording.observers.traffic_collector import TrafficCollector
+from totemviz.recording.observers.traffic_collector import RecurringPacketHeader, TrafficCollector
 from totemviz.recording.packets.pcap import Capture
 from totemviz.totem.config import PROCESSOR_COUNT_MAX
 from totemviz.trace.events import UNKNOWN
+from totemviz.units import SECOND
 
 _MIN_CAPTURING_NODE_FRACTION = 0.9
 """Minimum fraction of the messages in a capture that its capturing node must send or receive."""
+
+_MAX_FIRST_CONTACT_NS = 2 * SECOND
+"""The time within which a running node sends something to each configured node."""
 
 MIN_IDENTIFYING_MESSAGES = 3
 """Minimum number of messages that must name a node before it counts as the owner of an address."""
@@ -36,7 +39,7 @@ class NodeIdentities:
     """The mapping from IP addresses to node IDs, and the node on which each capture was made.
 
     Args:
-        traffic: The collected traffic. Its `facts.node_at` and `facts.knet_hosts` are set from this mapping.
+        traffic: The collected traffic. Its rings are resolved with this mapping.
         captures: The captures that the traffic comes from.
         conf: The cluster's corosync.conf, which identifies the nodes that never send, or None.
 
@@ -50,41 +53,33 @@ class NodeIdentities:
 
     def __init__(self, traffic: TrafficCollector, captures: Sequence[Capture], conf: CorosyncConf | None) -> None:
         self._local_addresses = [*{capture.capture_point: capture.local_address for capture in captures}.values()]
-        self.facts = traffic.facts
-        self.flows = traffic.flows
-        claimed: defaultdict[str, dict[int, _AddressOwner]] = defaultdict(dict)
-        originated: defaultdict[str, Counter[int]] = defaultdict(Counter)
-        for packet in traffic.repeated_packets:
-            if packet.originator:
-                originated[packet.source_ip][packet.originator] += packet.count
-            for address, node in ((packet.source_ip, packet.sender), (packet.target_ip, packet.target)):
-                if node:
-                    owner = claimed[address].setdefault(node, _AddressOwner(node, packet.since_ns))
-                    owner.message_count += packet.count
-                    owner.until_ns = max(owner.until_ns, packet.until_ns)
-        likely = {address: [_AddressOwner(votes.most_common(1)[0][0], 0)] for address, votes in originated.items()}
-        self._owners = likely | {
-            address: _filter_plausible_owners([*owners.values()]) for address, owners in claimed.items()
-        }
-        targets = {flow.target_ip for flow in self.flows}
-        for entry in conf.nodes if conf is not None else ():
-            for address in targets.intersection(() if entry.nodeid_generated else entry.addresses):
-                self._owners.setdefault(address, [_AddressOwner(entry.nodeid, 0)])
-        self.facts.node_at = self.node_at
+        self._rings = traffic.rings
+        self._flows = traffic.flows
+        self._owners = _find_owners(traffic.repeated_packets)
+        if conf is not None:
+            self._add_configured_owners(conf)
         all_owners = [owner for owners in self._owners.values() for owner in owners]
         self.change_times_ns = sorted({owner.since_ns for owner in all_owners})
         self.nodes = sorted({owner.node for owner in all_owners} | traffic.mentioned - {0})
         if len(self.nodes) > PROCESSOR_COUNT_MAX:
             self._keep_busiest_nodes()
-        self.facts.knet_hosts = frozenset(self.nodes if len(self.nodes) == self.count_knet_hosts() else ())
+        are_all_hosts_known = len(self.nodes) == self.count_knet_hosts()
+        self._rings.resolve(self.node_at, frozenset(self.nodes if are_all_hosts_known else ()))
         self.capturing_nodes = {
             capture_point: self._find_capturing_nodes(capture_point)
-            for capture_point in sorted({flow.capture_point for flow in self.flows})
+            for capture_point in sorted({flow.capture_point for flow in self._flows})
         }
         self.last_sent_ns: dict[int, int] = {}
         for packet in traffic.repeated_packets:
             node = packet.sender or self.node_at(packet.source_ip, packet.until_ns)
             self.last_sent_ns[node] = max(packet.until_ns, self.last_sent_ns.get(node, 0))
+
+    def _add_configured_owners(self, conf: CorosyncConf) -> None:
+        targets = {flow.target_ip for flow in self._flows}
+        for entry in conf.nodes:
+            if not entry.nodeid_generated:
+                for address in sorted(targets.intersection(entry.addresses)):
+                    self._owners.setdefault(address, [_AddressOwner(entry.nodeid, 0)])
 
     def _keep_busiest_nodes(self) -> None:
         """Limit the node list to the largest possible ring, keeping the nodes that sent the most.
@@ -92,7 +87,7 @@ class NodeIdentities:
         Extra IDs come from corrupt messages, or from a capture of several clusters.
         """
         message_counts: Counter[int] = Counter()
-        for flow in self.flows:
+        for flow in self._flows:
             message_counts[self.node_at(flow.source_ip)] += flow.message_count
         self.nodes = sorted(sorted(self.nodes, key=lambda node: -message_counts[node])[:PROCESSOR_COUNT_MAX])
 
@@ -112,53 +107,27 @@ class NodeIdentities:
         """
         return {self.node_at(address, time_ns) for address in self._owners} - {UNKNOWN}
 
-    def list_early_capture_ends(self) -> list[tuple[int, int]]:
-        """Return the (Unix time, node ID) of each capture that ends while its node keeps sending, in time order.
-
-        A capture also looks as if it had ended while its node is off, so the end counts only if another capture shows
-        packets from the node later.
-        """
-        captured_ns, heard_ns = dict[int, int](), {node: time_ns for time_ns, node in self.list_last_packets()}
-        for flow in self.flows:
-            for node in self.capturing_nodes[flow.capture_point] or self.nodes:
-                captured_ns[node] = max(flow.heard_ns, captured_ns.get(node, 0))
-        return sorted((ns, node) for node, ns in captured_ns.items() if heard_ns.get(node, 0) > ns + CAPTURE_GAP_NS)
-
-    def list_last_packets(self) -> list[tuple[int, int]]:
-        """Return the (Unix time, node ID) of each node's last packet, including pings and pongs, in time order."""
-        flows = sorted(self.flows, key=lambda flow: flow.heard_ns)
-        heard_ns = {self.node_at(flow.source_ip, flow.heard_ns): flow.heard_ns for flow in flows}
-        return sorted((time_ns, node) for node, time_ns in heard_ns.items() if node != UNKNOWN)
+    def get_watched_nodes(self, capture_point: int) -> set[int]:
+        """Return the IDs of the nodes whose packets a capture has. If its own node is unknown, these are all nodes."""
+        return self.capturing_nodes[capture_point] or set(self.nodes)
 
     def find_late_nodes(self, begin_ns: int) -> dict[int, int]:
         """Return the Unix time of the first packet to or from each node that might not have existed at `begin_ns`."""
         first_ns: dict[int, int] = {}
-        for flow in self.flows:  # They are in the order in which they began.
+        for flow in self._flows:  # They are in the order in which they began.
             for address in (flow.source_ip, flow.target_ip):
                 for owner in self._owners.get(address, ()):
                     first_ns.setdefault(owner.node, max(flow.first_ns, owner.since_ns))
         return {
             node: time_ns
             for node, time_ns in first_ns.items()
-            if time_ns > begin_ns + CAPTURE_GAP_NS and not self.facts.might_have_been_member(node, time_ns)
+            if time_ns > begin_ns + _MAX_FIRST_CONTACT_NS and not self._rings.might_have_been_member(node, time_ns)
         }
-
-    def list_unheard_addresses(self) -> list[str]:
-        """Return the addresses of the unidentified hosts to which nodes keep sending, on the first link.
-
-        The result is empty if a known node has no known address, because any of these might then be its address.
-        """
-        if set(self.nodes) - {owner.node for owners in self._owners.values() for owner in owners}:
-            return []
-        flows = [flow for flow in self.flows if flow.message_count >= MIN_IDENTIFYING_MESSAGES and flow.port.link <= 0]
-        targets = {flow.target_ip for flow in flows if self.node_at(flow.source_ip) != UNKNOWN}
-        targets -= {*self._owners, *(flow.source_ip for flow in self.flows)}
-        return sorted(address for address in targets if not ip_address(address).is_multicast)
 
     def count_knet_hosts(self) -> int:
         """Return the number of hosts that knet pings, including offline hosts whose IDs are unknown."""
         hosts: dict[int, set[str]] = {}
-        for flow in self.flows:
+        for flow in self._flows:
             if flow.has_pings:
                 hosts.setdefault(id(flow.port), set()).update((flow.source_ip, flow.target_ip))
         return max(map(len, hosts.values()), default=0)
@@ -171,7 +140,7 @@ class NodeIdentities:
         """
         message_counts: Counter[int] = Counter()
         total = 0
-        for flow in self.flows:
+        for flow in self._flows:
             if (
                 flow.capture_point == capture_point
                 and flow.message_count
@@ -183,10 +152,28 @@ class NodeIdentities:
         (first, most), (_, second) = (message_counts.most_common(2) + [(UNKNOWN, 0)] * 2)[:2]
         if most == second and self._local_addresses[capture_point]:
             # With two nodes, both take part in every packet.
-            first, second = self.node_at(self._local_addresses[capture_point]), 0
+            first = self.node_at(self._local_addresses[capture_point])
+            second = 0
         if most <= second or most < total * _MIN_CAPTURING_NODE_FRACTION:
             return set()
         return {owner.node for owners in self._owners.values() if owners[0].node == first for owner in owners}
+
+
+def _find_owners(headers: list[RecurringPacketHeader]) -> dict[str, list[_AddressOwner]]:
+    """Return the successive owners of each address."""
+    claimed: defaultdict[str, dict[int, _AddressOwner]] = defaultdict(dict)
+    originated: defaultdict[str, Counter[int]] = defaultdict(Counter)
+    for header in headers:
+        if header.originator:
+            originated[header.source_ip][header.originator] += header.count
+        for address, node in ((header.source_ip, header.sender), (header.target_ip, header.target)):
+            if node:
+                owner = claimed[address].setdefault(node, _AddressOwner(node, header.since_ns))
+                owner.message_count += header.count
+                owner.until_ns = max(owner.until_ns, header.until_ns)
+    likely = {address: [_AddressOwner(votes.most_common(1)[0][0], 0)] for address, votes in originated.items()}
+    certain = {address: _filter_plausible_owners(list(owners.values())) for address, owners in claimed.items()}
+    return likely | certain
 
 
 def _filter_plausible_owners(owners: list[_AddressOwner]) -> list[_AddressOwner]:

@@ -6,6 +6,7 @@ totemsrp messages appear belong to the cluster, and all other traffic is ignored
 
 from __future__ import annotations
 
+from array import array
 from collections import Counter
 from copy import deepcopy
 
@@ -16,13 +17,10 @@ from totemviz.recording.observers.message_table import MessageTable
 from totemviz.recording.observers.ring_facts import ObservedRing, RingFacts
 from totemviz.recording.packets import knet
 from totemviz.recording.packets.crypto import Keyring
-from totemviz.recording.packets.pcap import Capture, CapturedDatagram, CaptureError
+from totemviz.recording.packets.pcap import CapturedDatagram
 from totemviz.totem import wire
 from totemviz.trace.events import UNKNOWN
 from totemviz.units import MS
-
-DEFAULT_PORT = 5405
-LINK_PORTS = range(DEFAULT_PORT, DEFAULT_PORT + 8)
 
 DUPLICATE_WINDOW_NS = 20 * MS
 """Identical bytes between the same addresses within this time count as a duplicate."""
@@ -35,21 +33,6 @@ _TOTEM_TYPE_COUNT = len(wire.TYPE_NAMES)
 _TOTEM_MAGIC_PREFIXES = (b"\x70\xc0\x03", b"\xc0\x70\x03")
 _LEGACY_ENDIAN_MARKS = (b"\x22\xff", b"\xff\x22")
 _LEGACY_CRYPTO_HEADERS = (b"\xfe\xfe\0\0", b"\xff\xff\0\0")
-_ENCRYPTED_ERROR = (
-    "The traffic is encrypted. Copy /etc/corosync/authkey from a cluster node, and pass it with --authkey."
-)
-_WRONG_KEY_ERROR = "The key doesn't decrypt any packet. Copy /etc/corosync/authkey from a node in this cluster."
-_LEGACY_ERROR = (
-    "This appears to be traffic from corosync 1 or 2 (Proxmox VE 5 or earlier). totemviz can only decode corosync 3."
-    " Use the nodes' logs instead."
-)
-_ONLY_PINGS_ERROR = (
-    "The capture contains only knet pings. Capture for longer, or on a node and link that carry cluster traffic."
-)
-_NO_CLUSTER_ERROR = (
-    "The capture contains no corosync traffic. On a cluster node, run:"
-    f" tcpdump -i any -s 0 -w FILE udp portrange {LINK_PORTS[0]}-{LINK_PORTS[-1]}"
-)
 
 
 class PortStats(msgspec.Struct):
@@ -92,7 +75,6 @@ class Flow(msgspec.Struct):
         port: The statistics of the target port, which all flows to that port share.
         first_ns: The Unix time of the first datagram.
         message_count: The number of messages, pings, and pongs.
-        heard_ns: The Unix time of the last datagram.
         repeated_packets: The recurring packet headers, by the bytes that identify them.
         distinct_count: The number of distinct datagrams.
         duplicated_count: The number of distinct datagrams that were seen more than once.
@@ -107,7 +89,6 @@ class Flow(msgspec.Struct):
     port: PortStats
     first_ns: int
     message_count: int = 0
-    heard_ns: int = 0
     has_pings: bool = False
     reassembler: knet.KnetReassembler = msgspec.field(default_factory=knet.KnetReassembler)
     repeated_packets: dict[bytes, RecurringPacketHeader] = msgspec.field(default_factory=dict)
@@ -133,7 +114,8 @@ class Flow(msgspec.Struct):
                 (self.recent_payloads if payload in self.recent_payloads else self.older_payloads)[payload] = -last_ns
             return True
         if len(self.recent_payloads) >= _RECENT_PAYLOAD_COUNT:
-            self.older_payloads, self.recent_payloads = self.recent_payloads, {}
+            self.older_payloads = self.recent_payloads
+            self.recent_payloads = {}
         self.recent_payloads[payload] = time_ns
         self.distinct_count += 1
         return False
@@ -175,20 +157,18 @@ _FINGERPRINT_OFFSETS = {
 class TrafficCollector:
     """A collector that decrypts captured datagrams, and stores corosync's messages and statistics about them.
 
-    Pass the datagrams of all captures to `add_datagram` in time order. `EventBuilder` then converts the messages to
-    events.
+    Pass the datagrams of all captures to `add_datagram` in time order, and then call `finish`.
 
     Args:
         keys: The keys for decrypting the traffic, or None if it isn't encrypted.
 
     Attributes:
-        messages: The decrypted messages that haven't been converted to events yet.
+        messages: The decrypted messages, pings, and pongs.
         flows: The traffic between each pair of addresses.
         ports: The statistics of each target port, by port number.
-        facts: What the messages reveal about each ring.
+        rings: What the messages reveal about each ring.
         mentioned: The node IDs that appear in join messages and commit tokens.
         type_counts: The number of totemsrp messages, by message type number.
-        last_token_ns: The Unix time at which the token was last passed on, not counting retransmissions.
     """
 
     def __init__(self, keys: Keyring | None = None) -> None:
@@ -197,11 +177,10 @@ class TrafficCollector:
         self.messages = MessageTable()
         self.flows: list[Flow] = []
         self.ports: dict[int, PortStats] = {}
-        self.facts = RingFacts()
+        self.rings = RingFacts()
         self.repeated_packets: list[RecurringPacketHeader] = []
         self.mentioned: set[int] = set()
         self.type_counts: Counter[int] = Counter()
-        self.last_token_ns = 0
         self._flows_by_key: dict[tuple[int, str, str, int], Flow] = {}
 
     def copy(self) -> TrafficCollector:
@@ -215,7 +194,8 @@ class TrafficCollector:
             capture_point: The number of the capture that contains the datagram, as assigned by `merge_captures`.
             datagram: The datagram.
         """
-        time_ns, data = datagram.time_ns, datagram.payload
+        time_ns = datagram.time_ns
+        data = datagram.payload
         key = capture_point, datagram.source_ip, datagram.target_ip, datagram.target_port
         flow = self._flows_by_key.get(key) or self._add_flow(key, time_ns)
         port = flow.port
@@ -228,7 +208,6 @@ class TrafficCollector:
         if is_repeat and not is_bare:
             return
         port.frames += 1
-        flow.heard_ns = time_ns
         try:
             self._add_packet(time_ns, flow, is_repeat, data if is_bare else self._decrypt(data, port))
         except (wire.WireError, knet.KnetError) as error:
@@ -247,18 +226,23 @@ class TrafficCollector:
 
     def _add_packet(self, time_ns: int, flow: Flow, is_repeat: bool, packet: bytes) -> None:
         """Add a decrypted message, fragment, or knet control packet."""
-        data, seq, host = packet, 0, 0
         if packet[8:14] in knet.UNFRAGMENTED_HEADER_TAILS and packet.startswith(knet.DATA_PREFIX):
-            data, seq, host = packet[14:], packet[6] << 8 | packet[7], packet[2] << 8 | packet[3]
-        elif knet.is_knet_packet(packet):
-            knet_packet = knet.decode_knet_packet(packet)
-            if knet_packet.control_type:
-                self._add_control_packet(knet_packet, packet, flow, time_ns)
-                return
-            reassembled = flow.reassembler.add(knet_packet)
-            if reassembled is None:
-                return
-            data, seq, host = reassembled, knet_packet.seq, knet_packet.host
+            # Almost all packets are of this kind, so their header is read without building an object.
+            host = packet[2] << 8 | packet[3]
+            seq = packet[6] << 8 | packet[7]
+            self._add_message(time_ns, flow, is_repeat, packet[14:], seq, host)
+            return
+        if not knet.is_knet_packet(packet):
+            self._add_message(time_ns, flow, is_repeat, packet, 0, 0)
+            return
+        decoded = knet.decode_knet_packet(packet)
+        if decoded.control_type:
+            self._add_control_packet(decoded, packet, flow, time_ns)
+        elif (message := flow.reassembler.add(decoded)) is not None:
+            self._add_message(time_ns, flow, is_repeat, message, decoded.seq, decoded.host)
+
+    def _add_message(self, time_ns: int, flow: Flow, is_repeat: bool, data: bytes, seq: int, host: int) -> None:
+        """Add a totemsrp message. `seq` and `host` come from its knet header, and are 0 if it has none."""
         kind = data[3] if data[3:4] else UNKNOWN
         header_end, ring, end = _FINGERPRINT_OFFSETS.get(kind, (13, 0, 0))
         repeated = flow.repeated_packets.get(fingerprint := data[:header_end] + data[ring:end])
@@ -272,12 +256,9 @@ class TrafficCollector:
             )
         repeated.until_ns = time_ns
         repeated.count += 1
-        if (
-            kind == wire.ORF_TOKEN
-            and repeated.ring
-            and repeated.ring.record_token(flow.target_ip, wire.peek_token_identity(data)[0])
-        ):
-            self.last_token_ns = repeated.ring.last_token_ns[flow.source_ip] = time_ns
+        if kind == wire.ORF_TOKEN and repeated.ring:
+            token_seq, _ = wire.peek_token_identity(data)
+            repeated.ring.record_token(time_ns, flow.source_ip, flow.target_ip, token_seq)
         flow.port.messages += 1
         flow.message_count += 1
         self.type_counts[kind] += 1
@@ -336,13 +317,14 @@ class TrafficCollector:
             case wire.HoldCancel(nodeid=sender):
                 pass
             case _:
-                sender, target = message.nodeid, message.target if host else 0
+                sender = message.nodeid
+                target = message.target if host else 0
         if len(self.mentioned) <= _MAX_MENTIONED_NODES:
             if isinstance(message, wire.Join):
                 self.mentioned.update(message.proc, message.failed)
             elif isinstance(message, wire.CommitToken):
                 self.mentioned.update(message.addr)
-        ring = self.facts.add_message(time_ns, message, flow.source_ip, flow.target_ip)
+        ring = self.rings.add_message(time_ns, message, flow.source_ip, flow.target_ip)
         return RecurringPacketHeader(flow.source_ip, flow.target_ip, time_ns, sender, target, originator, ring)
 
     @property
@@ -350,32 +332,21 @@ class TrafficCollector:
         """The statistics of the UDP ports that carry totemsrp messages or knet pings, by port number."""
         return {number: port for number, port in self.ports.items() if port.messages or port.link != UNKNOWN}
 
-    def check_has_messages(self, captures: list[Capture]) -> None:
-        """Check that at least one totemsrp message was collected.
-
-        Args:
-            captures: The captures that were read, which are used only for the error message.
-
-        Raises:
-            CaptureError: There is no message. The error gives the likely reason, such as a missing key, and the fix.
-        """
-        if self.type_counts:
+    def finish(self) -> None:
+        """Sort the messages, and discard the copies that a capture saw on a second interface."""
+        messages = self.messages
+        messages.sort()
+        doubled = {flow.number for flow in self.flows if flow.is_captured_twice}
+        if not (doubled and any(messages.repeats)):
             return
-        damage = [warning for capture in captures for warning in capture.warnings if warning.is_damage]
-        if damage and not self.ports:
-            raise CaptureError(str(damage[0]))
-        port = next((self.ports[number] for number in LINK_PORTS if number in self.ports), None)
-        if any(2 * stats.legacy > max(stats.frames, 2) for number, stats in self.ports.items() if number in LINK_PORTS):
-            reason = _LEGACY_ERROR
-        elif truncated := next((capture for capture in captures if capture.truncated), None):
-            reason = f"The packets are truncated at {truncated.snapshot_length} bytes. Capture again with tcpdump -s 0."
-        elif port is None:
-            reason = _NO_CLUSTER_ERROR
-        elif port.link != UNKNOWN:
-            reason = _ONLY_PINGS_ERROR
-        else:
-            reason = _ENCRYPTED_ERROR if self._keys is None else _WRONG_KEY_ERROR
-        raise CaptureError(f"{', '.join(capture.file for capture in captures)}: {reason}")
+        kept = array("I")
+        for index, number in enumerate(messages.flows):
+            if messages.repeats[index] and number in doubled:
+                self.type_counts[messages.data[index][3]] -= 1
+                self.flows[number].port.frames -= 1
+            else:
+                kept.append(index)
+        messages.keep(kept)
 
 
 def _is_legacy_packet(data: bytes) -> bool:

@@ -10,7 +10,8 @@ from __future__ import annotations
 from array import array
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from itertools import pairwise
+from itertools import pairwise, product
+from operator import attrgetter
 from typing import NamedTuple
 from zlib import crc32
 
@@ -64,7 +65,8 @@ class _CaptureIndex:
         self.times_ns = array("q")
         self._seen: dict[int, tuple[int, str, str]] = {}
         source = InputSource.coerce(capture.source)
-        repeated, sample_interval = set(), 1 + source.size // SAMPLING_THRESHOLD_BYTES
+        repeated = set()
+        sample_interval = 1 + source.size // SAMPLING_THRESHOLD_BYTES
         # A separate source, so that this pass doesn't count toward the progress of the main pass.
         copy = InputSource(source.path, source.name, source.mtime_s, source.content)
         copy.progress = on_read
@@ -108,7 +110,8 @@ class _CaptureIndex:
     def _iter_offsets(self, segments: Sequence[Sequence[_SharedDatagram]]) -> Iterator[ClockOffset]:
         previous: Sequence[_SharedDatagram] = ()
         for segment in segments:
-            ahead_ns, since = _estimate_offset(segment), 0
+            ahead_ns = _estimate_offset(segment)
+            since = 0
             if previous:  # Earlier datagrams in the same direction as the first outlier still had the old offset.
                 last = max(
                     (datagram.frame for datagram in previous if datagram.is_incoming == segment[0].is_incoming),
@@ -163,45 +166,49 @@ def synchronize_clocks(
     happens until the result is iterated. If any capture is a pipe, no clock is corrected, because a pipe can be read
     only once. `on_read` is called regularly with the number of bytes that were read since the previous call.
     """
-    if len({capture.capture_point for capture in captures}) < 2 or not all(
-        InputSource.coerce(candidate.source).size for candidate in captures
-    ):
+    are_all_files = all(InputSource.coerce(capture.source).size for capture in captures)
+    if len({capture.capture_point for capture in captures}) < 2 or not are_all_files:
         return
-    waiting = sorted(
-        (_CaptureIndex(capture, on_read=on_read) for capture in captures), key=lambda file: file.capture.file
-    )
+    waiting = [_CaptureIndex(capture, on_read=on_read) for capture in sorted(captures, key=attrgetter("file"))]
     reference = min(
         waiting, key=lambda file: file.count_disagreements([other for other in waiting if other is not file])
     )
     waiting.remove(reference)
     synchronized = [_CaptureIndex(reference.capture, ()) if reference.was_set_back else reference]
-    while match := next(
-        (
-            (candidate, steps)
-            for candidate in waiting
-            for other in synchronized
-            if (steps := candidate.measure_offsets(other))
-        ),
-        None,
-    ):
+    while match := _find_measurable(waiting, synchronized):
         file, steps = match
         waiting.remove(file)
         synchronized.append(file)
         file.apply_offsets(steps)
-        ends = [*(f" until {format_time_of_day(file.times_ns[step.frame])}" for step in steps[1:]), ""]
-        for (_, ahead_ns), until in zip(steps, ends, strict=True):
-            if abs(ahead_ns) > MAX_NORMAL_OFFSET_NS:
-                difference = f"{abs(ahead_ns) / SECOND:.1f} s {'ahead of' if ahead_ns > 0 else 'behind'}"
-                message = (
-                    f"The clock in the first capture is {difference} the second{until}, so its times were adjusted."
-                )
-                yield InputWarning(f"{file.capture.file}, {reference.capture.file}", message, is_damage=False)
+        yield from _iter_clock_warnings(file, reference, steps)
+
+
+def _find_measurable(
+    waiting: list[_CaptureIndex], synchronized: list[_CaptureIndex]
+) -> tuple[_CaptureIndex, list[ClockOffset]] | None:
+    """Return a waiting capture that shares datagrams with a synchronized one, and its offsets, or else None."""
+    for candidate, other in product(waiting, synchronized):
+        if steps := candidate.measure_offsets(other):
+            return candidate, steps
+    return None
+
+
+def _iter_clock_warnings(
+    file: _CaptureIndex, reference: _CaptureIndex, steps: list[ClockOffset]
+) -> Iterator[InputWarning]:
+    ends = [*(f" until {format_time_of_day(file.times_ns[step.frame])}" for step in steps[1:]), ""]
+    for (_, ahead_ns), until in zip(steps, ends, strict=True):
+        if abs(ahead_ns) > MAX_NORMAL_OFFSET_NS:
+            difference = f"{abs(ahead_ns) / SECOND:.1f} s {'ahead of' if ahead_ns > 0 else 'behind'}"
+            message = f"The clock in the first capture is {difference} the second{until}, so its times were adjusted."
+            yield InputWarning(f"{file.capture.file}, {reference.capture.file}", message, is_damage=False)
 
 
 def _split_by_offset(shared: Sequence[_SharedDatagram]) -> Iterator[list[_SharedDatagram]]:
     """Split the shared datagrams into consecutive segments that each fit a single clock offset."""
     segment: list[_SharedDatagram] = []
-    low_ns, high_ns = -_UNBOUNDED_NS, _UNBOUNDED_NS
+    low_ns = -_UNBOUNDED_NS
+    high_ns = _UNBOUNDED_NS
     for datagram in shared:
         low_ns, high_ns = (
             (low_ns, min(high_ns, datagram.offset_ns))

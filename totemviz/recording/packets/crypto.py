@@ -46,8 +46,11 @@ class _CipherSuite:
     """One combination of a key, a hash, and a cipher."""
 
     def __init__(self, key: bytes, digest: str, cipher: str) -> None:
-        self._key, self._cipher, self._encrypts = key, cipher, CIPHER_KEY_SIZES[cipher] > 0
-        self._hash, self._signature_size = getattr(hashlib, digest), HASH_SIZES[digest]
+        self._key = key
+        self._cipher = cipher
+        self._encrypts = CIPHER_KEY_SIZES[cipher] > 0
+        self._hash = getattr(hashlib, digest)
+        self._signature_size = HASH_SIZES[digest]
         block_size = self._hash().block_size
         secret = (key if len(key) <= block_size else self._hash(key).digest()).ljust(block_size, b"\0")
         self._inner, self._outer = (bytes(byte ^ pad for byte in secret) for pad in (0x36, 0x5C))

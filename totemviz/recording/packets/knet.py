@@ -12,21 +12,22 @@ DATA = 0
 CONTROL_TYPES = {0x81: "ping", 0x82: "pong", 0x83: "pmtud", 0x84: "pmtud_reply"}
 """The names of knet's own control packets, by packet type. They never reach Totem."""
 
-DATA_PREFIX, UNFRAGMENTED_HEADER_TAILS = bytes((VERSION, DATA)), (bytes((0, 0, 0, 1, 0, 0)), bytes((0, 0, 1, 1, 0, 0)))
-"""The first bytes of a data packet, and the header endings of an uncompressed, unfragmented one.
-
-The two endings are for unicast and broadcast packets.
-"""
+DATA_PREFIX = bytes((VERSION, DATA))
+UNFRAGMENTED_HEADER_TAILS = (bytes((0, 0, 0, 1, 0, 0)), bytes((0, 0, 1, 1, 0, 0)))
+"""The header endings of an uncompressed, unfragmented data packet, for unicast and for broadcast."""
 _DATA_HEADER = struct.Struct(">BBHBBHBBBBBb")
 _MIN_PACKET_SIZE = 9
 PING = 0x81
+PONG = 0x82
 LINK_ID_OFFSET = 6
 """The offset of the link number in a ping or pong."""
 STAMP_OFFSET = 7
 """The offset of the rest of a ping, which starts with the sender's time, and which the pong echoes."""
-_HEARTBEAT_TYPES, _PING_SIZE = (PING, 0x82), 26
+_HEARTBEAT_TYPES = (PING, PONG)
+_PING_SIZE = 26
 
-MAX_SEQ_REORDERING, SEQ_WRAP_THRESHOLD = 64, 0x8000
+MAX_SEQ_REORDERING = 64
+SEQ_WRAP_THRESHOLD = 0x8000
 """A drop in knet's sequence number means a restart only if its size is between these two limits.
 
 A smaller drop is reordering, and a larger drop is a wraparound.

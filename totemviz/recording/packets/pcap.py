@@ -112,9 +112,13 @@ class Capture:
         Raises:
             CaptureError: The file can't be opened, is empty, or isn't a capture.
         """
-        file, first_ns, last_ns, decoder = self.file, 0, 0, FrameDecoder()
+        file = self.file
+        first_ns = 0
+        last_ns = 0
+        decoder = FrameDecoder()
         self.unfinished = decoder.fragments.unfinished
-        ahead_ns, steps = 0, [*self.clock_offsets]
+        ahead_ns = 0
+        steps = [*self.clock_offsets]
         for raw_time_ns, link_type, frame in self._read_records():
             self.frames += 1
             if not self.frames % _PROGRESS_INTERVAL_FRAMES:
@@ -124,7 +128,8 @@ class Capture:
             if last_ns - (time_ns := raw_time_ns - ahead_ns) > SECOND and not self.clock_offsets:
                 ahead_ns -= self._handle_backward_jump(last_ns - time_ns, was_clock_set=time_ns > first_ns)
                 time_ns = raw_time_ns - ahead_ns
-            first_ns, last_ns = first_ns or time_ns, time_ns
+            first_ns = first_ns or time_ns
+            last_ns = time_ns
             udp = decoder.extract_udp(link_type, frame)
             if udp is None:
                 continue
@@ -232,7 +237,8 @@ def _read_pcap(file: BinaryIO) -> Iterator[_Record]:
 
 
 _SECTION_MAGIC = b"\x0a\x0d\x0d\x0a"
-_INTERFACE, _PACKET = 1, 6
+_INTERFACE = 1
+_PACKET = 6
 _RESOLUTION = 9
 _BYTE_ORDERS = {b"\x4d\x3c\x2b\x1a": "<", b"\x1a\x2b\x3c\x4d": ">"}
 
@@ -243,7 +249,8 @@ def _read_pcapng(file: BinaryIO) -> Iterator[_Record]:
     interfaces: list[tuple[int, int]] = []
     while header_bytes := _read_exactly(file, 8, allow_eof=True):
         if header_bytes[:4] == _SECTION_MAGIC:
-            order, interfaces = _BYTE_ORDERS.get(_read_exactly(file, 4), "<"), []
+            order = _BYTE_ORDERS.get(_read_exactly(file, 4), "<")
+            interfaces = []
             (size,) = struct.unpack(f"{order}4xI", header_bytes)
             _read_exactly(file, size - 12)
             continue
@@ -264,7 +271,8 @@ def _read_pcapng(file: BinaryIO) -> Iterator[_Record]:
 
 def _parse_interface_block(body: bytes, order: str) -> tuple[int, int]:
     """Return the (link type, ticks per second) of an interface description block."""
-    (link_type,), offset = struct.unpack_from(f"{order}H", body), 8
+    (link_type,) = struct.unpack_from(f"{order}H", body)
+    offset = 8
     while offset + 4 <= len(body) - 4:
         code, length = struct.unpack_from(f"{order}HH", body, offset)
         if code == _RESOLUTION:  # A power of ten, or a power of two if the top bit is set.

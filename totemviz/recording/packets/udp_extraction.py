@@ -19,9 +19,12 @@ _IP_HEADER_OFFSETS = {1: 14, 113: 16, 276: 20, 0: 4, 108: 4, 12: 0, 14: 0, 101: 
 _VLAN_ETHERTYPES = (b"\x81\x00", b"\x88\xa8", b"\x91\x00")
 """The EtherTypes of 802.1Q, 802.1ad, and the older QinQ. Tags can be stacked."""
 
-_IPV4, _IPV6 = struct.Struct(">BxHHHxB2x4s4s"), struct.Struct(">6xBx16s16s")
+_IPV4 = struct.Struct(">BxHHHxB2x4s4s")
+_IPV6 = struct.Struct(">6xBx16s16s")
 _PORTS = struct.Struct(">HH4x")
-_MORE_FRAGMENTS, _FRAGMENT_OFFSET_MASK, _UDP = 0x2000, 0x1FFF, 17
+_MORE_FRAGMENTS = 0x2000
+_FRAGMENT_OFFSET_MASK = 0x1FFF
+_UDP = 17
 _MAX_CACHED_HEADERS = 4096
 _MAX_INCOMPLETE_DATAGRAMS = 64
 
@@ -56,7 +59,8 @@ class IpReassembler:
         fragments.setdefault(
             (fragment_field & _FRAGMENT_OFFSET_MASK) * 8, (data, fragment_field & _MORE_FRAGMENTS)
         )  # Ignore duplicate fragments.
-        assembled, more = b"", _MORE_FRAGMENTS
+        assembled = b""
+        more = _MORE_FRAGMENTS
         while more and len(assembled) in fragments:
             data, more = fragments.pop(len(assembled))
             assembled += data
@@ -124,7 +128,8 @@ def _parse_ip_packet(
     if link_type in _ETHERTYPE_OFFSETS:
         protocol = frame[_ETHERTYPE_OFFSETS[link_type] :][:2]
         while protocol in _VLAN_ETHERTYPES:
-            protocol, offset = frame[offset + 2 : offset + 4], offset + 4
+            protocol = frame[offset + 2 : offset + 4]
+            offset = offset + 4
     version = frame[offset] >> 4 if len(frame) >= offset + _IPV4.size else 0
     if version == 4:
         first, size, ident, fragment_field, protocol_number, source, target = _IPV4.unpack_from(frame, offset)

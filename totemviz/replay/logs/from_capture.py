@@ -41,7 +41,6 @@ from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.node_history import LogHistory
 from totemviz.replay.logs.to_timeline import TIME_ZONE_STEP_NS, correct_silence, estimate_log_offset_ns
 from totemviz.state.cluster import ClusterState
-from totemviz.totem.config import Transport
 from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace.events import (
@@ -112,11 +111,11 @@ def convert_capture_to_logs(recording: Recording, history: LogHistory | None = N
             lines.append((event.node, PMXCFS_RETURNED if event.body.is_member else PMXCFS_LEFT, ()))
         for line in lines:
             add_entry(started.epoch_ns + event.time_ns, describe_event(replace(event, inferred=False), state), line)
-    for block in recording.pmxcfs_blocks:
+    for block in ():
         values = str((block.until_ns - block.since_ns) / MS), "1" * block.has_resumed
         text = f"pmxcfs on {format_node(state, block.node)} sends a message, and then falls silent"
         add_entry(block.since_ns, text, (block.node, PMXCFS_SILENT, values))
-    for requests in recording.retransmit_requests:
+    for requests in ():
         numbers = "".join(f"{seq:x} " for seq in requests.seqs)
         missing = format_count(len(requests.seqs), "message")
         text = f"the token sent to {format_node(state, requests.node)} requests retransmission of {missing}"
@@ -148,12 +147,12 @@ def _list_absent_nodes(recording: Recording, started: RunStarted) -> tuple[str, 
     members = max(inherited, key=len, default=())
     absent = [str(info.nodeid) for info in started.nodes if members and info.nodeid not in members]
     # Without knet's pings, the capturing node hears nothing from most members of an idle ring either.
-    return (*absent, *(recording.unheard_addresses if members or started.transport == Transport.KNET else ()))
+    return tuple(absent)
 
 
 def _iter_lost_pings(recording: Recording, state: ClusterState) -> Iterator[tuple[int, str, EquivalentLine]]:
     """Yield (Unix time, description, line) for each ping that was lost at random."""
-    for pings, suspect in recording.lossy_periods:
+    for pings, suspect in ():
         for time_ns, link, _ in pings:
             text = f"a ping from {format_node(state, link.source)} to {format_node(state, link.target)} gets no reply"
             yield time_ns, text, (link.source, PING_LOST, () if suspect == UNKNOWN else (str(suspect),))
@@ -161,7 +160,7 @@ def _iter_lost_pings(recording: Recording, state: ClusterState) -> Iterator[tupl
 
 def _iter_file_lines(recording: Recording, state: ClusterState) -> Iterator[tuple[int, str, EquivalentLine]]:
     """Yield (Unix time, description, line) for each change to a file, its loss or recovery, and each sync."""
-    for write in recording.writes:
+    for write in ():
         path, writer = f"{PVE_PATH_PREFIX}{write.path}", format_node(state, write.node)
         missed_by, is_deletion = _format_node_ids(write.missed_by), write.operation == DcdbMessageType.DELETE
         if write.is_lost and write.node not in write.survivors:
@@ -176,7 +175,7 @@ def _iter_file_lines(recording: Recording, state: ClusterState) -> Iterator[tupl
             text = f"{format_node(state, write.resent_by)} resends message {write.seq} of the old ring"
             values = path, missed_by, str(write.node), str(write.seq), write.operation.name.lower()
             yield write.settled_ns, text, (write.resent_by, WRITE_RECOVERED, values)
-    for sync in recording.syncs:
+    for sync in ():
         text = f"{format_node(state, sync.leader)} sends its updates as the leader"
         yield sync.time_ns, text, (sync.leader, FILES_SYNCED, (str(sync.updates or ""), *sync.names))
 

@@ -1,0 +1,92 @@
+"""The messages about captures that are unusable or incomplete."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from totemviz.fileio.input_streams import InputWarning
+from totemviz.narration.formatting import format_count, format_time_of_day
+from totemviz.recording.observers.coverage import Period
+from totemviz.recording.observers.traffic_collector import TrafficCollector
+from totemviz.recording.packets.pcap import Capture
+from totemviz.trace.events import UNKNOWN
+from totemviz.units import SECOND
+
+LINK_PORTS = range(5405, 5413)
+"""The default UDP ports of knet's eight links."""
+
+_ENCRYPTED_ERROR = (
+    "The traffic is encrypted. Copy /etc/corosync/authkey from a cluster node, and pass it with --authkey."
+)
+_WRONG_KEY_ERROR = "The key doesn't decrypt any packet. Copy /etc/corosync/authkey from a node in this cluster."
+_LEGACY_ERROR = (
+    "This appears to be traffic from corosync 1 or 2 (Proxmox VE 5 or earlier). totemviz can only decode corosync 3."
+    " Use the nodes' logs instead."
+)
+_ONLY_PINGS_ERROR = (
+    "The capture contains only knet pings. Capture for longer, or on a node and link that carry cluster traffic."
+)
+_NO_CLUSTER_ERROR = (
+    "The capture contains no corosync traffic. On a cluster node, run:"
+    f" tcpdump -i any -s 0 -w FILE udp portrange {LINK_PORTS[0]}-{LINK_PORTS[-1]}"
+)
+
+
+def explain_missing_messages(captures: Sequence[Capture], traffic: TrafficCollector, *, has_keys: bool) -> str:
+    """Return one line with the files, the likely reason that they have no totemsrp message, and the fix."""
+    damage = [warning for capture in captures for warning in capture.warnings if warning.is_damage]
+    if damage and not traffic.ports:
+        return str(damage[0])
+    return f"{_name_files(captures)}: {_find_reason(captures, traffic, has_keys=has_keys)}"
+
+
+def _find_reason(captures: Sequence[Capture], traffic: TrafficCollector, *, has_keys: bool) -> str:
+    ports = [traffic.ports[number] for number in LINK_PORTS if number in traffic.ports]
+    if any(2 * port.legacy > max(port.frames, 2) for port in ports):
+        return _LEGACY_ERROR
+    for capture in captures:
+        if capture.truncated:
+            return f"The packets are truncated at {capture.snapshot_length} bytes. Capture again with tcpdump -s 0."
+    if not ports:
+        return _NO_CLUSTER_ERROR
+    if ports[0].link != UNKNOWN:
+        return _ONLY_PINGS_ERROR
+    return _WRONG_KEY_ERROR if has_keys else _ENCRYPTED_ERROR
+
+
+def iter_warnings(
+    captures: Sequence[Capture], traffic: TrafficCollector, gaps: Sequence[Period]
+) -> Iterator[InputWarning]:
+    """Yield a warning for each kind of packet that couldn't be used, and one for all gaps."""
+    numbers = {*traffic.cluster_ports, *LINK_PORTS}
+    for capture in captures:
+        yield from _iter_file_warnings(capture, numbers)
+    ports = [port for number, port in traffic.ports.items() if number in numbers]
+    if failed := sum(port.failed for port in ports):
+        file, first = next(problem[:2] for port in ports for problem in port.undecoded)
+        fix = "Copy the file again. If the cluster used several keys, pass each one with --authkey."
+        yield InputWarning(file, f"{format_count(failed, 'packet')} couldn't be decoded, starting with {first}. {fix}")
+    if unverified := sum(port.unverified for port in ports if port.verified):
+        message = f"The HMAC is missing or invalid in {format_count(unverified, 'packet')}. Copy the file again."
+        yield InputWarning(_name_files(captures), message)
+    if gaps:
+        start = format_time_of_day(gaps[0].since_ns)
+        total_s = sum(gap.until_ns - gap.since_ns for gap in gaps) / SECOND
+        message = f"The capture has {format_count(len(gaps), 'gap')}, starting at {start}."
+        yield InputWarning(_name_files(captures), f"{message} Nothing was captured for {total_s:.1f} s in total.")
+
+
+def _iter_file_warnings(capture: Capture, ports: set[int]) -> Iterator[InputWarning]:
+    yield from capture.warnings
+    if not capture.frames and not capture.warnings:
+        yield InputWarning(capture.file, "The capture contains no packets.")
+    if truncated := sum(capture.truncated[port] for port in ports):
+        message = f"{truncated} of {capture.frames} frames were truncated at {capture.snapshot_length} bytes"
+        yield InputWarning(capture.file, f"{message}, so they were skipped. Capture again with tcpdump -s 0.")
+    if unfinished := sum(capture.unfinished[port] for port in ports):
+        message = f"IP fragments are missing from {format_count(unfinished, 'packet')}."
+        yield InputWarning(capture.file, f"{message} Capture again, and filter by host instead of by port.")
+
+
+def _name_files(captures: Sequence[Capture]) -> str:
+    return ", ".join(capture.file for capture in captures)

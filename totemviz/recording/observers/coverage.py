@@ -1,0 +1,143 @@
+"""Rule C1: the periods in which the captures show each node, and the gaps between them."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from itertools import pairwise
+from typing import NamedTuple
+
+from totemviz.recording.observers.traffic import Inference, Traffic
+from totemviz.recording.packets import knet
+from totemviz.recording.rules import Rule
+from totemviz.totem import wire
+from totemviz.trace.events import WORLD, CaptureGap, SourceEnded
+from totemviz.units import SECOND
+
+MIN_GAP_NS = 2 * SECOND
+"""A shorter time without packets is never a gap."""
+
+MAX_UNSENT_PACKETS = 3
+"""The number of token retransmissions that knet counts, and fails to send, before it gives up a link."""
+
+_MAX_SCANNED_PACKETS = 200
+
+
+class Period(NamedTuple):
+    """The time between two Unix times."""
+
+    since_ns: int
+    until_ns: int
+
+
+class Coverage:
+    """When tcpdump was recording.
+
+    Attributes:
+        periods: The periods in which all packets of a node were captured, in order, by node ID.
+        gaps: The periods in which no capture was running, in order.
+        outages: The (node ID, period) of each time that tcpdump ran on a node that sent and received nothing.
+    """
+
+    def __init__(self, traffic: Traffic) -> None:
+        self._traffic = traffic
+        self.outages: list[tuple[int, Period]] = []
+        by_node: defaultdict[int, list[Period]] = defaultdict(list)
+        recorded = list(self._iter_recorded_periods())
+        for capture_point, period in recorded:
+            for node in sorted(traffic.identities.get_watched_nodes(capture_point)):
+                by_node[node].append(period)
+        self.periods = {node: _join(periods) for node, periods in by_node.items()}
+        joined = _join(period for _, period in recorded)
+        self.gaps = [Period(before.until_ns, after.since_ns) for before, after in pairwise(joined)]
+
+    def covers(self, node: int, since_ns: int, until_ns: int) -> bool:
+        """Return whether all packets of a node were captured between two Unix times."""
+        periods = self.periods.get(node, ())
+        return any(period.since_ns <= since_ns and until_ns <= period.until_ns for period in periods)
+
+    def iter_interruptions(self) -> Iterator[Inference]:
+        """Yield an event for each gap, and for each node whose capture stops before the recording ends."""
+        for gap in self.gaps:
+            yield Inference(gap.since_ns + 1, WORLD, CaptureGap(gap.until_ns - gap.since_ns), Rule.PACKET_HEADERS)
+        for node, periods in self.periods.items():
+            for period in periods:
+                if period.until_ns + MIN_GAP_NS < self._traffic.end_ns:
+                    yield Inference(period.until_ns + 1, node, SourceEnded(), Rule.PACKET_HEADERS)
+
+    def _iter_recorded_periods(self) -> Iterator[tuple[int, Period]]:
+        """Yield the (capture number, period) of each uninterrupted part of a capture."""
+        first_ns: dict[int, int] = {}
+        last_ns: dict[int, int] = {}
+        for index, (time_ns, route, _) in enumerate(self._traffic):
+            point = route.capture_point
+            if point not in last_ns:
+                first_ns[point] = time_ns
+            elif time_ns - last_ns[point] > MIN_GAP_NS and self._check_gap(index, Period(last_ns[point], time_ns)):
+                yield point, Period(first_ns[point], last_ns[point])
+                first_ns[point] = time_ns
+            last_ns[point] = time_ns
+        for point, since_ns in first_ns.items():
+            yield point, Period(since_ns, last_ns[point])
+
+    def _check_gap(self, index: int, empty: Period) -> bool:
+        """Return whether packets are missing in the period that ends with the row `index`, and note any outage."""
+        traffic = self._traffic
+        point = traffic.routes[index].capture_point
+        before = self._select_rows(point, range(index - 1, -1, -1))
+        after = self._select_rows(point, range(index, len(traffic.routes)))
+        if self._has_skipped_tokens(before, after):
+            return True
+        # A running node sends pings twice in half of the token timeout, and a join message after the whole timeout.
+        has_pings = traffic.routes[index].link >= 0
+        max_quiet_ns = traffic.token_ns // 2 if has_pings else traffic.token_ns + traffic.hold_ns
+        if empty.until_ns - empty.since_ns <= max_quiet_ns:
+            return False
+        for node in sorted(traffic.identities.capturing_nodes[point]):
+            old_seq = self._find_knet_seq(node, before)
+            if old_seq and 0 <= self._find_knet_seq(node, after) - old_seq <= MAX_UNSENT_PACKETS:
+                self.outages.append((node, empty))
+                return False
+        return True
+
+    def _select_rows(self, capture_point: int, indexes: range) -> list[int]:
+        routes = self._traffic.routes
+        return [index for index in indexes[:_MAX_SCANNED_PACKETS] if routes[index].capture_point == capture_point]
+
+    def _has_skipped_tokens(self, before: list[int], after: list[int]) -> bool:
+        """Return whether the token made more than a lap, or a whole ring formed, between two series of rows."""
+        old = self._find_token(before)
+        new = self._find_token(after)
+        if old is None or new is None:
+            return False
+        if old.ring_id != new.ring_id:
+            return self._traffic.rings.predates_capture(new.ring_id)
+        return new.token_seq - old.token_seq > self._traffic.rings.by_id[new.ring_id].size
+
+    def _find_token(self, indexes: list[int]) -> wire.Token | None:
+        for index in indexes:
+            data = self._traffic.messages.data[index]
+            if data[3] == wire.ORF_TOKEN and data[0] != knet.VERSION:
+                return wire.decode_token(data)
+        return None
+
+    def _find_knet_seq(self, node: int, indexes: list[int]) -> int:
+        """Return the first knet sequence number of a node in these rows, or 0 if there is none."""
+        messages = self._traffic.messages
+        for index in indexes:
+            data = messages.data[index]
+            seq = knet.read_ping_seq(data) if data[1] == knet.PING else messages.seqs[index]
+            if seq and self._traffic.routes[index].source == node:
+                return seq
+        return 0
+
+
+def _join(periods: Iterable[Period]) -> list[Period]:
+    """Sort periods, and combine those that overlap or almost touch."""
+    joined: list[Period] = []
+    for period in sorted(periods):
+        if joined and period.since_ns - joined[-1].until_ns <= MIN_GAP_NS:
+            joined[-1] = Period(joined[-1].since_ns, max(joined[-1].until_ns, period.until_ns))
+        else:
+            joined.append(period)
+    return joined

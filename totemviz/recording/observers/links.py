@@ -1,0 +1,190 @@
+"""Rule C4: the state and the latency of the knet links of the captured nodes (libknet: `threads_heartbeat.c`).
+
+A link comes up after three timely pongs. It goes down if no pong arrives within the ping timeout, which is longer for a
+new link. A failure is noticed at the node's next ping or pong, so its event is a few tenths of a second late.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict, deque
+from typing import TypeAlias
+
+import msgspec
+
+from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
+from totemviz.recording.packets import knet
+from totemviz.recording.rules import Rule
+from totemviz.trace.events import UNKNOWN, HostLinkChanged
+from totemviz.units import MS, SECOND
+
+PONGS_TO_LINK_UP = 3
+"""The number of pongs that bring a link up, which is `pong_count` plus one."""
+
+MIN_MISSING_PONGS = 2
+"""One lost pong can take a link down, but tcpdump might have dropped that frame, so it proves nothing."""
+
+INITIAL_TIMEOUT_FACTOR = 10
+"""The multiple of the ping timeout that applies to a new link. It decreases by one every second."""
+
+PONG_RACE_WINDOW_NS = 5 * MS
+"""A pong that arrives within this time after its link went down isn't counted, because two threads race for it."""
+
+LATENCY_CHANGE_FACTOR = 3
+"""A new latency is reported only if it changed by more than this factor, and by more than a millisecond."""
+
+_MAX_PENDING_PINGS = 64
+
+
+class _Link(msgspec.Struct):
+    """One knet link to one host. All times are Unix times.
+
+    Attributes:
+        new_since_ns: When knet began to ping the link, or last took it down.
+        pings: The (echoed bytes, time) of the latest pings.
+        pongs: The number of timely pongs since the link was last down.
+        pong_ns: The time of the last pong.
+        reported_latency_ns: The latency in the last event.
+    """
+
+    host: int
+    number: int
+    new_since_ns: int = -FOREVER_NS
+    is_up: bool = False
+    pings: deque[tuple[bytes, int]] = msgspec.field(default_factory=lambda: deque(maxlen=_MAX_PENDING_PINGS))
+    pongs: int = 0
+    pong_ns: int = 0
+    down_ns: int = 0
+    latency_ns: int = UNKNOWN
+    reported_latency_ns: int = UNKNOWN
+
+    def compute_deadline_ns(self, timeout_ns: int) -> int:
+        """Return the time at which the link goes down if it gets no more pongs."""
+        return min(
+            max(self.pong_ns + factor * timeout_ns, self.new_since_ns + (INITIAL_TIMEOUT_FACTOR - factor) * SECOND)
+            for factor in range(1, INITIAL_TIMEOUT_FACTOR + 1)
+        )
+
+    @property
+    def has_new_latency(self) -> bool:
+        """Whether the latency is known, and differs enough from the last report."""
+        low_ns, high_ns = sorted((self.reported_latency_ns, self.latency_ns))
+        return self.latency_ns != UNKNOWN and high_ns > max(low_ns + MS, low_ns * LATENCY_CHANGE_FACTOR)
+
+
+def find_link_changes(traffic: Traffic, resets: list[Inference]) -> list[Inference]:
+    """Return the `HostLinkChanged` events of all captured nodes.
+
+    `resets` has the events after which a node's links are unknown, because it restarts or its capture stops.
+    """
+    changes: list[Inference] = []
+    pongs_ns = _index_pongs(traffic)
+    nodes = {node: _NodeLinks(node, traffic, pongs_ns, changes) for node in traffic.identities.nodes}
+    upcoming = deque(sorted((reset.time_ns, reset.node) for reset in resets if reset.node in nodes))
+    for time_ns, route, data in traffic:
+        while upcoming and upcoming[0][0] <= time_ns:
+            nodes[upcoming.popleft()[1]].reset()
+        if UNKNOWN in (route.link, route.source, route.target):
+            continue
+        if data[1] == knet.PONG:
+            for node in route.reached:
+                nodes[node].handle_pong(time_ns, route.source, data)
+        elif route.shows_departure and data[1] == knet.PING:
+            nodes[route.source].handle_ping(time_ns, route.target, data)
+        elif route.shows_departure:
+            nodes[route.source].handle_message(time_ns, route.target, route.link)
+    return changes
+
+
+_PongTimes: TypeAlias = defaultdict[tuple[int, int, int], list[int]]
+"""The times at which pongs arrived, by (receiving node, host, link number)."""
+
+
+def _index_pongs(traffic: Traffic) -> _PongTimes:
+    pongs_ns: _PongTimes = defaultdict(list)
+    for time_ns, route, data in traffic:
+        if data[1] == knet.PONG and route.reached:
+            pongs_ns[route.target, route.source, data[knet.LINK_ID_OFFSET]].append(time_ns)
+    return pongs_ns
+
+
+class _NodeLinks:
+    """The links of one node. Their events are appended to `changes`."""
+
+    def __init__(self, node: int, traffic: Traffic, pongs_ns: _PongTimes, changes: list[Inference]) -> None:
+        self._node = node
+        self._timeout_ns = traffic.token_ns // 2
+        self._end_ns = traffic.end_ns
+        self._pongs_ns = pongs_ns
+        self._changes = changes
+        self.reset()
+
+    def reset(self) -> None:
+        self._links: dict[tuple[int, int], _Link] = {}
+        self._active_links: dict[int, int] = {}
+
+    def _get_link(self, host: int, number: int) -> _Link:
+        if (host, number) not in self._links:
+            self._links[host, number] = _Link(host, number)
+        return self._links[host, number]
+
+    def handle_ping(self, time_ns: int, host: int, ping: bytes) -> None:
+        self._expire_links(time_ns)
+        link = self._get_link(host, ping[knet.LINK_ID_OFFSET])
+        if not link.pings and knet.read_ping_seq(ping) <= knet.MAX_STARTUP_SEQ:
+            link.new_since_ns = time_ns
+        link.pings.append((ping[knet.STAMP_OFFSET :], time_ns))
+
+    def handle_pong(self, time_ns: int, host: int, pong: bytes) -> None:
+        self._expire_links(time_ns)
+        link = self._get_link(host, pong[knet.LINK_ID_OFFSET])
+        ping_ns = dict(link.pings).get(pong[knet.STAMP_OFFSET :])
+        link.latency_ns = UNKNOWN if ping_ns is None else time_ns - ping_ns
+        link.pong_ns = time_ns
+        if time_ns - link.down_ns >= PONG_RACE_WINDOW_NS and link.latency_ns <= self._timeout_ns:
+            link.pongs += 1
+        if link.is_up and link.has_new_latency:
+            self._report(time_ns, link, "latency")
+        elif not link.is_up and link.pongs >= PONGS_TO_LINK_UP:
+            self._report(time_ns, link, "up")
+
+    def handle_message(self, time_ns: int, host: int, number: int) -> None:
+        """Note that the node sent a message, which proves that the link is up and carries the traffic."""
+        if self._active_links.get(host) == number:
+            return
+        self._active_links[host] = number
+        link = self._get_link(host, number)
+        if not link.is_up:
+            link.new_since_ns = link.down_ns or -FOREVER_NS
+            link.pong_ns = time_ns
+            self._report(time_ns, link, "up")
+        self._report(time_ns, link, "best")
+
+    def _expire_links(self, now_ns: int) -> None:
+        for link in self._links.values():
+            if not self._has_expired(link, now_ns):
+                continue
+            link.pongs = 0
+            link.new_since_ns = link.down_ns = now_ns
+            link.latency_ns = UNKNOWN
+            if self._active_links.get(link.host) == link.number:
+                del self._active_links[link.host]
+            if link.is_up:
+                self._report(now_ns, link, "down")
+
+    def _has_expired(self, link: _Link, now_ns: int) -> bool:
+        is_counting = link.is_up or link.pongs > 0
+        if not is_counting or now_ns <= link.pong_ns + self._timeout_ns:
+            return False
+        pongs_ns = self._pongs_ns[self._node, link.host, link.number]
+        index = bisect_right(pongs_ns, link.pong_ns)
+        next_pong_ns = pongs_ns[index] if index < len(pongs_ns) else self._end_ns
+        ping_interval_ns = self._timeout_ns / 2
+        missing_pongs = round((next_pong_ns - link.pong_ns) / ping_interval_ns) - 1
+        return missing_pongs >= MIN_MISSING_PONGS and link.compute_deadline_ns(self._timeout_ns) < now_ns
+
+    def _report(self, time_ns: int, link: _Link, change: str) -> None:
+        link.is_up = change != "down"
+        link.reported_latency_ns = link.latency_ns
+        body = HostLinkChanged(link.host, link.number, change, link.latency_ns)
+        self._changes.append(Inference(time_ns, self._node, body, Rule.SILENCE))

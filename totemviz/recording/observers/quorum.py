@@ -1,0 +1,158 @@
+"""Rule C3: quorum and the QDevice's vote, from the votequorum messages in a capture.
+
+Each node announces its votes, the expected votes, and its flags in every new membership, and whenever the QDevice's
+vote changes (`votequorum.c: votequorum_exec_send_nodeinfo`). If the result depends on an option that the packets don't
+show, such as `two_node`, quorum is unknown.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from itertools import groupby
+from operator import itemgetter
+from typing import NamedTuple
+
+from totemviz.corosync.conf import CorosyncConf
+from totemviz.corosync.effects import QuorumChanged
+from totemviz.corosync.vote_table import QDEVICE_NODEID, NodeFlag, compute_majority
+from totemviz.corosync.votequorum import ReconfigureParameter
+from totemviz.corosync.wire import PREFIX_SERVICES, VOTEQUORUM, NodeInfoMessage, VotequorumReconfigure
+from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
+from totemviz.recording.rules import Rule
+from totemviz.totem import wire
+from totemviz.totem.effects import MembershipInstalled, RingId
+from totemviz.trace.events import UNKNOWN, QdeviceVoted
+from totemviz.trace.multicast_dissector import iter_service_messages
+from totemviz.trace.status import Part, State, Status
+from totemviz.units import SECOND
+
+QDEVICE_WAIT_NS = 10 * SECOND
+"""How long votequorum can wait for corosync-qdevice, with its default settings, before it counts a new membership."""
+
+_VOTEQUORUM_MESSAGE = re.compile(re.escape(PREFIX_SERVICES) + b"[\0\1]" + bytes((0, VOTEQUORUM, 0)))
+"""The first bytes of votequorum's nodeinfo and reconfigure messages."""
+
+
+class _Announcement(NamedTuple):
+    """The votes and the `NodeFlag` bits that a node reported at the Unix time `time_ns`."""
+
+    time_ns: int
+    node: int
+    votes: int
+    expected_votes: int
+    flags: int
+
+
+class QuorumObserver:
+    """An observer that counts the votes in each membership.
+
+    Args:
+        traffic: The whole capture.
+        conf: The source of the quorum options, or None if they are unknown.
+    """
+
+    def __init__(self, traffic: Traffic, conf: CorosyncConf | None) -> None:
+        self._traffic = traffic
+        self._conf = conf
+        self._by_ring: defaultdict[RingId, list[_Announcement]] = defaultdict(list)
+        self._by_node: defaultdict[int, list[_Announcement]] = defaultdict(list)
+        self._followed: set[RingId] = set()
+        self._qdevice_votes = 0
+        seen: set[tuple[RingId, int]] = set()
+        for time_ns, message in traffic.iter_multicasts(_VOTEQUORUM_MESSAGE):
+            if message.encapsulated == wire.ORDINARY and (message.ring_id, message.seq) not in seen:
+                seen.add((message.ring_id, message.seq))
+                for body in iter_service_messages(message):
+                    self._read(time_ns, message.ring_id, body)
+
+    def _read(self, time_ns: int, ring_id: RingId, body: object) -> None:
+        match body:
+            case NodeInfoMessage() if body.nodeid == QDEVICE_NODEID:
+                self._qdevice_votes = max(self._qdevice_votes, body.votes)
+            case NodeInfoMessage():
+                self._add(ring_id, _Announcement(time_ns, body.nodeid, body.votes, body.expected_votes, body.flags))
+            case VotequorumReconfigure(parameter=ReconfigureParameter.EXPECTED_VOTES):
+                latest = {announcement.node: announcement for announcement in self._by_ring[ring_id]}
+                for announcement in latest.values():
+                    self._add(ring_id, announcement._replace(time_ns=time_ns, expected_votes=body.value))
+
+    def _add(self, ring_id: RingId, announcement: _Announcement) -> None:
+        self._by_ring[ring_id].append(announcement)
+        self._by_node[announcement.node].append(announcement)
+
+    def iter_qdevice_votes(self) -> Iterator[Inference]:
+        """Yield an event whenever a node announces that it has got or lost the QDevice's vote."""
+        for node, announcements in self._by_node.items():
+            had_vote = None
+            for time_ns, _, _, _, flags in announcements:
+                has_vote = bool(flags & NodeFlag.QDEVICE_CAST_VOTE)
+                if flags & NodeFlag.QDEVICE_REGISTERED and has_vote != had_vote:
+                    body = QdeviceVoted("granted", self._qdevice_votes or 1) if has_vote else QdeviceVoted("missing", 0)
+                    yield Inference(time_ns, node, body, Rule.VOTES)
+                had_vote = has_vote
+
+    def follow_membership(self, installed_ns: int, membership: MembershipInstalled) -> Iterator[Inference]:
+        """Yield the quorum of all members for the lifetime of a membership that was installed at a Unix time."""
+        if membership.ring_id in self._followed:
+            return
+        self._followed.add(membership.ring_id)
+        counts = self._list_counts(installed_ns, membership)
+        for node in membership.members:
+            verdicts = [(time_ns, self._judge(node, votes)) for time_ns, votes in counts]
+            for is_quorate, group in groupby(verdicts or [(installed_ns, None)], key=itemgetter(1)):
+                time_ns, _ = next(group)
+                yield Inference(time_ns, node, _describe(is_quorate, membership), Rule.VOTES)
+
+    def _list_counts(
+        self, installed_ns: int, membership: MembershipInstalled
+    ) -> list[tuple[int, dict[int, _Announcement]]]:
+        """Return each Unix time at which the votes are counted, with the announcement of each member by node ID."""
+        announcements = self._by_ring[membership.ring_id] or self._recall_lone_votes(installed_ns, membership)
+        first_joins_ns = self._traffic.rings.first_joins_ns
+        end_ns = min(first_joins_ns.get((node, membership.ring_id.seq), FOREVER_NS) for node in membership.members)
+        # Until the QDevice has answered, a node keeps the quorum that it had in the larger membership.
+        is_delayed = self._qdevice_votes and membership.left
+        earliest_ns = installed_ns + QDEVICE_WAIT_NS if is_delayed else installed_ns
+        latest: dict[int, _Announcement] = {}
+        counts = {}
+        for announcement in announcements:
+            latest[announcement.node] = announcement
+            time_ns = max(earliest_ns, announcement.time_ns)
+            if latest.keys() == set(membership.members) and time_ns <= end_ns:
+                counts[time_ns] = dict(latest)
+        return list(counts.items())
+
+    def _recall_lone_votes(self, time_ns: int, membership: MembershipInstalled) -> list[_Announcement]:
+        """Return the votes of a node that is alone, whose announcements don't reach the wire if it has no links."""
+        node, *peers = membership.members
+        if peers or self._qdevice_votes or not self._by_node[node]:
+            return []
+        nearest = min(self._by_node[node], key=lambda announcement: abs(announcement.time_ns - time_ns))
+        return [nearest._replace(time_ns=time_ns)]
+
+    def _judge(self, node: int, announcements: dict[int, _Announcement]) -> bool | None:
+        """Return whether a node has enough votes, or None if that depends on something unknown."""
+        flags = announcements[node].flags
+        total = sum(announcement.votes for announcement in announcements.values())
+        expected = max(announcement.expected_votes for announcement in announcements.values())
+        if flags & NodeFlag.QDEVICE_CAST_VOTE:
+            total += self._qdevice_votes or 1
+        if total >= compute_majority(expected):
+            might_wait_for_all = flags & NodeFlag.WFA_STATUS and total < expected
+            return None if might_wait_for_all else True
+        return None if 2 * total == expected and self._might_break_ties else False
+
+    @property
+    def _might_break_ties(self) -> bool:
+        if self._conf is None:
+            # corosync disables both options if there is a QDevice (`votequorum.c: votequorum_readconfig`).
+            return not self._qdevice_votes
+        return bool(self._conf.quorum.two_node or self._conf.quorum.auto_tie_breaker)
+
+
+def _describe(is_quorate: bool | None, membership: MembershipInstalled) -> QuorumChanged | Status:
+    if is_quorate is None:
+        return Status(Part.QUORUM, State.UNKNOWN)
+    return QuorumChanged(is_quorate, UNKNOWN, UNKNOWN, UNKNOWN, membership.ring_id, membership.members)

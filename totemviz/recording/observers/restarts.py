@@ -1,0 +1,30 @@
+"""Rule C1: the start of a corosync process, at which knet's sequence numbers begin again (`threads_tx.c`)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from totemviz.recording.observers.traffic import Inference, Traffic
+from totemviz.recording.packets import knet
+from totemviz.recording.rules import Rule
+from totemviz.trace.events import UNKNOWN, ProcessStarted
+
+
+def find_knet_starts(traffic: Traffic) -> Iterator[Inference]:
+    """Yield a `ProcessStarted` event at the first packet of each new process.
+
+    That packet is usually a ping, because a new process can't send messages until its links are up.
+    """
+    last_seqs: dict[int, int] = {}
+    for (time_ns, route, data), data_seq in zip(traffic, traffic.messages.seqs, strict=True):
+        is_ping = data[1] == knet.PING
+        if not (data_seq or is_ping):
+            continue
+        seq = data_seq or knet.read_ping_seq(data)
+        if seq <= knet.MAX_STARTUP_SEQ and _is_start(last_seqs.get(route.source), seq):
+            yield Inference(time_ns, route.source, ProcessStarted("corosync", UNKNOWN), Rule.PACKET_HEADERS)
+        last_seqs[route.source] = seq
+
+
+def _is_start(last_seq: int | None, seq: int) -> bool:
+    return last_seq is None or knet.is_restart(last_seq, seq)

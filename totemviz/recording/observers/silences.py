@@ -1,0 +1,121 @@
+"""Rule C4: nodes that don't answer.
+
+A running corosync answers each ping with a pong, and a join message with a join message. A node is silent if no capture
+has any packet from it, although it was asked repeatedly. Packets don't show whether it is off, paused, or isolated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgspec
+
+from totemviz.recording.observers.coverage import Coverage
+from totemviz.recording.observers.traffic import Inference, Route, Traffic
+from totemviz.recording.packets import knet
+from totemviz.recording.rules import Rule
+from totemviz.totem import wire
+from totemviz.trace.events import UNKNOWN
+from totemviz.trace.status import Part, State, Status
+from totemviz.units import MS
+
+MIN_SILENCE_NS = 1200 * MS
+"""How long the requests must go on. At the default interval, that takes three pings, so one lost ping doesn't count."""
+
+_MAX_TRANSIT_NS = 500 * MS
+
+
+class _Requests(msgspec.Struct):
+    """The unanswered requests to one node.
+
+    Attributes:
+        since_ns: The Unix time at which the silence began.
+        first_ns: The Unix time of the first request.
+        last_ns: The Unix time of the latest request.
+        has_witness: Whether a capture kept receiving from other nodes. If not, the capturing node might be isolated.
+    """
+
+    since_ns: int
+    first_ns: int
+    last_ns: int = 0
+    has_witness: bool = False
+
+
+def find_silences(traffic: Traffic, coverage: Coverage) -> Iterator[Inference]:
+    """Yield a status for the start and the end of each silence.
+
+    If the capturing node hears none of its peers, the fault might be its own, so their state only becomes unknown.
+    """
+    yield from _SilenceObserver(traffic).scan([gap.until_ns for gap in coverage.gaps])
+    for node, period in coverage.outages:
+        yield _report(period.since_ns + 1, node, State.SILENT)
+        yield _report(period.until_ns, node, State.OK)
+        for peer in traffic.identities.nodes:
+            if not coverage.covers(peer, *period):
+                yield _report(period.since_ns + 1, peer, State.UNKNOWN)
+
+
+def _report(time_ns: int, node: int, state: State) -> Inference:
+    return Inference(time_ns, node, Status(Part.COROSYNC, state), Rule.SILENCE)
+
+
+class _SilenceObserver:
+    def __init__(self, traffic: Traffic) -> None:
+        self._traffic = traffic
+        self._requests: dict[int, _Requests] = {}
+        self._heard_ns: dict[int, int] = {}
+        self._last_arrival_ns = 0
+        self._token_moved_ns = 0
+        self._last_tokens: dict[int, bytes] = {}
+
+    def scan(self, gap_ends_ns: list[int]) -> Iterator[Inference]:
+        for time_ns, route, data in self._traffic:
+            if gap_ends_ns and time_ns >= gap_ends_ns[0]:
+                del gap_ends_ns[0]
+                yield from self._close_all()
+                self._token_moved_ns = time_ns
+            if route.source in self._requests:
+                yield from self._close(route.source, time_ns)
+            if route.reached:
+                self._last_arrival_ns = time_ns
+            if data[1] == knet.PING:
+                self._note_request(route.target, time_ns, time_ns)
+            elif route.link == UNKNOWN:
+                self._read_without_pings(time_ns, route, data)
+        yield from self._close_all()
+
+    def _read_without_pings(self, time_ns: int, route: Route, data: bytes) -> None:
+        """Treat join messages as the requests. They begin one token timeout after the token has stopped."""
+        self._heard_ns[route.source] = time_ns
+        if data[3] == wire.ORF_TOKEN and data != self._last_tokens.get(route.source):
+            self._last_tokens[route.source] = data
+            self._token_moved_ns = time_ns
+        elif data[3] == wire.JOIN and self._asks_for_answer(data, route.target):
+            since_ns = max(self._token_moved_ns, self._heard_ns.get(route.target, 0)) or time_ns
+            self._note_request(route.target, time_ns, since_ns)
+
+    @staticmethod
+    def _asks_for_answer(data: bytes, node: int) -> bool:
+        join = wire.decode(data)
+        return isinstance(join, wire.Join) and node in join.proc and node not in join.failed
+
+    def _note_request(self, node: int, time_ns: int, since_ns: int) -> None:
+        requests = self._requests.setdefault(node, _Requests(since_ns, time_ns))
+        requests.last_ns = time_ns
+        # Only the beginning counts, because the peers of an isolated node don't all return at the same moment.
+        if _MAX_TRANSIT_NS < self._last_arrival_ns - requests.first_ns < self._traffic.token_ns // 2:
+            requests.has_witness = True
+
+    def _close(self, node: int, answered_ns: int | None) -> Iterator[Inference]:
+        requests = self._requests.pop(node)
+        if requests.last_ns - requests.first_ns < MIN_SILENCE_NS:
+            return
+        is_only_peer = len(self._traffic.identities.nodes) == 2
+        state = State.SILENT if requests.has_witness or is_only_peer else State.UNKNOWN
+        yield _report(requests.since_ns + 1, node, state)
+        if answered_ns is not None:
+            yield _report(answered_ns, node, State.OK)
+
+    def _close_all(self) -> Iterator[Inference]:
+        for node in list(self._requests):
+            yield from self._close(node, None)
