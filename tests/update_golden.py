@@ -26,7 +26,7 @@ GENERATORS = {
     "timing": (["-m", "tests.sim.fidelity"], None),
     "conformance": (["-m", "tests.conformance.table"], "assets/docs/accuracy/conformance.md"),
 }
-"""The Python arguments and the output file (or None) of each generator. The pictures and the last three take minutes."""
+"""The Python arguments and the output file (or None) of each generator. Some of them take minutes."""
 
 
 def main(names: list[str]) -> int:

@@ -9,6 +9,7 @@ import msgspec
 
 import totemviz
 from tests import invariants
+from tests.oracle.checks import check_world
 from tests.stories.script import Line
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.lessons.recordings import find_recording
@@ -58,7 +59,8 @@ class Player:
         if not isinstance(self.session, Simulation):
             return []  # The checkers need the whole history of a ring, which a recording lacks.
         violations = invariants.check(self.session.timeline, end_ns=self.session.now_ns)
-        return [str(violation) for violation in invariants.filter_unexpected(violations)[:MAX_VIOLATIONS]]
+        problems = [*invariants.filter_unexpected(violations), *check_world(self.session.world)]
+        return [str(problem) for problem in problems[:MAX_VIOLATIONS]]
 
     def get_node_name(self, nodeid: int) -> str:
         return self.session.cursor.state.nodes[nodeid].info.name
