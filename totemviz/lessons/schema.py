@@ -41,7 +41,7 @@ from totemviz.units import SECOND, Duration
 NEAR_MISS_EVENT_NAME = "it"
 """The name by which the text of a near miss refers to the event that revealed it."""
 
-DEFAULT_SHOWN_NAMES = ("ring", "nodes")
+DEFAULT_SHOWN_NAMES = ("fault",)
 """The layers that are visible until a step sets `show`. The TUI validates the names of layers and pages."""
 
 _RUN_LIMITS = {**dict.fromkeys(("start", "during", "duration"), Duration(1800 * SECOND)), "times": 10_000}
@@ -101,7 +101,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     Attributes:
         title: The heading of the step.
         text: The introduction, which is shown until the task is complete.
-        show: The names of the UI parts to show, such as "ring" and "nodes". If empty, those of the previous step are
+        show: The names of the UI parts to show, such as "write" or "disk". If empty, those of the previous step are
             used.
         host_model: The model in which to restart the simulation, or None to keep the current simulation.
         recording: The name of the example recording on which this step and the following steps run.
@@ -254,7 +254,7 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         return self.path.stem
 
     def get_shown_names(self, index: int) -> tuple[str, ...]:
-        """Return the names of the UI parts, such as "ring" and "nodes", that are visible in the step at `index`.
+        """Return the names of the UI parts, such as "write" or "disk", that are visible in the step at `index`.
 
         The index starts at 0. A step without a `show` list inherits that of the previous step.
         """

@@ -245,6 +245,8 @@ class NodeSnapshot(msgspec.Struct):
     fsync_count: int = 0
     only_wal_header_written: bool = False
     has_unsynced_wal: bool = False
+    wal_bytes: int = 0
+    """How much of the write-ahead log is in use. A checkpoint empties the log."""
     dcdb_mode_since_ns: int = -1
     dcdb_mode: str = ""
     has_joined_group: bool = False
@@ -596,6 +598,8 @@ class NodeSnapshot(msgspec.Struct):
         """
         self.only_wal_header_written = body.offset == 0 and body.file.endswith("-wal")
         self.has_unsynced_wal |= body.op == "write" and body.offset > 0 and body.file.endswith("-wal")
+        if body.file.endswith("-wal") and body.op != "sync":
+            self.wal_bytes = body.offset + body.length
 
     def on_disk_changed(self, event: ev.Event, body: ev.DiskChanged) -> None:
         """Record the disk's profile, and until when the disk is stalled."""

@@ -243,8 +243,6 @@ class Workspace:
         if not self.is_demo_unfinished:
             return ""
         play = self.keymap.describe("play")
-        if offer := self._offer_comparison(ending=f", or {play} to run."):
-            return offer
         return f"Press {play} to run. The simulation pauses at each key event."
 
     def _offer_comparison(self, beginning: str = "", ending: str = ".") -> str:
@@ -365,8 +363,6 @@ class Workspace:
             end = f"This is the end of the {'demo' if isinstance(self.session, Simulation) else 'recording'}. "
             why = f"{describe('tab.why')} to see why it happened."
             return self._offer_comparison(end, f", or {why}") or f"{end}Press {why}"
-        if offer := self._offer_comparison(ending=f", or {describe('play')} to continue."):
-            return offer
         return f"Press {describe('play')} to continue, or {describe('tab.why')} to see why this happened."
 
     # Long jobs

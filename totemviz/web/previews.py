@@ -59,7 +59,7 @@ async def record_lesson_previews() -> dict[str, bytes]:
 
 def _draw_view(view: CanvasWidget, columns: int, max_rows: int) -> Canvas:
     assert view.render_context is not None
-    rows = view.get_ideal_height(columns, is_complete=True) if isinstance(view, ClusterView) else max_rows
+    rows = view.get_ideal_height(columns) if isinstance(view, ClusterView) else max_rows
     return view.draw(view.render_context, columns, min(rows, max_rows))
 
 

@@ -10,7 +10,7 @@ from totemviz.tui.views.names import Page
 from totemviz.tui.widgets.footer import KeyHint
 
 _PAGE_KEYS = {
-    Page.CLUSTER: (KeyHint("tab.why"), KeyHint("down", "node")),
+    Page.CLUSTER: (KeyHint("subject"), KeyHint("tab.why")),
     Page.TIMELINE: (KeyHint("compare.next"), KeyHint("tab.why"), KeyHint("down", "card"), KeyHint("zoom")),
     Page.WHY: (KeyHint("down", "cause", priority=1), KeyHint("back", "back", priority=1), KeyHint("page.down")),
     Page.SEQUENCE: (KeyHint("down", "row"), KeyHint("zoom", "detail")),

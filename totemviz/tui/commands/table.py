@@ -141,6 +141,7 @@ COMMANDS = (
         Command("page.up", "Scroll up", format_action(SimulatorActions.action_move_page, -1), "pageup", "scroll"),
         Command("page.down", "Scroll down", format_action(SimulatorActions.action_move_page, 1), "pagedown", "scroll"),
         Command("node.next", "Select the next node", format_action(SimulatorActions.action_cycle_node, 1), "n", "node"),
+        Command("subject", "Change the subject", format_action(SimulatorActions.action_change_subject), "v", "subject"),
         Command("zoom", "Change the zoom level", format_action(SimulatorActions.action_zoom), "z", "zoom"),
         Command("filter", "Filter the events", format_action(SimulatorActions.action_filter), caption="filter"),
         Command(

@@ -14,7 +14,7 @@ from totemviz.tui.commands.table import build_bindings
 from totemviz.tui.drawing.context import choose_displayed_node
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
 from totemviz.tui.screens.workspace_screen import WorkspaceScreen
-from totemviz.tui.views.cluster.revealable_layers import Layer
+from totemviz.tui.views.cluster.revealable_layers import Layer, Subject
 from totemviz.tui.views.cluster.view import ClusterView
 from totemviz.tui.views.names import CHALLENGE_PAGES, DETAILS_PAGES, Page
 from totemviz.tui.widgets.canvas_widget import Navigable
@@ -118,6 +118,7 @@ class SimulatorScreen(WorkspaceScreen):
 
     def action_step(self, backward: bool = False) -> None:
         if self._can_move(-1 if backward else 1):
+            self.subjects.record_step()
             self.playback.step(self.step_size, backward=backward, follow_writes=Layer.PMXCFS in self.revealed)
 
     def action_choose_step_size(self) -> None:
@@ -204,6 +205,14 @@ class SimulatorScreen(WorkspaceScreen):
             self.lesson_panel.scroll_text(pages)
         elif isinstance(view := self.views.current, Navigable):
             view.move_page(pages)
+
+    def action_change_subject(self) -> None:
+        if self._can_leave_lesson_path() and self._can_inspect():
+            if self.page is Page.CLUSTER:
+                self.subjects.choose_next()
+            self.page = Page.CLUSTER
+            names = (f"[{subject}]" if subject is self.subjects.subject else subject for subject in Subject)
+            self.workspace.show_notice(f"Subject: {' · '.join(names)}")
 
     def action_zoom(self) -> None:
         if isinstance(view := self.views.current, Navigable) and (notice := view.zoom()):

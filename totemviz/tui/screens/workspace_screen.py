@@ -27,7 +27,8 @@ from totemviz.tui.drawing.theme import DARK
 from totemviz.tui.settings import Settings
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.tui.views.cluster.narration_bar import NarrationBar
-from totemviz.tui.views.cluster.revealable_layers import ALL_LAYERS, Layer, resolve_layers
+from totemviz.tui.views.cluster.revealable_layers import ALL_LAYERS, SUBJECT_LAYERS, Layer, resolve_layers
+from totemviz.tui.views.cluster.subjects import SubjectChooser
 from totemviz.tui.views.names import DETAILS_PAGES, PAGES_BY_NAME, Page
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.header import Header, PageTabs
@@ -96,6 +97,7 @@ class WorkspaceScreen(Screen[None]):
         self.lesson_panel: LessonPanel | None = None
         self._banner, self._tabs = Static(id="banner"), PageTabs()
         self._filter = Input(placeholder="Filter by words or node letters", id="filter", compact=True)
+        self.subjects = SubjectChooser()
         self._throttle = throttle
         self._details_page = Page.EVENTS
         self._page_before_why = self._page_before_comparison = Page.TIMELINE
@@ -155,7 +157,7 @@ class WorkspaceScreen(Screen[None]):
 
     @property
     def revealed(self) -> frozenset[Layer]:
-        """The kinds of detail (layers) that the Cluster view shows: those that the lesson has introduced, or all."""
+        """The kinds of detail (layers) that the user can see: those that the lesson has introduced, or all."""
         return ALL_LAYERS if self.workspace.guiding_lesson is None else resolve_layers(self.lessons.shown_names)
 
     @on(Workspace.Changed)
@@ -167,6 +169,7 @@ class WorkspaceScreen(Screen[None]):
     @on(Workspace.Opened)
     def reset_view(self) -> None:
         self._clear_filter()
+        self.subjects = SubjectChooser()
         self.selected_node, self.step_size = 0, StepSize.STAGE
         self._lesson_step = self._lesson_step_size = None
         self._page_before_why = self._page_before_comparison = Page.TIMELINE
@@ -250,7 +253,9 @@ class WorkspaceScreen(Screen[None]):
         self.narration.render_context = context if context.state.run and not context.hides_cause else None
         self.set_class(len(context.state.nodes) + FRAME_HEIGHT > self.size.height, "-many-nodes")
         self._update_comparison()
-        self.views.show(context, self.palette, revealed, time.monotonic() if context.playing else 0.0)
+        self.subjects.follow(context)
+        layers = revealed if context.in_lesson else SUBJECT_LAYERS[self.subjects.subject]
+        self.views.show(context, self.palette, layers, time.monotonic() if context.playing else 0.0)
         self.footer.hints = self._choose_key_hints(context)
 
     def _update_comparison(self) -> None:

@@ -14,5 +14,5 @@ from totemviz.tui.views.cluster.scene_renderer import draw_scene
 def render_cluster_svg(session: Session, width: int, palette: Palette) -> str:
     """Return an SVG image of the cluster at the session's cursor that is `width` cells wide and as tall as needed."""
     scene = build_scene(RenderContext(session, session.cursor_time_ns))
-    canvas = draw_scene(scene, width, max(1, measure_ideal_height(scene, width, is_complete=True)), flat=palette.flat)
+    canvas = draw_scene(scene, width, max(1, measure_ideal_height(scene, width)), flat=palette.flat)
     return render_svg([Frame([canvas.render_row(y, palette) for y in range(canvas.height)])], "The cluster")

@@ -25,9 +25,6 @@ from totemviz.units import SECOND
 MARK_TONES = {"▲": Tone.DATA, "✖": Tone.PROBLEM, "■": Tone.SUCCESS, "╂": Tone.MEMBERSHIP}
 ANOMALY_GAP_NS = SECOND
 
-TITLE = "whole run"
-"""The label that tells this bar apart from the time axis above it, which has another scale."""
-
 LEGEND = """\
 The whole run. Click or drag to move in time.
 ● The current time
@@ -133,7 +130,7 @@ class Scrubber(CanvasWidget):
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
         self.ticks = TickIndex()
-        self._start = len(TITLE) + 2
+        self._start = 1
         self._width = 1
         self._end_ns = 1
         self._dragging = False
@@ -153,7 +150,6 @@ class Scrubber(CanvasWidget):
         last_known = self._time_to_column(known_ns)
         canvas = Canvas(width, height)
         canvas.fill(Region(0, 0, width, height), Tone.BLOCK)  # It belongs to the footer, not to the view above.
-        canvas.put(1, 0, TITLE, Tone.DIM)
         canvas.put(self._start, 0, ("━" * now).ljust(last_known + 1, "─").ljust(self._width, "┈"), Tone.FAINT)
         for column, mark in enumerate([] if context.hides_cause else self._get_column_marks()):
             if mark:

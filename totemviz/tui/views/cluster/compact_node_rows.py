@@ -6,23 +6,21 @@ is also drawn as a card, beside the rows or below them.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from itertools import groupby, pairwise
+from collections.abc import Iterator
+from itertools import groupby
 from typing import NamedTuple
 
 from textual.geometry import Region
 
 from totemviz.state.rings import RingStatus
-from totemviz.state.votes import list_network_partitions
-from totemviz.state.write_checklist import Mark
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.palette import HUES, Blend, Tone
 from totemviz.tui.drawing.text import choose_fitting_wording
 from totemviz.tui.views.cluster.contents import CARD_ROWS
 from totemviz.tui.views.cluster.layout import CardGeometry, LayoutRow, lay_out_panels, lay_out_single_card
 from totemviz.tui.views.cluster.node_card import draw_card
-from totemviz.tui.views.cluster.panels.tables import CHECKLIST_COLUMNS, OBSTACLE_WORDINGS
-from totemviz.tui.views.cluster.parts import FULL_CARD_WIDTH, Column
+from totemviz.tui.views.cluster.panels.guarantees import draw_guarantees
+from totemviz.tui.views.cluster.parts import Column
 from totemviz.tui.views.cluster.revealable_layers import Layer
 from totemviz.tui.views.cluster.ring import (
     PathCell,
@@ -42,14 +40,13 @@ from totemviz.tui.views.cluster.scene import (
     ClusterScene,
     Label,
     NodeScene,
+    PacketScene,
     RingScene,
     TokenMotion,
-    create_label,
 )
 
 _LOOP_LEFT, _BUS_X, _LOOP_RIGHT, _NAME_X = 0, 2, 5, 8
 _MAX_NAME_WIDTH = 14
-_MIN_HEIGHT_WITH_PANELS = 12
 _CARD_WIDTHS = ((150, 44), (110, 36), (76, 23))
 """The width of the card beside the rows, by the minimum width of the screen."""
 
@@ -61,40 +58,9 @@ class _PlacedColumn(NamedTuple):
     labels: dict[int, Label]
 
 
-def _label_write(scene: ClusterScene, node: NodeScene) -> Label:
-    if Layer.CHECKLIST not in scene.layers or not scene.write:
-        return NO_LABEL
-    checklist = node.checklist
-    if checklist.is_lost:
-        return create_label("progress", Tone.PROBLEM, "✕ lost")
-    if checklist.is_blank:
-        return create_label("progress", Tone.DIM, *OBSTACLE_WORDINGS[checklist.obstacle])
-    if checklist.has_failed:
-        return create_label("progress", Tone.DIM, "✕ failed")
-    marks = {stage: getattr(last, stage) for last in checklist.messages[-1:] for stage in CHECKLIST_COLUMNS}
-    if {*marks.values()} == {Mark.ABSENT}:
-        return create_label("progress", Tone.DIM, "– not received", "–")
-    done = [stage for stage, mark in marks.items() if mark in (Mark.DONE, Mark.COPIED)]
-    return create_label("progress", Tone.SUCCESS if done else Tone.FAINT, f"✓ {done[-1]}" if done else "○ pending")
-
-
-def _label_network(scene: ClusterScene, node: NodeScene) -> Label:
-    """Return a node's link problem. If the network is split, the sides that aren't single nodes are numbered."""
-    partitions = list_network_partitions(scene.state)
-    if len(partitions) < 2 or node.link.kind not in ("", "link_cut"):
-        return node.link or (create_label("split", Tone.PROBLEM, "✕ cut") if scene.splits else NO_LABEL)
-    if (node.nodeid,) in partitions:
-        return create_label("split", Tone.PROBLEM, "✕ isolated", "isolated", "✕ cut")
-    groups = [partition for partition in partitions if partition[1:]]
-    number = next(number for number, group in enumerate(groups, 1) if node.nodeid in group)
-    return create_label("split", Tone.PROBLEM, f"partition {number}", f"group {number}") if groups[1:] else NO_LABEL
-
-
-_NETWORK = Column("network", 12, 9, _label_network)
 _OTHER_COLUMNS = (
-    Column("write", 12, 2, _label_write, "durable"),
-    Column("QDevice", 10, 10, lambda _, node: node.qdevice),
-    _NETWORK,
+    Column("QDevice", 10, 10, lambda scene, node: node.qdevice if scene.qdevice else NO_LABEL),
+    Column("network", 14, 2, lambda _, node: node.link),
 )
 """The columns for what full cards show outside their rows."""
 
@@ -106,39 +72,28 @@ def draw_node_rows(canvas: Canvas, scene: ClusterScene, selected: int) -> None:
     """
     focus = selected if selected in scene.nodes else _choose_focus(scene)
     card_width = next((width for minimum, width in _CARD_WIDTHS if canvas.width >= minimum), 0)
-    # The last line is kept for the most important panel.
-    height = canvas.height - (Layer.GUARANTEES in scene.layers and canvas.height >= _MIN_HEIGHT_WITH_PANELS)
-    plan = lay_out_single_card(scene, card_width, 0, height) if card_width else None
-    right = canvas.width - card_width - 5 if plan else canvas.width
-    painter = _RowPainter(canvas, scene, right, focus)
-    bottom = rows_bottom = painter.draw(height)
+    area = Region(2, 0, max(0, canvas.width - 4), max(0, canvas.height - 1))  # The guarantees get the last line.
+    card_area = Region(area.right - card_width, 0, card_width, area.height)
+    plan = lay_out_single_card(scene, card_area)
+    right = card_area.x - 3 if plan else canvas.width
+    bottom = _RowPainter(canvas, scene, right, focus).draw(area.height)
+    if plan is None:
+        card_area = area.shrink((bottom, 0, 0, 0))
+        plan = lay_out_single_card(scene, card_area)
+        bottom = plan.bottom if plan else bottom
     if plan:
-        x = canvas.width - card_width - 2
-        top = max(0, min(painter.focus_y, max(bottom, plan.bottom) - plan.bottom))
-        canvas.put(right, painter.focus_y, "─▸" if top <= painter.focus_y < top + plan.bottom else "", Tone.FAINT)
-        plan = lay_out_single_card(scene, card_width, top, plan.bottom)
-    else:
-        x, top = 2, bottom + (canvas.height - bottom > 14)
-        plan = lay_out_single_card(scene, canvas.width - 4, top, height - top) if canvas.width > 24 else None
-    if plan:
-        _draw_focus_card(canvas, scene, scene.nodes[focus], x, plan, focus == selected)
-        bottom = max(bottom, plan.bottom)
-    width = canvas.width - 4
-    panels = lay_out_panels(scene, width, bottom, canvas.height - bottom)
-    if right < canvas.width:
-        beside_card = lay_out_panels(scene, right - 3, rows_bottom, canvas.height - rows_bottom)
-        if len(beside_card) > len(panels):
-            panels, width = beside_card, right - 3
-    for panel, lines in panels.items():
-        panel.draw(canvas, scene, Region(2, lines.start, width, len(lines)))
+        _draw_focus_card(canvas, scene, scene.nodes[focus], card_area.x, plan, focus == selected)
+    for panel, region in lay_out_panels(scene, Region.from_corners(2, bottom, right - 1, area.bottom)).items():
+        panel.draw(canvas, scene, region)
+    draw_guarantees(canvas, scene, Region(2, area.bottom, area.width, 1))
 
 
 def _choose_focus(scene: ClusterScene) -> int:
-    def rank(node: NodeScene) -> tuple[bool, ...]:
-        solid_tones = {label.tone for label in node.labels if label.solid}
-        is_cause = Tone.PROBLEM in solid_tones and not node.is_offline
-        is_writing = node.client.state.kind in ("client_waits", "client_failed")
-        return is_cause, bool(solid_tones - {Tone.PROBLEM}), is_writing, node.has_problem, bool(node.stop)
+    def rank(node: NodeScene) -> tuple[int, ...]:
+        is_writer = scene.write is not None and scene.write.node == node.nodeid
+        problem_count = sum(label.tone is Tone.PROBLEM for label in node.labels)
+        is_visited = node.has_turn and Layer.STAGES in scene.layers
+        return is_writer, problem_count, node.is_forming, is_visited
 
     return max(scene.nodes.values(), key=rank).nodeid
 
@@ -154,26 +109,32 @@ def _draw_focus_card(
     draw_ring_line(canvas, ring, path, None)
     draw_stage_markers(canvas, scene, ring, node, x, y, plan.width)
     token = ring.token
-    if (
-        token
-        and token.node == node.nodeid
-        and token.motion in (TokenMotion.VISITING, TokenMotion.HELD, TokenMotion.UNREAD)
-    ):
+    if token and token.node == node.nodeid and token.motion in (TokenMotion.VISITING, TokenMotion.UNREAD):
         column = find_token_column(scene, node, x, plan.width)
         draw_token(canvas, scene, token, column, y)
         if LayoutRow.TAGS in plan.rows:
-            draw_token_labels(canvas, token, column, plan.rows[LayoutRow.TAGS], x, right)
+            draw_token_labels(canvas, token.tags, column, Region(x, plan.rows[LayoutRow.TAGS], plan.width, 1))
     elif token and token.node == node.nodeid and token.motion in (TokenMotion.IN_FLIGHT, TokenMotion.LOST):
         draw_token(canvas, scene, token, right - 1, y)
 
 
-def _is_filled(width: int, labels: Iterable[Label]) -> bool:
-    """Return whether the label of a problem needs all `width` cells of a column."""
-    return any(label.tone is Tone.PROBLEM and len(label.fit(width)) == width for label in labels)
+def _choose_columns(labels: dict[Column, dict[int, Label]], width: int) -> list[Column]:
+    """Return the columns that fit into `width` cells. After the first one, those that show a problem go first."""
+
+    def rank(column: Column) -> tuple[bool, bool, int]:
+        is_calm = all(label.tone is not Tone.PROBLEM for label in labels[column].values())
+        return column.rank > 0, is_calm, column.rank
+
+    kept = []
+    for column in sorted(labels, key=rank):
+        if column.width <= width and (column.rank == 0 or any(labels[column].values())):
+            kept.append(column)
+            width -= column.width
+    return kept
 
 
 class _RowPainter:
-    """Draws the rows into the columns before `right`. Afterward, `focus_y` is the row of the node `focus`."""
+    """Draws the rows into the columns before `right`. The row of the node `focus` is highlighted."""
 
     def __init__(self, canvas: Canvas, scene: ClusterScene, right: int, focus: int) -> None:
         self._canvas, self._scene, self._right, self._focus = canvas, scene, right, focus
@@ -181,26 +142,22 @@ class _RowPainter:
         self._shows_host_names = right >= 70
         self._name_width = min(_MAX_NAME_WIDTH, max(len(self._format_name(node)) for node in scene.nodes.values()))
         self._columns = list(self._place_columns())
-        self.focus_y = 0
+
+    def _draw_headings(self, y: int) -> None:
+        watched = self._scene.watched
+        for column, x, width, _ in self._columns:
+            name = watched.file_name if watched and column is VALUE.column else column.name
+            self._canvas.put(x, y, choose_fitting_wording(width, name), Tone.FAINT)
+            self._canvas.explain(x, y, width, column.term or column.name)
 
     def draw(self, height: int) -> int:
         """Draw all rings into `height` rows, and return the first free row."""
-        scene, y = self._scene, 0
-        links = (link for link in scene.redundant_links if link.kind != "knet_link")  # Skip name-only labels.
-        if notices := fit_labels([*filter(None, (scene.qdevice, *links))], self._right - _NAME_X + 3, 3):
-            x = _NAME_X
-            for label, text in notices:
-                x = self._canvas.put(x, y, text, label.tone) + 3
+        scene = self._scene
+        y = 0
+        if scene.qdevice:
+            self._canvas.put(_NAME_X, y, scene.qdevice.fit(self._right - _NAME_X), scene.qdevice.tone)
             y += 1
-        end = 0
-        for column, x, width, labels in self._columns:
-            if not (scene.state.is_simulated or any(labels.values())):
-                continue
-            file_name = scene.watched.file_name if scene.watched and column is VALUE.column else ""
-            if end == x - 1:
-                self._canvas.put(end, y, "│", Tone.FAINT)  # The two headings would read as one phrase.
-            end = self._canvas.put(x, y, choose_fitting_wording(width, file_name or column.name), Tone.FAINT)
-            self._canvas.explain(x, y, width, column.term or column.name)
+        self._draw_headings(y)
         # If there are too many rings, a node that is alone gives up its loop, so that every node keeps a row.
         min_size = 2 if 3 * len(scene.rings) > height - y else 1
         loops = [ring.status is not RingStatus.NONE and len(ring.nodeids) >= min_size for ring in scene.rings]
@@ -221,30 +178,18 @@ class _RowPainter:
         return f"{node.short_name} {node.host_name}" if has_letter and self._shows_host_names else node.short_name
 
     def _place_columns(self) -> Iterator[_PlacedColumn]:
-        """Yield the columns that fit. After the first one, those that show a problem go first, and can shrink."""
         scene = self._scene
-        own = [row.column for row in reversed(CARD_ROWS) if row.column and row.measure(scene, FULL_CARD_WIDTH)]
+        own = [row.column for row in reversed(CARD_ROWS) if row.column and row.layers <= scene.layers]
         labels = {
             column: {nodeid: column.label(scene, node) for nodeid, node in scene.nodes.items()}
             for column in (*own, *_OTHER_COLUMNS)
         }
-        shown = [column for column in labels if not column.rank or any(labels[column].values())]
-        calm = {column: all(label.tone is not Tone.PROBLEM for label in labels[column].values()) for column in shown}
         x = _NAME_X + self._name_width + 2
-        available, kept = self._right - x + 1, dict[Column, int]()
-        for column in sorted(shown, key=lambda column: (column.rank > 0, calm[column], column.rank)):
-            shortest = max(len(label.wordings[-1]) + label.solid for label in labels[column].values())
-            if column.width <= available or (not calm[column] and max(shortest, len(column.name)) < available):
-                kept[column] = min(column.width, available)
-                available -= kept[column]
-        placed = [column for column in shown if column in kept]
-        extra = min(4, available // max(1, len(kept)))
-        # The remaining cells widen the gaps after the columns that the label of a problem fills.
-        filled = [column for column in placed[:-1] if _is_filled(kept[column] + extra - 1, labels[column].values())]
-        spaced = filled[: available - extra * len(kept)]
-        for column in placed:
-            yield _PlacedColumn(column, x, kept[column] + extra - 1, labels[column])
-            x += kept[column] + extra + (column in spaced)
+        kept = _choose_columns(labels, self._right - x + 1)
+        extra = min(10, (self._right - x + 1 - sum(column.width for column in kept)) // max(1, len(kept)))
+        for column in filter(kept.__contains__, labels):
+            yield _PlacedColumn(column, x, column.width + extra - 1, labels[column])
+            x += column.width + extra
 
     def _fold(self, height: int, loops: list[bool]) -> list[list[list[int]]]:
         """Return the lines of each ring as lists of nodes. If the height requires it, uneventful nodes share a line."""
@@ -280,16 +225,11 @@ class _RowPainter:
             )
             return
         if node.nodeid == self._focus:
-            self.focus_y = y
             canvas.fill(region, Blend(Tone.BLOCK, Tone.TEXT, 0.06))
         name = choose_fitting_wording(self._name_width, self._format_name(node))
         canvas.put(_NAME_X, y, name, Tone.PROBLEM if problem_count else Tone.TEXT, bold=node.nodeid == self._focus)
         for column in self._columns:
             self._draw_cell(node, column, y)
-        for left, right in pairwise(self._columns):
-            first, second = left.labels[node.nodeid], right.labels[node.nodeid]
-            if second and not (first.solid or second.solid) and left.x + len(first.fit(left.width)) == right.x - 1:
-                canvas.put(right.x - 1, y, "│", Tone.FAINT)  # The two labels would read as one phrase.
 
     def _draw_cell(self, node: NodeScene, column: _PlacedColumn, y: int) -> None:
         canvas, label = self._canvas, column.labels[node.nodeid]
@@ -298,9 +238,7 @@ class _RowPainter:
         else:
             text = label.fit(column.width)
             canvas.put(column.x, y, text, label.tone, bold=label.tone in HUES)
-            canvas.put(column.x, y, label.find_unaffected(text))
-        if column.column is _NETWORK and (link := self._scene.faulty_links.get(node.nodeid)):
-            canvas.hotspots.append(Hotspot(Region(column.x, y, column.width, 1), "link", link=link))
+        canvas.hotspots.append(label.create_hotspot(Region(column.x, y, column.width, 1)))
 
     def _draw_loop(self, ring: RingScene, lines: list[list[int]], top: int) -> None:
         canvas, token, bottom = self._canvas, ring.token, top + len(lines)
@@ -319,24 +257,26 @@ class _RowPainter:
         self._draw_packet(ring, lines, top)
         x = _NAME_X - 1
         if token and index is not None:
-            text = "✕" if token.motion is TokenMotion.LOST else "◆"
-            canvas.put_chip(max(0, path[index].x - 1), path[index].y, text, token.tone)
+            canvas.put_chip(max(0, path[index].x - 1), path[index].y, token.symbol, token.tone)
             if token.motion is TokenMotion.IN_FLIGHT:  # The token has left the node, but no row lies between two nodes.
                 canvas.put(path[index].x + 1, path[index].y, "↓", Tone.INK, token.tone)
-            x = draw_token_labels(canvas, token, 0, bottom, x, self._right) + 1
+            x = draw_token_labels(canvas, token.tags, 0, Region(x, bottom, self._right - x, 1)) + 1
         x = self._draw_packet_label(ring, x, bottom)
         draw_captions(canvas, fit_labels(ring.captions, self._right - x + 2, 4), x, bottom)
 
+    def _find_packet(self, ring: RingScene) -> PacketScene | None:
+        return next((packet for packet in reversed(self._scene.packets) if packet.source in ring.nodeids), None)
+
     def _draw_packet_label(self, ring: RingScene, x: int, y: int) -> int:
         """Draw the label of the ring's packet if there is one, and return the next free column."""
-        if ring.packet and Layer.MESSAGES in self._scene.layers:
-            for label, text in fit_labels([ring.packet.label], self._right - x, 2):
+        if packet := self._find_packet(ring):
+            for label, text in fit_labels([packet.label], self._right - x, 2):
                 x = self._canvas.put_chip(x, y, text, label.tone) + 1
         return x
 
     def _draw_packet(self, ring: RingScene, lines: list[list[int]], top: int) -> None:
-        packet = ring.packet
-        if packet is None or Layer.MESSAGES not in self._scene.layers:
+        packet = self._find_packet(ring)
+        if packet is None:
             return
         involved = [y for y, line in enumerate(lines, top) if {packet.source, *packet.targets} & set(line)]
         for y in range(involved[0], involved[-1] + 1):

@@ -6,28 +6,23 @@ the compact lines of a large cluster all follow these tables.
 
 from __future__ import annotations
 
-from totemviz.tui.views.cluster.panels import commit_token, file_sync, guarantees, tables
+from totemviz.tui.views.cluster.panels import checklist, commit_token, kept_copies, order_log
 from totemviz.tui.views.cluster.parts import CardRow, Panel
 from totemviz.tui.views.cluster.rows import (
     corosync,
     gather_sets,
     high_availability,
-    kept_copies,
     pmxcfs,
     tree_version,
-    turn,
     value,
     window_share,
 )
 
 CARD_ROWS: tuple[CardRow, ...] = (
-    turn.BIG_LETTER,
-    turn.TURN,
     high_availability.GUESTS,
     high_availability.WATCHDOG,
     high_availability.FEED,
     high_availability.LOCK,
-    high_availability.GAP,
     pmxcfs.CLIENT,
     pmxcfs.FUSE,
     pmxcfs.HEADER,
@@ -35,20 +30,21 @@ CARD_ROWS: tuple[CardRow, ...] = (
     value.NOTICE,
     tree_version.VERSION,
     pmxcfs.DISK,
+    pmxcfs.LOG,
     pmxcfs.CPG,
     corosync.HEADER,
     gather_sets.SETS,
-    kept_copies.COPIES,
     corosync.ACTIVITY,
     corosync.QUEUE,
     window_share.SHARE,
     corosync.STAGES,
+    corosync.PHASES,
 )
 """The rows between a card's title and the ring's line. Those after `corosync.HEADER` get its background."""
 
 PANELS: tuple[Panel, ...] = (
-    commit_token.COMMIT_TOKEN,
-    file_sync.FILE_SYNC,
-    tables.TABLES,
-    guarantees.GUARANTEES,
+    kept_copies.COPIES,
+    commit_token.MEMBERSHIP_CHANGE,
+    order_log.ORDER_LOG,
+    checklist.CHECKLIST,
 )

@@ -1,6 +1,6 @@
 """Decides which rows and panels fit on the screen, and where the cards go.
 
-Rows that come and go with each step keep their space while there is room, so that the picture rarely shifts.
+A row keeps its space while it has nothing to show, so the picture holds still as time passes.
 """
 
 from __future__ import annotations
@@ -10,39 +10,44 @@ from dataclasses import dataclass, replace
 from enum import IntEnum, auto
 from typing import NamedTuple, TypeAlias
 
-from totemviz.tui.views.cluster.contents import CARD_ROWS, PANELS
-from totemviz.tui.views.cluster.parts import FULL_CARD_WIDTH, IMPORTANT_PRIORITY, CardRow, Panel
-from totemviz.tui.views.cluster.revealable_layers import Layer
-from totemviz.tui.views.cluster.scene import NO_LABEL, ClusterScene
+from textual.geometry import Region
 
-MIN_CARD_WIDTH, MAX_CARD_WIDTH = 19, 58
-MIN_LESSON_CARD_WIDTH = 17
-MIN_SIMPLE_CARD_WIDTH, MAX_SIMPLE_CARD_WIDTH = 11, 26
+from totemviz.tui.views.cluster.contents import CARD_ROWS, PANELS
+from totemviz.tui.views.cluster.parts import CardRow, Panel
+from totemviz.tui.views.cluster.revealable_layers import ROUND_RING_LAYERS, Layer
+from totemviz.tui.views.cluster.scene import ClusterScene
+
+MIN_CARD_WIDTH = 16
+MIN_PUZZLE_CARD_WIDTH = 10
+MAX_CARD_WIDTH = 48
+MAX_ROUND_RING_NODES = 8
+MIN_ROUND_RING_WIDTH = 30
+MAX_ROUND_RING_HEIGHT = 29
+GOOD_ROUND_RING_HEIGHT = 13
+MAX_PANEL_WIDTH = 116
 GAP = 3
 """The columns between two cards. The sides of two rings fit into them, so a partition doesn't move the cards."""
 
 MARGIN = 2
 _PANEL_GAP_PRIORITY = 7
-_MAX_TOP_MARGIN = 2
 
 
 class LayoutRow(IntEnum):  # The members of a plain `Enum` are slow to hash.
     """A line of the Cluster view that isn't one of the `CARD_ROWS` or `PANELS`, in top-down order.
 
-    The members from `TITLE` to `PADDING` are inside the cards. The card rows follow `TITLE`, and the panels come last.
+    The members from `TITLE` to `TAGS` are inside the cards. The card rows follow `TITLE`, and the panels precede
+    `GUARANTEES`.
     """
 
     QDEVICE = auto()
     TITLE = auto()
     RING = auto()
     TAGS = auto()
-    PADDING = auto()
     STEMS = auto()
     NETWORK = auto()
     MORE_LANES = auto()
-    SECOND_LINK = auto()
-    RING_GAP = auto()
     RETURN = auto()
+    GUARANTEES = auto()
 
 
 class _Gap(NamedTuple):
@@ -53,9 +58,9 @@ class _Gap(NamedTuple):
 
 _Part: TypeAlias = LayoutRow | CardRow | Panel | _Gap
 
-_QDEVICE, _TITLE, *_LOWER_ROWS = LayoutRow
+_QDEVICE, _TITLE, *_LOWER_ROWS, _GUARANTEES = LayoutRow
 _PANELS_WITH_GAPS: list[_Part] = [part for panel in PANELS for part in (_Gap(panel), panel)]
-_TOP_DOWN: tuple[_Part, ...] = (_QDEVICE, _TITLE, *CARD_ROWS, *_LOWER_ROWS, *_PANELS_WITH_GAPS)
+_TOP_DOWN: tuple[_Part, ...] = (_QDEVICE, _TITLE, *CARD_ROWS, *_LOWER_ROWS, *_PANELS_WITH_GAPS, _GUARANTEES)
 
 
 class _Candidate(NamedTuple):
@@ -106,38 +111,44 @@ class CardLayout:
         return self.columns[nodeid] + self.plan.width // 2
 
 
-def _list_card_rows(scene: ClusterScene, width: int) -> Iterator[_Candidate]:
-    yield from (_Candidate(LayoutRow.TITLE, 0), _Candidate(LayoutRow.RING, 0))
-    yield _Candidate(LayoutRow.TAGS, 1 if Layer.TOKEN in scene.layers or not scene.layers else 3)
-    yield from (_Candidate(row, *space) for row in CARD_ROWS for space in row.measure(scene, width))
-    if scene.layers:
-        yield _Candidate(LayoutRow.PADDING, 11)
+class RoundLayout(NamedTuple):
+    """The regions of the round ring, of the panels under it, and of the line for the guarantees."""
+
+    ring: Region
+    panels: dict[Panel, Region]
+    guarantees: Region
 
 
-def _list_panels(scene: ClusterScene, width: int) -> Iterator[_Candidate]:
+def _list_card_rows(scene: ClusterScene) -> Iterator[_Candidate]:
+    yield _Candidate(LayoutRow.TITLE, 0)
+    yield _Candidate(LayoutRow.RING, 0)
+    for row in CARD_ROWS:
+        if row.layers <= scene.layers:
+            yield from (_Candidate(row, *space) for space in row.spaces)
+    if scene.shows_ring:
+        yield _Candidate(LayoutRow.TAGS, 3)
+
+
+def _list_panels(scene: ClusterScene) -> Iterator[_Candidate]:
     for panel in PANELS:
-        if spaces := panel.measure(scene, width):
-            yield from (_Candidate(panel, *space) for space in spaces)
-            yield _Candidate(_Gap(panel), max(_PANEL_GAP_PRIORITY, spaces[0].priority))
+        if panel.layers & scene.layers:
+            yield from (_Candidate(panel, *space) for space in panel.measure(len(scene.nodes)))
+            yield _Candidate(_Gap(panel), _PANEL_GAP_PRIORITY)
 
 
-def _list_all_rows(scene: ClusterScene, card_width: int) -> Iterator[_Candidate]:
-    yield from _list_card_rows(scene, card_width)
-    # Without stems, the labels of the nodes' links would cover that of the first redundant link.
-    needs_stems = scene.redundant_links and scene.faulty_links
-    yield from (_Candidate(LayoutRow.RETURN, 0), _Candidate(LayoutRow.STEMS, 3 if needs_stems else 4))
-    if scene.marked_packets is None:
-        yield from (_Candidate(LayoutRow.NETWORK, 1), _Candidate(LayoutRow.RING_GAP, 10))
-    else:
+def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
+    yield from _list_card_rows(scene)
+    yield _Candidate(LayoutRow.STEMS, 4)
+    yield _Candidate(LayoutRow.NETWORK, 0)
+    yield _Candidate(LayoutRow.RETURN, 0)
+    if scene.marked_packets is not None:
         lane_count = sum(bool(packet.content) for packet in scene.marked_packets)
-        yield from (_Candidate(LayoutRow.NETWORK, 0), _Candidate(LayoutRow.MORE_LANES, 0, max(0, lane_count - 1)))
-        if lane_count < 2:  # A multicast needs two lanes, and the picture shouldn't shift when one appears.
-            yield _Candidate(LayoutRow.MORE_LANES, 3)
+        # A multicast needs two lanes, and the picture shouldn't shift when one appears.
+        yield _Candidate(LayoutRow.MORE_LANES, 0, max(1, lane_count - 1))
     if scene.qdevice:
         yield _Candidate(LayoutRow.QDEVICE, 0, 2)
-    if scene.redundant_links:
-        yield _Candidate(LayoutRow.SECOND_LINK, 2)
-    yield from _list_panels(scene, len(scene.nodes) * (card_width + GAP) - GAP)
+    yield from _list_panels(scene)
+    yield _Candidate(LayoutRow.GUARANTEES, 1 if Layer.GUARANTEES in scene.layers else 4)
 
 
 def _select_rows(candidates: list[_Candidate], height: int) -> dict[_Part, int] | None:
@@ -168,7 +179,7 @@ def _stack(selected: dict[_Part, int], y: int) -> dict[_Part, range]:
 
 def _create_plan(selected: dict[_Part, int], width: int, y: int) -> CardGeometry:
     stacked = _stack(selected, y)
-    last = next(row for row in (LayoutRow.PADDING, LayoutRow.TAGS, LayoutRow.RING) if row in stacked)
+    last = LayoutRow.TAGS if LayoutRow.TAGS in stacked else LayoutRow.RING
     return CardGeometry(
         width,
         stacked[LayoutRow.TITLE].start,
@@ -179,34 +190,53 @@ def _create_plan(selected: dict[_Part, int], width: int, y: int) -> CardGeometry
     )
 
 
-def lay_out_panels(scene: ClusterScene, width: int, top: int, height: int) -> dict[Panel, range]:
-    """Return the screen rows of the panels that fit into `height` rows from the row `top`, without any cards."""
-    optional = [each._replace(priority=each.priority + 1) for each in _list_panels(scene, width)]
-    stacked = _stack(_select_rows(optional, height) or {}, top)
-    return {part: lines for part, lines in stacked.items() if isinstance(part, Panel)}
+def lay_out_panels(scene: ClusterScene, area: Region) -> dict[Panel, Region]:
+    """Return the regions of the panels that fit into `area`, beginning at its top."""
+    stacked = _stack(_select_rows(list(_list_panels(scene)), area.height) or {}, area.y)
+    panels = {part: lines for part, lines in stacked.items() if isinstance(part, Panel)}
+    return {panel: Region(area.x, lines.start, area.width, len(lines)) for panel, lines in panels.items()}
+
+
+def _has_round_ring(scene: ClusterScene, width: int) -> bool:
+    needs_cards = scene.layers - ROUND_RING_LAYERS or scene.qdevice or scene.marked_packets is not None
+    return not needs_cards and len(scene.nodes) <= MAX_ROUND_RING_NODES and width >= MIN_ROUND_RING_WIDTH
+
+
+def lay_out_round_ring(scene: ClusterScene, width: int, height: int) -> RoundLayout | None:
+    """Return the layout of a round ring in `width` × `height` cells, or None if the scene needs another picture."""
+    min_height = max(6, len(scene.nodes) + 2)
+    if not _has_round_ring(scene, width) or height < min_height:
+        return None
+    candidates = [_Candidate(LayoutRow.RING, 0, min_height), *_list_panels(scene), _Candidate(LayoutRow.GUARANTEES, 8)]
+    for row in range(min_height, MAX_ROUND_RING_HEIGHT):
+        is_spare = row >= GOOD_ROUND_RING_HEIGHT + 2
+        candidates.append(_Candidate(LayoutRow.RING, 9 if is_spare else 2))
+    selected = _select_rows(candidates, height) or {}
+    stacked = _stack(selected, (height - sum(selected.values())) // 2)
+    panel_width = min(MAX_PANEL_WIDTH, width - 2 * MARGIN)
+    left = (width - panel_width) // 2
+    regions = {part: Region(left, lines.start, panel_width, len(lines)) for part, lines in stacked.items()}
+    ring = regions[LayoutRow.RING]
+    return RoundLayout(
+        Region(0, ring.y, width, ring.height),
+        {part: region for part, region in regions.items() if isinstance(part, Panel)},
+        regions.get(LayoutRow.GUARANTEES, Region(left, ring.bottom - 1, panel_width, 1)),
+    )
 
 
 def _measure_card_width(scene: ClusterScene, width: int) -> int | None:
     """Return the width of each card, or None if the cards don't fit side by side."""
-    count = len(scene.nodes)
+    count = max(1, len(scene.nodes))
     available = (width - 2 * MARGIN - GAP * (count - 1)) // count
-    min_width = MIN_LESSON_CARD_WIDTH if scene.is_lesson else MIN_CARD_WIDTH  # A lesson shows fewer labels.
-    smallest, largest = (min_width, MAX_CARD_WIDTH) if scene.layers else (MIN_SIMPLE_CARD_WIDTH, MAX_SIMPLE_CARD_WIDTH)
-    return min(available, largest) if available >= smallest else None
+    min_width = MIN_CARD_WIDTH if scene.marked_packets is None else MIN_PUZZLE_CARD_WIDTH
+    return min(available, MAX_CARD_WIDTH) if available >= min_width else None
 
 
-def lay_out_single_card(scene: ClusterScene, width: int, top: int, height: int) -> CardGeometry | None:
-    """Return the layout of one node card that stands alone, or None if its required rows don't fit.
-
-    Args:
-        scene: The scene, whose layers decide which rows the card has.
-        width: The width of the card, in cells.
-        top: The screen row at which the card starts.
-        height: The maximum number of rows.
-    """
-    candidates = [candidate for candidate in _list_card_rows(scene, width) if candidate.priority <= IMPORTANT_PRIORITY]
-    selected = _select_rows(candidates, height)
-    return replace(_create_plan(selected, width, top), is_alone=True) if selected else None
+def lay_out_single_card(scene: ClusterScene, area: Region) -> CardGeometry | None:
+    """Return the layout of a card that stands alone at the top of `area`, or None if its required rows don't fit."""
+    candidates = [candidate for candidate in _list_card_rows(scene) if candidate.priority < _PANEL_GAP_PRIORITY]
+    selected = _select_rows(candidates, area.height) if area.width >= MIN_CARD_WIDTH else None
+    return replace(_create_plan(selected, area.width, area.y), is_alone=True) if selected else None
 
 
 def lay_out_cards(scene: ClusterScene, width: int, height: int) -> CardLayout | None:
@@ -215,7 +245,7 @@ def lay_out_cards(scene: ClusterScene, width: int, height: int) -> CardLayout | 
     If they don't fit, the caller draws one row per node instead.
     """
     card_width = _measure_card_width(scene, width)
-    selected = _select_rows(list(_list_all_rows(scene, card_width)), height) if card_width else None
+    selected = _select_rows(list(_list_all_rows(scene)), height) if card_width else None
     if card_width is None or selected is None:
         return None
     spare_rows = height - sum(selected.values())
@@ -224,22 +254,14 @@ def lay_out_cards(scene: ClusterScene, width: int, height: int) -> CardLayout | 
     gap = max(GAP, min(8, spare_columns // (count + 1)))
     left = (width - count * card_width - (count - 1) * gap) // 2
     columns = {nodeid: left + index * (card_width + gap) for index, nodeid in enumerate(scene.nodes)}
-    top = spare_rows * 2 // 5 if scene.is_lesson else min(spare_rows // 2, _MAX_TOP_MARGIN)
+    top = spare_rows // 3
     return CardLayout(_create_plan(selected, card_width, top), columns)
 
 
-def measure_ideal_height(scene: ClusterScene, width: int, *, is_complete: bool = False) -> int:
-    """Return the number of rows that the Cluster view needs to show a scene at `width` columns.
-
-    The result covers all important content. With `is_complete`, it also covers explanations and white space.
-    """
-    count = len(scene.nodes)
-    if not is_complete:  # Leave room for the rows that appear when something goes wrong.
-        scene = replace(scene, expands_ha=True, explains_ha=True, shows_disks=True, write=NO_LABEL)
-    if card_width := _measure_card_width(scene, width) if count else MAX_CARD_WIDTH:
-        rows = _list_all_rows(scene, card_width)
-        return sum(row.height for row in rows if is_complete or row.priority <= IMPORTANT_PRIORITY)
-    card_height = sum(
-        row.height for row in _list_card_rows(scene, FULL_CARD_WIDTH) if row.priority <= IMPORTANT_PRIORITY
-    )
-    return max(card_height, count + 3) + (count + 6 if is_complete else 1)
+def measure_ideal_height(scene: ClusterScene, width: int) -> int:
+    """Return the number of rows that the Cluster view needs to show all of a scene at `width` columns."""
+    panels_height = sum(row.height for row in _list_panels(scene))
+    if _has_round_ring(scene, width):
+        return GOOD_ROUND_RING_HEIGHT + panels_height
+    cards_height = sum(row.height for row in _list_all_rows(scene))
+    return cards_height if _measure_card_width(scene, width) else cards_height + len(scene.nodes)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from textual.geometry import Region
 
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
-from totemviz.tui.drawing.palette import TINT, Blend, Tone
+from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_fitting_wording
 from totemviz.tui.views.cluster.layout import CardGeometry
 from totemviz.tui.views.cluster.parts import Card
@@ -28,8 +28,7 @@ def draw_card(
     frame = Region(x, plan.top, plan.width, plan.bottom - plan.top)
     card = Card(canvas, scene, node, frame, plan.card_rows, has_neighbors=not plan.is_alone)
     canvas.hotspots.append(Hotspot(frame, nodeid=node.nodeid))
-    simple_background = Blend(Tone.PAGE, Tone.TOKEN, TINT) if node.has_turn else Tone.BLOCK
-    canvas.shade(*frame, Tone.CARD if scene.layers else simple_background)
+    canvas.shade(*frame, Tone.CARD)
     if canvas.flat:
         for y in frame.line_range:
             left, middle, right = "┌─┐" if y == frame.y else "└─┘" if y == frame.bottom - 1 else "│ │"
@@ -55,5 +54,4 @@ def _draw_title(card: Card, is_selected: bool) -> None:
         canvas.put_chip(right - len(status) - 2, y, status, node.status.tone)
     elif status:
         canvas.put_right(right, y, f" {status} ", node.status.tone, bold=node.status.tone is Tone.PROBLEM)
-    if term := {"ha_master": "HA master", "fenced": "fencing", "no_quorum": "quorum"}.get(node.status.kind):
-        canvas.explain(right - len(status) - 1, y, len(status), term)
+    canvas.hotspots.append(node.status.create_hotspot(Region(right - len(status) - 1, y, len(status), 1)))

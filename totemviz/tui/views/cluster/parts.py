@@ -7,20 +7,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from textual.geometry import Region
 
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.palette import HUES, TINT, Blend, Paint, Tone
 from totemviz.tui.drawing.text import choose_label
+from totemviz.tui.views.cluster.revealable_layers import Layer
 from totemviz.tui.views.cluster.scene import ClusterScene, Label, NodeScene
 
 FULL_CARD_WIDTH = 35
 """From this width on, a card has room for the long wordings and for the names of all stages."""
-
-IMPORTANT_PRIORITY = 5
-"""Lines with a higher priority number give way to the history strip."""
 
 
 class Space(NamedTuple):
@@ -31,13 +29,6 @@ class Space(NamedTuple):
 
     priority: int
     height: int = 1
-
-
-Measure: TypeAlias = Callable[[ClusterScene, int], Sequence[Space]]
-"""A function that takes the scene and the available width, and returns the lines that a row or a panel wants.
-
-The first request is the minimum, and each further one adds lines. Without any request, the row or panel is hidden.
-"""
 
 
 class Column(NamedTuple):
@@ -63,12 +54,14 @@ class CardRow:
     """A horizontal section that all cards have at the same height, such as the watchdog.
 
     Attributes:
-        measure: Returns the lines that the row wants.
+        layers: The row is shown if all of these layers are.
+        spaces: The lines that the row wants. The first request is the minimum, and each further one adds lines.
         draw: Draws the row on one card, in the lines from `card.y` to `card.y + card.height`.
         column: The row's compact form, or None if it has none.
     """
 
-    measure: Measure
+    layers: set[Layer]
+    spaces: Sequence[Space]
     draw: Callable[[Card], None]
     column: Column | None = None
 
@@ -78,11 +71,13 @@ class Panel:
     """A drawing under the ring that is as wide as all cards together, such as the order log.
 
     Attributes:
-        measure: Returns the lines that the panel wants.
+        layers: The panel has its place if one of these layers is shown, even while it has nothing to draw.
+        measure: Returns the lines that the panel wants for a number of nodes.
         draw: Draws the panel in the region that it was granted.
     """
 
-    measure: Measure
+    layers: set[Layer]
+    measure: Callable[[int], Sequence[Space]]
     draw: Callable[[Canvas, ClusterScene, Region], None]
 
 
@@ -132,46 +127,55 @@ class Card:
         """Give all lines of the row the background of a layer whose status is `state`."""
         self.canvas.shade(self.x, self.y, self.width, self.height, self.choose_background(state))
 
-    def put_header(self, name: str, state: Label, indent: int = 0) -> range:
-        """Draw the row's first line, with a glossary term `name` on the left and `state` on the right.
+    def put_header(self, name: str, state: Label, *, indent: int = 0, line: int = 0, term: str = "") -> range:
+        """Draw a line with `name` on the left and `state` on the right, and return the free columns between them.
 
-        Return the free columns between them.
+        `term` is the glossary entry for the tooltip, if that isn't `name`.
         """
-        canvas, x, y, width = self.canvas, self.x + indent, self.y, self.width - indent
+        canvas = self.canvas
+        x = self.x + indent
+        y = self.y + line
+        width = self.width - indent
+        if state.tone is Tone.PROBLEM and len(name) + len(state.wordings[-1]) >= width:
+            term = term or name
+            name = ""
         room = width - len(name) - 1
         # Drop the margins if the label doesn't fit between them.
         margin = 1 if choose_label(state.wordings, room - 2) or not state.wordings[-1] else 0
         text = state.fit(room - 2 * margin)
         if state.solid:
-            line = name + text.rjust(width - len(name) - 2 * margin)
-            canvas.put(x, y, line.center(width), Tone.INK, state.tone, bold=True)
+            content = name + text.rjust(width - len(name) - 2 * margin)
+            canvas.put(x, y, content.center(width), Tone.INK, state.tone, bold=True)
         else:
             canvas.fill(Region(x, y, width, 1), self.choose_background(state))
             color = Tone.FAINT if self.node.is_offline else Tone.HEAD if state.tone in HUES else Tone.DIM
-            canvas.put(x + margin, y, name, color, bold=not self.node.is_offline)
+            canvas.put(x + margin, y, name, color, bold=color is Tone.HEAD)
             canvas.put_right(x + width - margin, y, text, state.tone, bold=state.tone is Tone.PROBLEM)
-            canvas.put(x + width - margin - len(text), y, state.find_unaffected(text))
-        canvas.explain(x, y, width, name)
+        canvas.explain(x, y, width, term or name)
+        if state.tooltip:
+            canvas.hotspots.append(state.create_hotspot(Region(x + len(name) + 1, y, room, 1)))
         return range(x + len(name) + 2, x + width - len(text) - 1 - bool(text))
 
     def put_line(self, label: Label, state: Label, term: str = "", *, line: int = 0, indent: int = 0) -> None:
         """Draw `label` in a line of a layer whose status is `state`. `term` is the glossary entry for the tooltip."""
         x, y, width = self.x + indent, self.y + line, self.width - indent
         self.canvas.fill(Region(x, y, width, 1), self.choose_background(state))
-        self.canvas.put(x + 1, y, label.fit(width - 2), label.tone)
-        if label and term:
+        self.canvas.put(x + 1, y, label.fit(width - 2), label.tone, bold=label.tone is Tone.PROBLEM)
+        if term:
             self.canvas.explain(x, y, width, term)
+
+    def put_timer(self, label: Label, *, line: int = 0) -> None:
+        """Draw a bar for the running timer of a label, if it has one."""
+        if label.share is not None:
+            self.canvas.put_bar(self.x + 1, self.y + line, self.width - 2, label.share, label.tone)
 
     def put_connector(self, label: Label, term: str) -> None:
         """Draw the line between two layers, which `label` begins with. `term` is the glossary entry for the tooltip."""
         text = label.fit(self.width - 3)
-        if label.solid:
+        if not label:
+            self.canvas.put(self.x + 2, self.y, "" if self.node.is_offline else "│", Tone.LINE)
+        elif label.solid:
             self.canvas.put_chip(self.x + 1, self.y, text, label.tone)
         else:
             self.canvas.put(self.x + 2, self.y, text, label.tone, bold=label.tone is Tone.PROBLEM)
         self.canvas.explain(self.x + 2, self.y, len(text), term)
-
-
-def create_gap(priority: int, is_shown: Callable[[ClusterScene], object]) -> CardRow:
-    """Return a row of one blank line, for the scenes for which `is_shown` is true."""
-    return CardRow(lambda scene, _: [Space(priority)] if is_shown(scene) else [], lambda _: None)

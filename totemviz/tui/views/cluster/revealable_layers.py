@@ -1,4 +1,4 @@
-"""The parts of the Cluster view that a lesson can reveal one at a time."""
+"""The subjects of the Cluster view, and the parts (layers) that each of them shows. A lesson can reveal fewer."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ class Layer(StrEnum):
 
     Attributes:
         MESSAGES: The messages that each node has queued, and those on the network.
-        TOKEN: The fields of the token, such as seq and aru.
+        SEQ: The token's seq and its retransmit list.
+        ARU: The token's aru.
         STAGES: The four stages of a token visit.
         ORDER: The table of the order in which the nodes deliver messages.
         COPIES: The last two aru readings, and the copies of messages that each node keeps.
@@ -22,16 +23,18 @@ class Layer(StrEnum):
         SYNC: The versions of /etc/pve, the leader, and what it sends.
         WINDOW: How much of the flow control window each node uses.
         QUORUM: The votes and the QDevice.
-        PMXCFS: pmxcfs, with the watched line.
+        FILE: The watched line, and the progress of the latest write.
+        WAL: The gauge of the write-ahead log.
         CLIENT: The process that writes to /etc/pve.
         CHECKLIST: The table of a write's progress on each node.
         LOCK: The HA lock.
-        GUARANTEES: The line that shows whether the guarantees hold.
+        GUARANTEES: The guarantees that hold. A broken guarantee is always shown.
     """
 
     COROSYNC = "corosync"
     MESSAGES = "messages"
-    TOKEN = "token"
+    SEQ = "seq"
+    ARU = "aru"
     STAGES = "stages"
     ORDER = "order"
     COPIES = "copies"
@@ -40,8 +43,11 @@ class Layer(StrEnum):
     WINDOW = "window"
     QUORUM = "quorum"
     CLIENT = "client"
+    FUSE = "fuse"
     PMXCFS = "pmxcfs"
+    FILE = "file"
     DISK = "disk"
+    WAL = "wal"
     CHECKLIST = "checklist"
     GUESTS = "guests"
     WATCHDOG = "watchdog"
@@ -49,48 +55,65 @@ class Layer(StrEnum):
     GUARANTEES = "guarantees"
 
 
-ALL_LAYERS = frozenset(Layer)
-HA_LAYERS = frozenset({Layer.GUESTS, Layer.WATCHDOG, Layer.LOCK})
+class Subject(StrEnum):
+    """What the Cluster view is about."""
 
-VALUE_ONLY = frozenset({Layer.PMXCFS, Layer.MESSAGES})
+    TOKEN = "token"
+    WRITE = "write"
+    MEMBERSHIP = "membership"
+    FAULT = "fault"
+
+
+def _parse(names: str) -> frozenset[Layer]:
+    return frozenset(map(Layer, names.split()))
+
+
+SUBJECT_LAYERS = {
+    Subject.TOKEN: _parse("corosync messages stages seq aru copies"),
+    Subject.WRITE: _parse("client fuse pmxcfs file disk corosync messages stages seq order"),
+    Subject.MEMBERSHIP: _parse("corosync messages quorum membership sync"),
+    Subject.FAULT: _parse("guests watchdog lock fuse pmxcfs disk wal corosync quorum"),
+}
+"""The rows of each subject, followed by its panel. A fault has no panel, because the cards show its whole chain."""
+
+ALL_LAYERS = frozenset(Layer)
+HA_LAYERS = _parse("guests watchdog lock")
+ROUND_RING_LAYERS = SUBJECT_LAYERS[Subject.TOKEN] | _parse("order quorum guarantees")
+"""The layers that small nodes around a loop can show. Any other layer needs cards."""
+VALUE_ONLY = _parse("pmxcfs file messages")
 """The layers for `show = ["value"]`: the watched line and the messages, without corosync, the ring, or the token."""
 
-_IMPLIED: dict[str, Iterable[Layer]] = {
-    Layer.STAGES: (Layer.TOKEN, Layer.MESSAGES),
-    Layer.ORDER: (Layer.TOKEN, Layer.MESSAGES),
-    Layer.COPIES: (Layer.TOKEN, Layer.MESSAGES),
-    Layer.WINDOW: (Layer.STAGES, Layer.TOKEN, Layer.MESSAGES),
-    Layer.SYNC: (Layer.PMXCFS,),
-    Layer.CLIENT: (Layer.PMXCFS,),
-    Layer.DISK: (Layer.PMXCFS,),
-    Layer.CHECKLIST: (Layer.PMXCFS, Layer.DISK),
-    "ring": (),
+_LAYERS_BY_NAME: dict[str, frozenset[Layer]] = {
+    **{layer.value: frozenset({layer}) for layer in Layer},
+    **{subject.value: layers for subject, layers in SUBJECT_LAYERS.items()},
+    "ring": frozenset(),
     "value": VALUE_ONLY,
-    "visit": (Layer.STAGES, Layer.TOKEN, Layer.MESSAGES),
-    "writes": (Layer.MESSAGES, Layer.CLIENT, Layer.PMXCFS, Layer.DISK, Layer.CHECKLIST),
+    "aru": _parse("aru seq"),
+    "stages": _parse("stages messages seq aru"),
+    "order": _parse("order messages seq"),
+    "copies": _parse("copies messages seq aru"),
+    "window": _parse("window stages messages seq"),
+    "pmxcfs": _parse("pmxcfs file"),
+    "sync": _parse("sync pmxcfs file"),
+    "client": _parse("client fuse pmxcfs file"),
+    "disk": _parse("disk pmxcfs file"),
+    "wal": _parse("wal disk pmxcfs"),
+    "checklist": _parse("checklist disk pmxcfs file"),
+    "lock": _parse("lock fuse"),
     "ha": HA_LAYERS,
-    "states": (Layer.QUORUM, *HA_LAYERS),
-    "nodes": (Layer.QUORUM, Layer.PMXCFS, Layer.DISK, *HA_LAYERS),
-    "all": ALL_LAYERS,
 }
-"""The layers that a name reveals in addition to the layer of that name, if there is one."""
 
-SHOW_NAMES = tuple(dict.fromkeys(map(str, (*Layer, *_IMPLIED))))
-"""The names of all layers and groups of layers, for the `show` list of a lesson step."""
+SHOW_NAMES = tuple(_LAYERS_BY_NAME)
+"""The names of all subjects and layers, for the `show` list of a lesson step."""
 
 
 def resolve_layers(names: Iterable[str]) -> frozenset[Layer]:
-    """Return the parts (layers) of the Cluster view that the names in a lesson's `show` list reveal.
+    """Return the layers that the names in a lesson's `show` list reveal, including those that they depend on.
 
-    A name is a `Layer` value, such as `disk`, or a group, such as `writes`. Names that aren't in `SHOW_NAMES` are
-    ignored. Each layer brings along the layers that it depends on.
+    A name is a subject, such as `write`, or a layer, such as `disk`. Names that aren't in `SHOW_NAMES` are ignored.
     """
     names = tuple(names)
     if names == ("value",):
         return VALUE_ONLY
-    layers: set[Layer] = set()
-    for name in names:
-        layers.update(_IMPLIED.get(name, ()))
-        if name in ALL_LAYERS:
-            layers.add(Layer(name))
-    return frozenset(layers | {Layer.COROSYNC}) if layers else frozenset()
+    layers = frozenset(layer for name in names for layer in _LAYERS_BY_NAME.get(name, ()))
+    return layers | {Layer.COROSYNC} if layers else layers

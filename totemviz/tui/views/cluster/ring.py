@@ -7,9 +7,12 @@ from functools import lru_cache
 from itertools import groupby
 from typing import NamedTuple
 
+from textual.geometry import Region
+
 from totemviz.state.rings import RingStatus
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.palette import Blend, Paint, Tone
+from totemviz.tui.drawing.text import choose_label
 from totemviz.tui.views.cluster.corosync_labels import STAGE_NAMES
 from totemviz.tui.views.cluster.layout import CardLayout, LayoutRow
 from totemviz.tui.views.cluster.parts import FULL_CARD_WIDTH
@@ -22,19 +25,6 @@ MAX_TRAIL_LENGTH = 20
 
 _DASHED = str.maketrans("─│", "┄┆")
 _HEAVY = str.maketrans("─│", "━┃")
-_TERMS = {
-    "token_fields": "seq",
-    "token_requests": "rtr",
-    "commit_token": "commit token",
-    "votes": "quorum",
-    "quorum_unknown": "quorum",
-    "quorum_pending": "quorum",
-    "window": "window",
-    "ring": "ring",
-    "ring_forming": "membership",
-    "ring_stalled": "token timeout",
-    "ring_slow": "token timeout",
-}
 
 
 class PathCell(NamedTuple):
@@ -100,6 +90,9 @@ def draw_stage_markers(
     row of the line.
     """
     stops = place_stage_markers(scene, node, x, width)
+    if not node.stop:
+        canvas.put(x + width // 2, y, "○", choose_ring_color(ring))
+        return
     tone = Tone.MEMBERSHIP if node.is_forming else Tone.TOKEN
     is_numbered = len(stops) == len(STAGE_NAMES) and node.corosync.state.kind == "has_token"
     padding = " " if width >= FULL_CARD_WIDTH else ""
@@ -129,7 +122,7 @@ def draw_token(canvas: Canvas, scene: ClusterScene, token: TokenScene, x: int, y
     """Draw a token centered on column `x` of row `y`. During a visit, it shows the number of the stage."""
     node = scene.nodes[token.node]
     is_numbered = Layer.STAGES in scene.layers and node.corosync.state.kind == "has_token"
-    text = "✕" if token.motion is TokenMotion.LOST else f"◆ {node.stop}" if is_numbered else "◆"
+    text = f"{token.symbol} {node.stop}" if is_numbered else token.symbol
     start = max(0, min(x - 1 - len(text) // 2, canvas.width - len(text) - 2))
     canvas.put_chip(start, y, text, token.tone)
     canvas.explain(start, y, len(text) + 2, "token" if token.tone is not Tone.MEMBERSHIP else "commit token")
@@ -149,28 +142,20 @@ def fit_labels(labels: Sequence[Label], width: int, padding: int) -> list[tuple[
     fitted = []
     for index, label in enumerate(labels):
         reserved = sum(len(later.wordings[-1]) + padding for later in labels[index + 1 :] if later.tone is Tone.PROBLEM)
-        for available in (width - reserved, width):
-            if text := next((text for text in label.wordings if len(text) + padding <= available), ""):
-                fitted.append((label, text))
-                width -= len(text) + padding
-                break
+        if text := choose_label(label.wordings, width - reserved - padding):
+            fitted.append((label, text))
+            width -= len(text) + padding
     return fitted
 
 
-def draw_token_labels(canvas: Canvas, token: TokenScene, middle: int, y: int, left: int, right: int) -> int:
-    """Draw the labels of a token, such as its seq and aru, in row `y`, and return the column after them.
-
-    They are centered on the column `middle`, as far as the columns from `left` to just before `right` allow.
-    """
-    tags = fit_labels(token.tags, right - left, 2)
-    width = sum(len(text) + 2 for _, text in tags)
-    x = max(left, min(middle - width // 2, right - width))
-    for label, text in tags:
-        canvas.explain(x, y, len(text) + 2, _TERMS.get(label.kind, "token"))
-        if label.kind == "token_fields" and text != label.wordings[-1]:
-            seq_width = len(label.wordings[-1]) + 2
-            canvas.explain(x + seq_width, y, len(text) + 2 - seq_width, "aru")
-        x = canvas.put_chip(x, y, text, label.tone)
+def draw_token_labels(canvas: Canvas, tags: Sequence[Label], middle: int, area: Region) -> int:
+    """Draw the labels of a token in the first line of `area`, near the column `middle`. Return the next column."""
+    fitted = fit_labels(tags, area.width, 2)
+    width = sum(len(text) + 2 for _, text in fitted)
+    x = max(area.x, min(middle - width // 2, area.right - width))
+    for label, text in fitted:
+        canvas.explain(x, area.y, len(text) + 2, label.term or "token")
+        x = canvas.put_chip(x, area.y, text, label.tone)
     return x
 
 
@@ -180,49 +165,43 @@ def draw_captions(canvas: Canvas, captions: Sequence[tuple[Label, str]], x: int,
     `captions` has (label, wording) pairs, as returned by `fit_labels`.
     """
     for label, text in captions:
-        canvas.explain(x, y, len(text) + 2, _TERMS[label.kind])
+        canvas.explain(x, y, len(text) + 2, label.term)
         x = canvas.put(x, y, f" {text} ", label.tone, bold=label.tone in (Tone.PROBLEM, Tone.SUCCESS)) + 2
 
 
-def _trace_ring(scene: ClusterScene, ring: RingScene, layout: CardLayout) -> Sequence[PathCell]:
-    plan, columns = layout.plan, layout.columns
-    # Two rings share the gap between two cards, so only the outermost sides keep a distance from the cards.
-    left = columns[ring.nodeids[0]] - (2 if ring is scene.rings[0] else 1)
-    right = columns[ring.nodeids[-1]] + plan.width + (1 if ring is scene.rings[-1] else 0)
-    return list_loop_cells(left, plan.rows[LayoutRow.RING], right, plan.rows[LayoutRow.RETURN])
+class _Loop(NamedTuple):
+    """The line of a ring, clockwise from its top left corner, with the region that it encloses."""
+
+    path: Sequence[PathCell]
+    frame: Region
 
 
-def _place_captions(ring: RingScene, path: Sequence[PathCell]) -> tuple[list[tuple[Label, str]], range]:
-    """Return the captions that fit on the lower side of a loop, and the columns that they take."""
-    left, right = path[0].x, path[len(path) // 2].x
-    captions = fit_labels(ring.captions, right - left - 1, 4)
-    width = sum(len(text) + 4 for _, text in captions) - 2
-    start = (left + right + 1 - width) // 2
-    return captions, range(start, start + width)
+def _trace_ring(scene: ClusterScene, ring: RingScene, layout: CardLayout) -> _Loop:
+    """Return the line of a ring, which passes under the cards of other nodes that lie between its members."""
+    plan = layout.plan
+    columns = layout.columns
+    top = plan.rows[LayoutRow.RING]
+    first_x = columns[ring.nodeids[0]]
+    last_x = columns[ring.nodeids[-1]]
+    loops = (other.nodeids for other in scene.rings if other.status is not RingStatus.NONE)
+    if any(columns[nodeids[0]] < first_x < columns[nodeids[-1]] for nodeids in loops):  # It is inside another ring.
+        frame = Region(first_x + 1, plan.bottom - 2, plan.width - 2, 2)
+    else:
+        # Two rings share the gap between two cards, so only the outermost sides keep a distance from the cards.
+        left = first_x - 1 - (first_x == min(columns.values()))
+        right = last_x + plan.width + 1 + (last_x == max(columns.values()))
+        frame = Region.from_corners(left, top, right, plan.rows[LayoutRow.RETURN] + 1)
+    path = list(list_loop_cells(frame.x, frame.y, frame.right - 1, frame.bottom - 1))
+    for nodeid, x in reversed(columns.items()):
+        if nodeid not in ring.nodeids and first_x < x < last_x:
+            start = x - 1 - frame.x
+            path[start : start + plan.width + 2] = _list_detour_cells(x - 1, top, x + plan.width, plan.bottom)
+    return _Loop(path, frame)
 
 
-def _move_along(ring: RingScene, path: Sequence[PathCell], start: int, length: int, progress: float) -> int:
-    """Return the index of a point on a stretch of the path. The token jumps over the captions to keep them legible."""
-    bottom, (_, columns) = path[len(path) // 2].y, _place_captions(ring, path)
-    covered = range(columns.start - 2, columns.stop + 2)  # The token is three columns wide.
-    indexes = (index % len(path) for index in range(start, start + length + 1))
-    free = [index for index in indexes if path[index].y != bottom or path[index].x not in covered]
-    return free[round(progress * (len(free) - 1))]
-
-
-def find_nodes_under_token(scene: ClusterScene, layout: CardLayout) -> set[int]:
-    """Return the IDs of the nodes whose cards the token is passing through during fast playback.
-
-    At that speed, the token's position is only an animation (`TokenMotion.CIRCLING`). Otherwise, the set is empty.
-    """
-    nodeids = set()
-    for ring in scene.rings:
-        if ring.token and ring.token.motion is TokenMotion.CIRCLING:
-            path = _trace_ring(scene, ring, layout)
-            x, y, _ = path[_move_along(ring, path, 0, len(path), ring.token.progress)]
-            if y == path[0].y:
-                nodeids |= {nodeid for nodeid in ring.nodeids if 0 <= x - layout.columns[nodeid] < layout.plan.width}
-    return nodeids
+def _list_detour_cells(left: int, top: int, right: int, bottom: int) -> list[PathCell]:
+    lower_sides = list_loop_cells(left, top, right, bottom)[right - left + 1 :]
+    return [PathCell(left, top, "╮"), *reversed(lower_sides), PathCell(right, top, "╭")]
 
 
 def draw_ring(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout) -> None:
@@ -230,49 +209,55 @@ def draw_ring(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: Card
 
     Draw the cards first, because the line goes on top of them.
     """
-    plan, columns, first = layout.plan, layout.columns, ring.nodeids[0]
-    path = _trace_ring(scene, ring, layout)
-    (left, top, _), (right, bottom, _) = path[0], path[len(path) // 2]
-    index = _find_token_index(scene, ring, layout, path)
+    plan = layout.plan
+    path, frame = _trace_ring(scene, ring, layout)
+    bottom = frame.bottom - 1
+    captions = fit_labels(ring.captions, frame.width - 2, 4)
+    width = sum(len(text) + 4 for _, text in captions) - 2
+    caption_area = Region(frame.x + (frame.width - width) // 2, bottom, width, 1)
+    index = _find_token_index(scene, ring, layout, path, caption_area.grow((0, 2, 0, 2)))
     draw_ring_line(canvas, ring, path, index)
+
     color = choose_ring_color(ring)
     for nodeid in ring.nodeids:
-        draw_stage_markers(canvas, scene, ring, scene.nodes[nodeid], columns[nodeid], top, plan.width)
-        canvas.put(
-            columns[nodeid] - 2, top, "" if nodeid == first else "?" if ring.might_have_more_nodes else "▶", color
-        )
-    for x in (left + 2, right - 2):
+        draw_stage_markers(canvas, scene, ring, scene.nodes[nodeid], layout.columns[nodeid], frame.y, plan.width)
+    for nodeid in ring.nodeids[1:]:
+        canvas.put(layout.columns[nodeid] - 2, frame.y, "?" if ring.might_have_more_nodes else "▶", color)
+    for x in frame.x + 2, frame.right - 3:
         canvas.put(x, bottom, "◀", color)
-    if bottom - top > 3:
-        canvas.put(left, (top + bottom) // 2, "▲", color)
-        canvas.put(right, (top + bottom) // 2, "▼", color)
-    captions, caption_columns = _place_captions(ring, path)
-    draw_captions(canvas, captions, caption_columns.start, bottom)
+    draw_captions(canvas, captions, caption_area.x, bottom)
+
     if ring.token is None or index is None:
         return
-    cell = path[index]
-    draw_token(canvas, scene, ring.token, cell.x, cell.y)
-    if LayoutRow.TAGS in plan.rows and cell.y == top:
-        card_x = columns[ring.token.node]
-        fits_card = sum(len(tag.wordings[0]) + 2 for tag in ring.token.tags) <= plan.width
-        is_at_node = ring.token.motion in (TokenMotion.VISITING, TokenMotion.HELD, TokenMotion.UNREAD)
-        bounds = (card_x, card_x + plan.width) if is_at_node and fits_card else (left + 1, right)
-        draw_token_labels(canvas, ring.token, cell.x, plan.rows[LayoutRow.TAGS], *bounds)
+    x, y, _ = path[index]
+    draw_token(canvas, scene, ring.token, x, y)
+    if LayoutRow.TAGS in plan.rows and y == frame.y < bottom - 1:
+        draw_token_labels(canvas, ring.token.tags, x, frame.shrink((1, 2, 0, 2)))
 
 
-def _find_token_index(scene: ClusterScene, ring: RingScene, layout: CardLayout, path: Sequence[PathCell]) -> int | None:
-    """Return the token's position on the path, which starts with the row through the cards."""
-    token, width, left = ring.token, layout.plan.width, path[0].x
-    if token is None or token.node not in ring.nodeids:
+def _find_token_index(
+    scene: ClusterScene, ring: RingScene, layout: CardLayout, path: Sequence[PathCell], captions: Region
+) -> int | None:
+    """Return the token's position on the path. A moving token jumps over the captions to keep them legible."""
+    token = ring.token
+    if token is None:
         return None
-    if token.motion is TokenMotion.CIRCLING:
-        return _move_along(ring, path, 0, len(path), token.progress)
+    width = layout.plan.width
     x = layout.columns[token.node]
+
+    def find_index(column: int) -> int:
+        return next((index for index, cell in enumerate(path) if cell.x >= column), 0)
+
     if token.motion is TokenMotion.LOST:
-        return (x + width if token.progress else x + width // 2) - left
-    if token.motion is not TokenMotion.IN_FLIGHT:
-        return find_token_column(scene, scene.nodes[token.node], x, width) - left
-    successor = ring.nodeids[(ring.nodeids.index(token.node) + 1) % len(ring.nodeids)]
-    start = place_stage_markers(scene, scene.nodes[token.node], x, width)[-1].x + 3 - left
-    end = place_stage_markers(scene, scene.nodes[successor], layout.columns[successor], width)[0].x - 3 - left
-    return _move_along(ring, path, start, (end - start) % len(path), token.progress)
+        return find_index(x + width - 2 if token.progress else x + width // 2)
+    if token.motion in (TokenMotion.VISITING, TokenMotion.UNREAD):
+        return find_index(find_token_column(scene, scene.nodes[token.node], x, width))
+    start = 0
+    length = len(path)
+    if token.motion is TokenMotion.IN_FLIGHT:
+        successor = ring.nodeids[(ring.nodeids.index(token.node) + 1) % len(ring.nodeids)]
+        start = find_index(x + width - 2)
+        length = (find_index(layout.columns[successor] + 1) - start) % len(path)
+    indexes = (index % len(path) for index in range(start, start + length + 1))
+    free = [index for index in indexes if not captions.contains(path[index].x, path[index].y)]
+    return free[round(token.progress * (len(free) - 1))]

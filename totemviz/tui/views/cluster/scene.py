@@ -7,13 +7,15 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
+from textual.geometry import Region
+
 from totemviz.narration.formatting import format_duration
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guarantees import Guarantee, Verdict
-from totemviz.state.order_table import OrderBlock
 from totemviz.state.rings import RingStatus
 from totemviz.state.watched_line import WatchedLine
-from totemviz.state.write_checklist import WriteChecklist
+from totemviz.state.writes import WriteProgress
+from totemviz.tui.drawing.canvas import Hotspot
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_fitting_wording
 from totemviz.tui.views.cluster.revealable_layers import VALUE_ONLY, Layer
@@ -26,22 +28,24 @@ class Label(NamedTuple):
     A label without a `kind`, such as `NO_LABEL`, is false and isn't drawn.
 
     Attributes:
-        kind: What the label states, such as `disk_hung`. The tests check each kind against the simulation.
+        kind: What the label states, such as `disk_hung`.
         tone: The color role.
         wordings: The wordings, from the longest to the shortest.
         solid: Whether the label is drawn on a colored background, because its layer is acting or causes a problem.
-        value: The number or the numbers that the wordings contain, if any.
-        unaffected: The beginnings of wordings that `tone` doesn't apply to, such as the guests that are still running.
-        failed_paths: The pairs of node IDs between which the label says that a link is down.
+        term: The glossary entry that explains the label, or "".
+        tooltip: The text that explains the label instead of a glossary entry, or "".
+        link: The (source, target) node IDs of the faulty link that a click opens, or None.
+        share: The fraction of a running timer that has passed, or None.
     """
 
     kind: str = ""
     tone: Tone = Tone.FAINT
     wordings: tuple[str, ...] = ("",)
     solid: bool = False
-    value: object = None
-    unaffected: tuple[str, ...] = ()
-    failed_paths: frozenset[frozenset[int]] = frozenset()
+    term: str = ""
+    tooltip: str = ""
+    link: tuple[int, int] | None = None
+    share: float | None = None
 
     def __bool__(self) -> bool:
         return bool(self.kind)
@@ -50,9 +54,13 @@ class Label(NamedTuple):
         """Return the longest wording with at most `width` characters, or else the shortest wording, truncated."""
         return choose_fitting_wording(width, *self.wordings)
 
-    def find_unaffected(self, wording: str) -> str:
-        """Return the beginning of a wording that is drawn as ordinary text, or ""."""
-        return next(filter(wording.startswith, self.unaffected), "")
+    def add_prefix(self, prefix: str) -> Label:
+        """Return the label with `prefix` before each wording. `NO_LABEL` stays empty."""
+        return self and self._replace(wordings=tuple(prefix + wording for wording in self.wordings))
+
+    def create_hotspot(self, region: Region) -> Hotspot:
+        """Return the hotspot that explains the label, which is drawn in `region`."""
+        return Hotspot(region, self.term, link=self.link, tooltip=self.tooltip)
 
     def narrow_to(self, width: int) -> Label:
         """Return the label with only the wording that `fit` chooses for `width`."""
@@ -62,17 +70,9 @@ class Label(NamedTuple):
 NO_LABEL = Label()
 
 
-def create_label(kind: str, tone: Tone, *wordings: str, solid: bool = False, value: object = None) -> Label:
-    """Return a `Label`, which states one fact in the Cluster view.
-
-    Args:
-        kind: An identifier for the fact, such as `disk_hung`.
-        tone: The color role.
-        solid: Whether the label is drawn on a colored background.
-        value: The number or the numbers that the wordings contain, which tests compare with the simulation.
-        *wordings: The alternative texts, from the longest to the shortest.
-    """
-    return Label(kind, tone, wordings, solid, value)
+def create_label(kind: str, tone: Tone, *wordings: str, solid: bool = False, term: str = "") -> Label:
+    """Return a `Label` with these wordings, from the longest to the shortest."""
+    return Label(kind, tone, wordings, solid, term)
 
 
 def format_countdown(duration_ns: int) -> str:
@@ -87,7 +87,7 @@ class LayerLabels(NamedTuple):
 
     Attributes:
         state: The status in the section's header, such as "blocked".
-        content: What this part of the node holds or does, such as "memdb v12".
+        content: What this part of the node holds or does, such as "sends 12 to all".
         detail: One more line, such as the cause of a problem.
     """
 
@@ -104,14 +104,15 @@ class NodeScene:
         short_name: The node's letter, or its host name if it has no letter.
         is_forming: Whether the node is in a membership change.
         status: The label next to the node's name, such as "no quorum".
-        watchdog_share: The fraction of the watchdog's countdown that has passed, from 0 to 1.
-        feed: The connection from the watchdog to the HA lock. `fuse`, `storage`, and `cpg` are the connections from
-            pmxcfs to the layers above it, to the disk, and to corosync.
-        timeout_share: The fraction of the token or consensus timeout that has passed, or None if neither is a threat.
+        problem: One label for all of the node's problems, for pictures without cards.
+        feed: The connection from the watchdog to the HA lock. `fuse` and `cpg` are the connections from pmxcfs to the
+            layers above it and to corosync.
+        pmxcfs: Its status, what it has just applied, and what it waits for.
+        disk: Its status, its type, and how far the latest change has come in config.db.
+        corosync: Its status, what it is doing, and its send queue.
         stop: The current stage of the token visit or of the membership change, from 1. It is 0 if there is none.
         value: The watched line on the node. `writer` names the node that wrote it, and `value_notice` says whether it
             is outdated, differs, or was lost.
-        checklist: The progress of the displayed write on the node.
         link: A problem with the packets that this node sends or receives.
         qdevice: The node's connection to the QDevice.
     """
@@ -121,32 +122,29 @@ class NodeScene:
     host_name: str
     is_offline: bool
     is_forming: bool
+    problem: Label
     status: Label
     guests: Label
     watchdog: Label
-    watchdog_share: float
     feed: Label
     lock: Label
     client: LayerLabels
     fuse: Label
     pmxcfs: LayerLabels
-    storage: Label
     disk: LayerLabels
     cpg: Label
     corosync: LayerLabels
-    timeout_share: float | None
     stop: int
     value: Label
     writer: Label
     value_notice: Label
-    checklist: WriteChecklist
     link: Label
     qdevice: Label
 
     @property
     def labels(self) -> Iterator[Label]:
         """All labels of the node that aren't empty."""
-        single = self.status, self.guests, self.watchdog, self.feed, self.lock, self.fuse, self.storage, self.cpg
+        single = self.status, self.guests, self.watchdog, self.feed, self.lock, self.fuse, self.cpg
         blocks = *self.client, *self.pmxcfs, *self.disk, *self.corosync
         return filter(None, (*single, *blocks, self.value, self.writer, self.value_notice, self.link, self.qdevice))
 
@@ -165,16 +163,14 @@ class TokenMotion(Enum):
     """What a token is doing, which decides how it is drawn.
 
     Attributes:
-        VISITING: A node is processing the token.
-        HELD: A node is holding the token, because the ring is idle.
+        VISITING: A node is processing or holding the token.
         IN_FLIGHT: The token is on its way to the next node.
-        UNREAD: The token is waiting at a node that doesn't respond, or a capture last showed it there.
+        UNREAD: The token is waiting at a node that doesn't respond.
         LOST: The token was dropped, or its holder went down.
         CIRCLING: Playback is too fast to follow the token, so it is animated at a steady pace.
     """
 
     VISITING = auto()
-    HELD = auto()
     IN_FLIGHT = auto()
     UNREAD = auto()
     LOST = auto()
@@ -198,6 +194,11 @@ class TokenScene(NamedTuple):
     tags: tuple[Label, ...]
     progress: float = 0.0
     tone: Tone = Tone.TOKEN
+
+    @property
+    def symbol(self) -> str:
+        """The character that stands for the token."""
+        return "✕" if self.motion is TokenMotion.LOST else "◆"
 
 
 class PacketScene(NamedTuple):
@@ -251,9 +252,6 @@ class RingScene:
         might_have_more_nodes: Whether the token might visit unknown nodes between those that are drawn.
         token: The ring's token, or None if it has none or its position is unknown.
         captions: What is written on the ring, with the most important label first.
-        aru: The aru of the token, or None if it is unknown.
-        packet: The latest multicast packet in flight, or None.
-        network: What is written on the network while no packet is on it.
     """
 
     nodeids: tuple[int, ...]
@@ -262,9 +260,6 @@ class RingScene:
     might_have_more_nodes: bool
     token: TokenScene | None
     captions: tuple[Label, ...]
-    aru: int | None
-    packet: PacketScene | None
-    network: Label
 
 
 @dataclass(frozen=True, slots=True)
@@ -277,22 +272,16 @@ class ClusterScene:
         state: The state at the cursor, from which a row or a panel can read further facts while it is drawn.
         now_ns: The current virtual time.
         layers: The visible layers.
-        is_lesson: Whether only some layers are revealed. Explanations then matter more than white space.
+        is_lesson: Whether a lesson has chosen the layers, so that healthy parts show their details too.
         nodes: The nodes by ID, in the order in which they are drawn.
         rings: The nodes, grouped by ring.
+        packets: The packets in flight, with the oldest first.
         splits: The pairs of neighboring nodes between which the network is cut in two.
-        faulty_links: For each node with a `link` label, the source and target of one faulty link.
-        redundant_links: The state of each link, if corosync has more than one.
         qdevice: The state of the QDevice, or `NO_LABEL` if none is shown.
-        write: The name of the write whose progress is shown, or `NO_LABEL` if there is none.
-        verdict: Whether that write would survive a power failure.
+        write: The write whose progress is shown, or None.
         watched: The line that the cards show, or None.
-        order_blocks: The groups of nodes in the order log, or none if it is hidden.
         guarantees: The verdict on each guarantee.
         sender_tones: The shade of blue for the data that each node has written, by node ID.
-        expands_ha: Whether the watchdog and the HA lock are of interest.
-        explains_ha: Whether the path from the watchdog to pmxcfs matters more than the order log, as in a countdown.
-        shows_disks: Whether the disks are of interest.
         marked_packets: In a puzzle, the packets that are drawn in place of the network. Otherwise None.
     """
 
@@ -302,37 +291,19 @@ class ClusterScene:
     is_lesson: bool
     nodes: dict[int, NodeScene]
     rings: tuple[RingScene, ...]
+    packets: tuple[PacketScene, ...] = ()
     splits: tuple[tuple[int, int], ...] = ()
-    faulty_links: dict[int, tuple[int, int]] = field(default_factory=dict)
-    redundant_links: tuple[Label, ...] = ()
     qdevice: Label = NO_LABEL
-    write: Label = NO_LABEL
-    verdict: Label = NO_LABEL
+    write: WriteProgress | None = None
     watched: WatchedLine | None = None
-    order_blocks: tuple[OrderBlock, ...] = ()
     guarantees: dict[Guarantee, Verdict] = field(default_factory=dict)
     sender_tones: dict[int, Tone] = field(default_factory=dict)
-    expands_ha: bool = False
-    explains_ha: bool = False
-    shows_disks: bool = False
     marked_packets: tuple[MarkedPacket, ...] | None = None
-
-    @property
-    def explains_layers(self) -> bool:
-        """Whether a lesson is about the machinery. One that names a line to watch is about the data instead."""
-        return self.is_lesson and not (self.watched is not None and self.watched.is_pinned)
 
     @property
     def shows_ring(self) -> bool:
         """Whether the ring and the token are drawn. A lesson can hide them to show the problem that they solve."""
         return self.layers != VALUE_ONLY
-
-    @property
-    def names_write_path(self) -> bool:
-        """Whether FUSE, memdb, and CPG are labeled even while nothing passes through them."""
-        return self.explains_layers or (
-            not self.is_lesson and self.verdict.kind in ("write_running", "write_in_memory")
-        )
 
     def get_sender_tone(self, nodeid: int) -> Tone:
         """Return the color of the data that a node has written."""

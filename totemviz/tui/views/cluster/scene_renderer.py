@@ -9,16 +9,18 @@ from textual.geometry import Region
 from totemviz.state.rings import RingStatus
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.views.cluster.compact_node_rows import draw_node_rows
-from totemviz.tui.views.cluster.layout import LayoutRow, lay_out_cards
+from totemviz.tui.views.cluster.layout import CardLayout, LayoutRow, lay_out_cards, lay_out_round_ring
 from totemviz.tui.views.cluster.marked_packets import draw_marked_packets
-from totemviz.tui.views.cluster.network import draw_link_labels, draw_network, draw_qdevice
+from totemviz.tui.views.cluster.network import draw_network, draw_qdevice
 from totemviz.tui.views.cluster.node_card import draw_card
-from totemviz.tui.views.cluster.ring import draw_ring, find_nodes_under_token
+from totemviz.tui.views.cluster.panels.guarantees import draw_broken_guarantees, draw_guarantees
+from totemviz.tui.views.cluster.ring import draw_ring
+from totemviz.tui.views.cluster.round_ring import RoundRing
 from totemviz.tui.views.cluster.scene import ClusterScene
 
 
 def draw_scene(scene: ClusterScene, width: int, height: int, *, selected: int = 0, flat: bool = False) -> Canvas:
-    """Draw the Cluster view on a new canvas, with a card for each node if the cards fit, and otherwise with rows.
+    """Draw the Cluster view on a new canvas, as a round ring, as cards, or, if neither fits, with one row per node.
 
     Args:
         scene: What to draw.
@@ -30,31 +32,41 @@ def draw_scene(scene: ClusterScene, width: int, height: int, *, selected: int = 
     canvas = Canvas(width, height, flat=flat)
     if not scene.nodes:
         return canvas
-    layout = lay_out_cards(scene, width, height)
-    if layout is None:
+    if round_layout := lay_out_round_ring(scene, width, height):
+        RoundRing(canvas, scene, round_layout.ring).draw(selected)
+        for panel, region in round_layout.panels.items():
+            panel.draw(canvas, scene, region)
+        draw_guarantees(canvas, scene, round_layout.guarantees)
+    elif layout := lay_out_cards(scene, width, height):
+        _draw_cards(canvas, scene, layout, selected)
+        _draw_panels(canvas, scene, layout)
+    else:
         draw_node_rows(canvas, scene, selected)
-        return canvas
-    rows = layout.plan.rows
-    # The cards of a first lesson show only whose turn it is, so they follow the token even when it is only symbolic.
-    circled = set() if scene.layers else find_nodes_under_token(scene, layout)
+    return canvas
+
+
+def _draw_cards(canvas: Canvas, scene: ClusterScene, layout: CardLayout, selected: int) -> None:
     for nodeid, x in layout.columns.items():
-        node = replace(scene.nodes[nodeid], stop=1) if nodeid in circled else scene.nodes[nodeid]
-        draw_card(canvas, scene, node, x, layout.plan, nodeid == selected)
-    if LayoutRow.QDEVICE in rows:
+        draw_card(canvas, scene, scene.nodes[nodeid], x, layout.plan, nodeid == selected)
+    if scene.qdevice:
         draw_qdevice(canvas, scene, layout)
-    shows_network = not any(packet.content for packet in scene.marked_packets or ())
-    if shows_network:
-        draw_network(canvas, scene, layout)
-    if any(not packet.content for packet in scene.marked_packets or ()):  # A marked token can cover the captions.
-        scene = replace(scene, rings=tuple(replace(ring, captions=()) for ring in scene.rings))
+    contents = [packet.content for packet in scene.marked_packets or ()]
+    has_marked_token = not all(contents)  # It can cover the captions.
     for ring in scene.rings:
         if scene.shows_ring and ring.status is not RingStatus.NONE:
-            draw_ring(canvas, scene, ring, layout)
-    if shows_network:
-        draw_link_labels(canvas, scene, layout)
+            draw_ring(canvas, scene, replace(ring, captions=()) if has_marked_token else ring, layout)
+    if not any(contents):
+        draw_network(canvas, scene, layout)
     draw_marked_packets(canvas, scene, layout)
+
+
+def _draw_panels(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:
+    rows = layout.plan.rows
     left = min(layout.columns.values())
-    right = max(layout.columns.values()) + layout.plan.width
+    width = max(layout.columns.values()) + layout.plan.width - left
     for panel, lines in layout.plan.panels.items():
-        panel.draw(canvas, scene, Region(left, lines.start, right - left, len(lines)))
-    return canvas
+        panel.draw(canvas, scene, Region(left, lines.start, width, len(lines)))
+    if LayoutRow.GUARANTEES in rows:
+        draw_guarantees(canvas, scene, Region(left, rows[LayoutRow.GUARANTEES], width, 1))
+    else:
+        draw_broken_guarantees(canvas, scene, Region(left, rows[LayoutRow.RETURN], width, 1))

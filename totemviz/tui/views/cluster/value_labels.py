@@ -58,32 +58,35 @@ class ValueLabels:
 
     def __init__(self, state: ClusterState, watched: WatchedLine | None, verdict: Verdict) -> None:
         self._state, self._watched, self._verdict = state, watched, verdict
-        self._values = {nodeid: read_watched_value(state, nodeid, watched) for nodeid in state.nodes}
+        self._values = {nodeid: read_watched_value(state, nodeid, watched) for nodeid in state.nodes if watched}
         self._tones = choose_sender_tones(state)
         self._lost = find_displayed_loss(state)
         self._newest = max(state.files.replicas, key=lambda nodeid: state.nodes[nodeid].version, default=0)
 
     def label_node(self, nodeid: int, is_new: bool) -> NodeValue:
         """Return the labels for a node. `is_new` says whether the node has just applied the displayed write."""
+        if self._watched is None or self._state.nodes[nodeid].is_powered_off:
+            return NodeValue()
         value = self._values[nodeid]
-        presence, writer = value.presence, value.writer
-        if presence is Presence.UNKNOWN or self._watched is None or self._state.nodes[nodeid].is_powered_off:
+        presence = value.presence
+        writer = value.writer
+        if presence is Presence.UNKNOWN:
             return NodeValue()
         notice = self._label_difference(nodeid) or self._label_loss(nodeid) or self._label_delay(nodeid)
         tone = self._tones.get(writer, Tone.DATA)
         if not (text := format_value(value)):
             wordings = list_absence_wordings(self._watched, presence)
             text_tone = Tone.PROBLEM if notice.kind == "value_differs" else Tone.DIM
-            return NodeValue(create_label("no_value", text_tone, *wordings, value=value), NO_LABEL, notice)
-        name, mark = format_node(self._state, writer), "" if self._state.is_simulated else "≈ "
-        signature = create_label("writer", tone, f"{mark}from {name}", f"{mark}by {name}", mark + name, value=writer)
+            return NodeValue(create_label("no_value", text_tone, *wordings), NO_LABEL, notice)
+        name = format_node(self._state, writer)
+        mark = "" if nodeid in self._state.files.replicas else "≈ "  # Otherwise, only the message was seen.
+        signature = create_label("writer", tone, f"{mark}from {name}", f"{mark}by {name}", mark + name)
         return NodeValue(
             create_label(
                 "value",
                 Tone.PROBLEM if notice.kind == "value_differs" else tone,
                 *_list_shortened_lines(text),
                 solid=is_new and not notice,
-                value=value,
             ),
             # An imported file has no writer.
             signature if writer and not self._has_failed_to_write(writer) else NO_LABEL,
@@ -105,7 +108,7 @@ class ValueLabels:
         peers = [other for other in self._state.files.replicas if other not in self._verdict.nodes]
         if others := sorted(other for other in peers if not self._has_same_value(nodeid, other)):
             wordings = [f"✕ differs from {format_nodes(self._state, others)}", "✕ differs"]
-            return create_label("value_differs", Tone.PROBLEM, *wordings, value=tuple(others))
+            return create_label("value_differs", Tone.PROBLEM, *wordings)
         return create_label("files_differ", Tone.PROBLEM, "✕ files differ")
 
     def _label_loss(self, nodeid: int) -> Label:
@@ -124,9 +127,9 @@ class ValueLabels:
         else:  # The file itself can still exist.
             wordings = [f"✕ the change to {name} is lost", f"✕ change to {name} lost"]
         wordings += [f"✕ {format_node(self._state, self._lost.node)}'s write lost", "✕ write lost"]
-        return create_label("write_lost_here", Tone.PROBLEM, *wordings, solid=True, value=self._lost.write)
+        return create_label("write_lost_here", Tone.PROBLEM, *wordings, solid=True)
 
     def _label_delay(self, nodeid: int) -> Label:
         if self._verdict.status is not Status.PENDING or self._has_same_value(nodeid, self._newest):
             return NO_LABEL
-        return create_label("value_behind", Tone.DIM, "◌ not up to date", "◌ outdated", value=self._newest)
+        return create_label("value_behind", Tone.DIM, "◌ not up to date", "◌ outdated")

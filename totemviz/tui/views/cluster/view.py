@@ -21,7 +21,7 @@ _RIGHT_BUTTON = 3
 
 
 class ClusterView(CanvasWidget):
-    """The widget of the Cluster view, which shows every node as a card, and the ring that runs through the cards.
+    """The widget of the Cluster view, which shows the nodes and their ring.
 
     Attributes:
         revealed: The layers to show.
@@ -78,12 +78,9 @@ class ClusterView(CanvasWidget):
                 self._scene = replace(self._scene, marked_packets=self.marked_packets)
         return self._scene
 
-    def get_ideal_height(self, width: int, *, is_complete: bool = False) -> int:
-        """Return the number of rows that the view needs at `width` columns, or 0 if it has nothing to show.
-
-        The result covers all important content. With `is_complete`, it also covers explanations and white space.
-        """
-        return measure_ideal_height(self.scene, width, is_complete=is_complete) if self.scene else 0
+    def get_ideal_height(self, width: int) -> int:
+        """Return the number of rows that the view needs at `width` columns, or 0 if it has nothing to show."""
+        return measure_ideal_height(self.scene, width) if self.scene else 0
 
     def watch_render_context(self) -> None:
         self._scene = None

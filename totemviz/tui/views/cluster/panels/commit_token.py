@@ -7,9 +7,11 @@ from textual.geometry import Region
 
 from totemviz.narration.formatting import format_node, format_nodes
 from totemviz.state.commit_table import CommitTable, read_commit_table
+from totemviz.totem.effects import RingId
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.palette import TINT, Blend, Tone
 from totemviz.tui.drawing.text import truncate, wrap_text
+from totemviz.tui.views.cluster.panels.file_sync import draw_file_sync
 from totemviz.tui.views.cluster.parts import Panel, Space
 from totemviz.tui.views.cluster.revealable_layers import Layer
 from totemviz.tui.views.cluster.scene import ClusterScene
@@ -36,9 +38,20 @@ def _conclude(scene: ClusterScene, table: CommitTable) -> tuple[str, Tone]:
     return "The members that shared an old ring have the same aru.", Tone.DIM
 
 
+def _name_old_ring(table: CommitTable, ring_id: RingId) -> str:
+    """Return a number for an old ring, because all that matters about the IDs is which of them are equal."""
+    ring_ids = list(dict.fromkeys(row.old_ring_id for row in table.rows))
+    return f"#{ring_ids.index(ring_id) + 1}"
+
+
 def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
-    table = _find_table(scene)
-    assert table is not None
+    if table := _find_table(scene):
+        _draw_table(canvas, scene, table, region)
+    else:
+        draw_file_sync(canvas, scene, region)
+
+
+def _draw_table(canvas: Canvas, scene: ClusterScene, table: CommitTable, region: Region) -> None:
     canvas.fill(region, Blend(Tone.PAGE, Tone.MEMBERSHIP, TINT))
     for y, name in enumerate(_NAMES, region.y):
         canvas.put(region.x + 1, y, name, Tone.MEMBERSHIP if y == region.y else Tone.DIM, bold=y == region.y)
@@ -60,7 +73,8 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
             for y in region.y + 1, region.y + 2:
                 canvas.put(x, y, "·", Tone.FAINT)
         else:
-            canvas.put(x, region.y + 1, truncate(str(row.old_ring_id), _CELL_WIDTH - 1))
+            old_ring = _name_old_ring(table, row.old_ring_id)
+            canvas.put(x, region.y + 1, truncate(old_ring, _CELL_WIDTH - 1))
             aru = (f"{row.aru} ◀", Tone.PROBLEM) if row.lacks else (str(row.aru), Tone.TEXT)
             canvas.put_line(x, region.y + 2, [aru], x + _CELL_WIDTH)
         x += _CELL_WIDTH
@@ -73,4 +87,5 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
             canvas.put_line(x + 1, y, [(line, tone)])
 
 
-COMMIT_TOKEN = Panel(lambda scene, _: [Space(1, len(_NAMES))] if _find_table(scene) else [], _draw)
+MEMBERSHIP_CHANGE = Panel({Layer.MEMBERSHIP, Layer.SYNC}, lambda _: [Space(1, len(_NAMES))], _draw)
+"""The commit token while a ring forms, and afterward the synchronization of /etc/pve."""

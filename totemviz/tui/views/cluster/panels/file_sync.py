@@ -10,7 +10,6 @@ from totemviz.state.file_sync import FileSync
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.palette import TINT, Blend, Tone
 from totemviz.tui.drawing.text import choose_fitting_wording
-from totemviz.tui.views.cluster.parts import Panel, Space
 from totemviz.tui.views.cluster.revealable_layers import Layer
 from totemviz.tui.views.cluster.scene import ClusterScene
 
@@ -29,9 +28,7 @@ def _describe_versions(state: ClusterState, sync: FileSync) -> list[str]:
         if tree.version >= 0:
             holders.setdefault(tree.version, []).append(nodeid)
     groups = sorted(holders.items(), reverse=True)
-    is_past = not state.is_simulated and any(map(sync.might_have_updated, state.nodes.values()))
-    has, have = ("had", "had") if is_past else ("has", "have")
-    sentences = (f"{format_nodes(state, ids)} {has if len(ids) == 1 else have} {number}." for number, ids in groups)
+    sentences = (f"{format_nodes(state, nodeids)} reported {number}." for number, nodeids in groups)
     return [" ".join(sentences), ", ".join(f"{number} ({format_count(len(ids), 'node')})" for number, ids in groups)]
 
 
@@ -62,9 +59,11 @@ def _describe_updates(state: ClusterState, sync: FileSync) -> list[str]:
     return [*(named if len(sync.updates) == sync.update_count else ()), f"{start} {total}.", f"{start} {count}."]
 
 
-def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
+def draw_file_sync(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
+    """Draw the steps in a region of three lines, if pmxcfs is synchronizing."""
     sync = _find_sync(scene)
-    assert sync is not None
+    if sync is None:
+        return
     current = len(_STEPS) if sync.finished_ns >= 0 else 2 if sync.leader else 0
     canvas.fill(region, Tone.CARD)
     for index, describe in enumerate((_describe_versions, _describe_leader, _describe_updates)):
@@ -80,8 +79,3 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
         text = choose_fitting_wording(region.width - _NAME_WIDTH - 1, *describe(scene.state, sync))
         canvas.put(region.x + _NAME_WIDTH, y, text, Tone.TEXT if index == current else Tone.DIM)
         canvas.explain(region.x, y, region.width, "state transfer")
-
-
-FILE_SYNC = Panel(
-    lambda scene, _: [Space(1 if scene.is_lesson else 2, len(_STEPS))] if _find_sync(scene) else [], _draw
-)

@@ -11,7 +11,10 @@ from totemviz.narration.formatting import format_count, format_nodes
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_fitting_wording
+from totemviz.tui.views.cluster.parts import Space
 from totemviz.tui.views.cluster.scene import ClusterScene
+
+_MIN_LINES = 3
 
 
 class NodeLine(NamedTuple):
@@ -19,6 +22,11 @@ class NodeLine(NamedTuple):
 
     nodeids: tuple[int, ...]
     are_alike: bool = True
+
+
+def measure_table(node_count: int) -> list[Space]:
+    """Return the lines that a table with a heading wants."""
+    return [Space(1, 1 + min(node_count, _MIN_LINES)), Space(5, max(0, node_count - _MIN_LINES))]
 
 
 def group_nodes(contents: Mapping[int, Hashable], line_count: int) -> list[NodeLine]:
@@ -35,10 +43,8 @@ def group_nodes(contents: Mapping[int, Hashable], line_count: int) -> list[NodeL
     return [*lines[: line_count - 1], NodeLine(hidden, are_alike=False)]
 
 
-def draw_node_names(
-    canvas: Canvas, scene: ClusterScene, lines: Sequence[NodeLine], region: Region, prefix: str = ""
-) -> None:
-    """Draw the names of each line's nodes in `region`, each after the word `prefix` if there is room.
+def draw_node_names(canvas: Canvas, scene: ClusterScene, lines: Sequence[NodeLine], region: Region) -> None:
+    """Draw the names of each line's nodes in `region`.
 
     Nodes without power are dimmed and marked, because their line shows the past.
     """
@@ -51,5 +57,4 @@ def draw_node_names(
         if all(scene.nodes[nodeid].is_offline for nodeid in nodeids):
             canvas.put(region.x, y, choose_fitting_wording(region.width, f"{name} off", name), Tone.FAINT)
             continue
-        x = canvas.put(region.x, y, prefix if len(prefix + name) <= region.width else "", Tone.FAINT)
-        canvas.put(x, y, name, Tone.HEAD, bold=True)
+        canvas.put(region.x, y, name, Tone.HEAD, bold=True)

@@ -1,18 +1,18 @@
 """Draws the order log, which shows what each node has delivered, with one column per message or configuration.
 
-The log has room for only a few columns, so it picks those that explain the most, and marks what it skips with `⋯`.
+The log leaves out routine messages, picks the columns that explain the most, and marks what it skips with `⋯`.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from rich.cells import cell_len
 from textual.geometry import Region
 
-from totemviz.narration.formatting import format_node, format_nodes
+from totemviz.narration.formatting import format_node
 from totemviz.narration.message_text import describe_message, label_message
 from totemviz.sanitize import escape_controls
 from totemviz.state.deliveries import Configuration, Message
@@ -22,26 +22,27 @@ from totemviz.state.order_table import (
     OrderBlock,
     OrderTable,
     find_rejected_packets,
+    list_order_blocks,
     summarize_order_inputs,
 )
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.palette import TINT, Blend, Tone
-from totemviz.tui.drawing.text import choose_fitting_wording, choose_label, fit_text
-from totemviz.tui.views.cluster.panels.node_lines import draw_node_names, group_nodes
+from totemviz.tui.drawing.text import choose_fitting_wording, fit_text
+from totemviz.tui.views.cluster.panels.node_lines import draw_node_names, group_nodes, measure_table
+from totemviz.tui.views.cluster.parts import Panel
+from totemviz.tui.views.cluster.revealable_layers import Layer
 from totemviz.tui.views.cluster.scene import ClusterScene
 from totemviz.tui.views.cluster.value_labels import find_displayed_loss
 
 _TITLE = "Order"
 _MAX_CONTENT_WIDTH, _MIN_CELL_WIDTH = 15, 13
-_MAX_CHANGES, _MAX_LATEST = 12, 4
-"""The number of file changes to show, and of the latest deliveries of any kind."""
-
+_MAX_CHANGES = 6
 _SKIP, _SKIP_TO_NEW_MEMBERSHIP = "⋯ ", "⋯ new membership "
 _SKIP_TO_OTHER_PARTITION = "⋯ other partition "
 """Memberships without a common node have no common order, so the later column might have come first."""
 
 _ABSENCES = {
-    Absence.NOT_A_MEMBER: (Tone.FAINT, ("",)),
+    Absence.NOT_A_MEMBER: (Tone.FAINT, ("–",)),
     Absence.ON_ITS_WAY: (Tone.FAINT, ("◌ on its way",)),
     Absence.MISSING: (Tone.PROBLEM, ("✕ missing",)),
     Absence.RECEIVED: (Tone.DIM, ("◌ received",)),
@@ -64,28 +65,22 @@ class _Column(NamedTuple):
     skip: str
 
 
-def draw_order_block(canvas: Canvas, scene: ClusterScene, block: OrderBlock, region: Region, has_footer: bool) -> None:
-    """Draw the order log of one membership in `region`. With `has_footer`, the last line is used for notes."""
+def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
+    largest = max(list_order_blocks(scene.state), key=lambda block: len(block.nodeids))
+    block = largest._replace(nodeids=tuple(sorted(scene.nodes)))
     # Most steps only move the token, and the log takes a third of the time of a frame, so its picture is reused.
     inputs = (
-        (block, region.size, has_footer, canvas.flat),
+        (block, region.size, canvas.flat),
         summarize_order_inputs(scene.state),
         (scene.watched, bool(scene.write), find_displayed_loss(scene.state), scene.sender_tones),
         [(node.short_name, node.is_offline) for node in scene.nodes.values()],
-        [(ring.nodeids, ring.aru) for ring in scene.rings],
     )
     picture = next((picture for known, picture in _recent_pictures if known == inputs), None)
     if picture is None:
         picture = Canvas(*region.size, flat=canvas.flat)
-        _BlockPainter(picture, scene, block, region.reset_offset, has_footer).draw()
+        _BlockPainter(picture, scene, block, region.reset_offset).draw()
         _recent_pictures.appendleft((inputs, picture))
     canvas.paste(picture, *region.offset)
-
-
-def _concerns(item: Item, running: set[int]) -> bool:
-    """Return whether an item belongs to a membership of one of the `running` nodes. If none runs, every item does."""
-    members = item.membership.members if item.membership else ()
-    return not (running and members) or not running.isdisjoint(members)
 
 
 def _has_wrong_heading(items: list[Item]) -> bool:
@@ -100,11 +95,9 @@ def _has_wrong_heading(items: list[Item]) -> bool:
 
 
 class _BlockPainter:
-    def __init__(
-        self, canvas: Canvas, scene: ClusterScene, block: OrderBlock, region: Region, has_footer: bool
-    ) -> None:
+    def __init__(self, canvas: Canvas, scene: ClusterScene, block: OrderBlock, region: Region) -> None:
         self._canvas, self._scene, self._state, self._block, self._region = canvas, scene, scene.state, block, region
-        self._has_footer, self._line_count = has_footer, region.height - 1 - has_footer
+        self._line_count = region.height - 1
         self._table = OrderTable(scene.state, block)
         self._wordings: dict[Message, tuple[str, ...]] = {}
         self._rejected_packets = find_rejected_packets(scene.state)
@@ -114,7 +107,7 @@ class _BlockPainter:
     def draw(self) -> None:
         canvas, region, nodeids = self._canvas, self._region, self._block.nodeids
         canvas.shade(*region, Tone.CARD)
-        canvas.put(region.x + 1, region.y, _TITLE, Tone.HEAD, bold=True)
+        canvas.put(region.x + 1, region.y, _TITLE, Tone.DIM)
         canvas.explain(region.x, region.y, region.width, "total order")
         longest_name = max(cell_len(self._scene.nodes[nodeid].short_name) for nodeid in nodeids)
         name_width = min(12, max(len(_TITLE), longest_name + 3 if self._line_count >= len(nodeids) else 12))
@@ -122,32 +115,12 @@ class _BlockPainter:
         cells = {nodeid: tuple(self._table.get_outcome(nodeid, each.item) for each in columns) for nodeid in nodeids}
         contents = {nodeid: (cells[nodeid], self._scene.nodes[nodeid].is_offline) for nodeid in nodeids}
         lines = group_nodes(contents, self._line_count)
-        draw_node_names(canvas, self._scene, lines, Region(region.x + 1, region.y + 1, name_width, len(lines)), "on ")
+        draw_node_names(canvas, self._scene, lines, Region(region.x + 1, region.y + 1, name_width, len(lines)))
         for index, column in enumerate(columns):
             self._draw_heading(column)
             for y, line in enumerate(lines, region.y + 1):
                 if line.are_alike:
                     self._draw_cell(cells[line.nodeids[0]][index], column, y, line.nodeids[0])
-        members = self._block.membership.members if self._block.membership else nodeids
-        for y, line in enumerate(lines if self._state.is_simulated else (), region.y + 1):
-            # The members install a membership one after the other, so a member's line can be empty too.
-            if all(nodeid not in members and {*cells[nodeid]} == {Absence.NOT_A_MEMBER} for nodeid in line.nodeids):
-                canvas.put(columns[0].x + 1, y, "not a member", Tone.FAINT)
-        for y, line in enumerate(lines, region.y + 1):
-            if line.are_alike:
-                self._label_earlier_absence(columns, cells[line.nodeids[0]], line.nodeids, y)
-        self._draw_notes(columns, self._draw_aru(columns, len(lines)))
-
-    def _label_earlier_absence(
-        self, columns: list[_Column], cells: tuple[Item | Absence, ...], nodeids: Sequence[int], y: int
-    ) -> None:
-        """Say why a line that continues later is empty below the messages of an earlier membership."""
-        for column, cell in zip(columns, cells, strict=True) if cells and cells[-1] is not Absence.NOT_A_MEMBER else ():
-            members = column.item.membership.members if column.item.membership else ()
-            is_outsider = cell is Absence.NOT_A_MEMBER and members and {*members}.isdisjoint(nodeids)
-            if is_outsider and isinstance(column.item, Message):
-                self._canvas.put(column.x + 1, y, "was absent", Tone.FAINT)
-                return
 
     # Choosing the columns
 
@@ -156,38 +129,22 @@ class _BlockPainter:
 
     def _rank_columns(self) -> Iterator[Item]:
         """Yield the columns from the most telling to the least. A column can appear several times."""
-        table, state = self._table, self._state
-        running = {nodeid for nodeid in self._block.nodeids if state.deliveries.get_membership(nodeid)}
-        newest_first = [item for item in table.columns[::-1] if self._is_lost(item) or _concerns(item, running)]
+        newest_first = self._table.columns[::-1]
         messages = [item for item in newest_first if isinstance(item, Message)]
         changes = [message for message in messages if message.file_changes]
-        unfinished = [message for message in messages if self._is_awaited(message)]
-        yield from unfinished[-1:]
+        yield from list(filter(self._is_missed, messages))[-1:]
         yield from filter(self._is_lost, changes)
-        if (conflict := state.deliveries.conflict) and self._scene.write:
-            yield from (item for item in (conflict.message, conflict.other) if item in table.columns)
-        yield from newest_first[:1]
+        if conflict := self._state.deliveries.conflict:
+            yield from (item for item in (conflict.message, conflict.other) if item in messages)
         yield from changes[:1]
         configurations = [item for item in newest_first if isinstance(item, Configuration)]
         if any(each.left for each in configurations):  # The memberships with which a cluster starts explain nothing.
-            shared = [each for each in configurations if 2 * len(each.members) > len(running)]
-            if shared and not shared[0].is_transitional:  # Otherwise, a merge of two halves would show no split.
-                before = table.columns[: table.columns.index(shared[0])][-1:]
-                shared[1:1] = [each for each in before if isinstance(each, Configuration) and each.is_transitional]
-            yield from [*dict.fromkeys(shared)][:2]
-            yield from changes[1:2]
-            yield from [each for each in shared if not each.is_transitional][1:2] if self._lost_place else ()
+            yield from configurations[:2]
         yield from changes[:_MAX_CHANGES]
-        yield from newest_first[:_MAX_LATEST]
 
-    def _is_awaited(self, message: Message) -> bool:
+    def _is_missed(self, message: Message) -> bool:
         progress = self._state.multicasts.messages.get((message.membership.ring_id, message.seq))
-        return (
-            progress is not None
-            and message.membership == self._block.membership
-            and not progress.recipients <= progress.delivered
-            and self._state.is_simulated
-        )
+        return progress is not None and bool(progress.missed_by) and message.membership == self._block.membership
 
     def _measure(self, item: Item) -> int:
         if isinstance(item, Configuration):
@@ -245,9 +202,7 @@ class _BlockPainter:
     # Drawing
 
     def _name_configuration(self, item: Configuration) -> str:
-        return (
-            "transitional" if item.is_transitional or item.membership is None else f"regular {item.membership.ring_id}"
-        )
+        return "transitional" if item.is_transitional else "regular"
 
     def _label_configuration(self, item: Configuration, width: int) -> str:
         names = " ".join(format_node(self._state, nodeid) for nodeid in item.members)
@@ -263,10 +218,7 @@ class _BlockPainter:
             canvas.put(column.x + 1, y, str(column.item.seq), Tone.DIM if column.item.file_changes else Tone.FAINT)
             return
         name = fit_text(f" {self._name_configuration(column.item)}", column.width)
-        if self._is_latest(column.item):
-            canvas.put(column.x, y, name, Tone.INK, Tone.MEMBERSHIP, bold=True)
-        else:
-            canvas.put(column.x, y, name, Tone.MEMBERSHIP)
+        canvas.put(column.x, y, name, Tone.MEMBERSHIP)
         term = "transitional configuration" if column.item.is_transitional else "membership"
         canvas.explain(column.x, y, column.width, term)
 
@@ -319,64 +271,5 @@ class _BlockPainter:
         sentence = f"{sender} sent {describe_message(message.contents)}."
         self._canvas.hotspots.append(Hotspot(region, tooltip=f"Message {message.seq}\n{sentence}"))
 
-    def _draw_aru(self, columns: list[_Column], line_count: int) -> range:
-        """Draw a line after the last message that the token's aru covers. Return the columns that its label takes.
 
-        A sender raises aru before the other nodes have its message. The line is omitted until they do.
-        """
-        membership, canvas, region = self._block.membership, self._canvas, self._region
-        running = [nodeid for nodeid in self._block.nodeids if self._state.deliveries.get_membership(nodeid)]
-        aru = self._scene.find_ring(running[0]).aru if running else None
-        messages = [(each, each.item.seq) for each in columns if isinstance(each.item, Message)]
-        edges = [
-            column.x + column.width if seq == aru else column.x - 1
-            for column, seq in messages
-            if column.item.membership == membership and aru in (seq, seq - 1)
-        ]
-        covered = (each.item for each in columns if edges and each.x < edges[0] and each.item.membership == membership)
-        cells = {self._table.get_cell(nodeid, item) for item in covered for nodeid in running}
-        if not edges or cells & {Absence.ON_ITS_WAY, Absence.MISSING}:
-            return range(0)
-        x, text = edges[0], f"aru {aru} ╯"
-        for y in range(region.y + 1, region.y + 1 + line_count):
-            canvas.put(x, y, "│", Tone.TOKEN)
-        y = region.y + 1 + line_count if self._has_footer else region.y
-        if not self._has_footer:
-            is_free = not any(canvas.get_cell(left, y)[0].strip() for left in range(max(0, x - len(text)), x + 1))
-            text = f"aru {aru} ╮" if is_free and x - len(text) > columns[0].x + len(str(aru)) else ""
-        start = x + 1 - len(text)
-        if start < region.x:
-            start, text = x, f"╰ aru {aru}"
-        canvas.put(start, y, text, Tone.TOKEN)
-        canvas.explain(start, y, len(text), "aru")
-        return range(start - 1, start + len(text) + 1)
-
-    def _draw_notes(self, columns: list[_Column], taken: range) -> None:
-        notes = [(column, wordings) for column in columns if (wordings := self._list_note_wordings(column.item))]
-        starts = [*(column.x for column, _ in notes[1:]), self._region.right]
-        for (column, wordings), end in zip(notes if self._has_footer else (), starts, strict=False):
-            room = min(end - 1, taken.start if taken and taken.stop > column.x else end) - column.x
-            text = choose_label((f"▲ {wording}" for wording in wordings), room)
-            tone = Tone.HEAD if isinstance(column.item, Message) else Tone.DIM
-            self._canvas.put(column.x, self._region.y + 1 + self._line_count, text, tone)
-
-    def _is_latest(self, item: Configuration) -> bool:
-        """Return whether a configuration is part of the latest change. A recording can lack the transitional one."""
-        is_replaced = not item.is_transitional and self._block.membership not in (None, item.membership)
-        return item in self._table.columns[-2:] and (self._state.is_simulated or not is_replaced)
-
-    def _list_note_wordings(self, item: Item) -> list[str]:
-        if isinstance(item, Configuration):
-            if not self._is_latest(item) or self._block.membership is None:
-                return []
-            if item.is_transitional:
-                return ["from the same previous ring", "previous ring", "old peers"]
-            is_current = self._state.is_membership_current(self._block.membership.ring_id)
-            return ["the members now", "members"] if is_current else ["the last known members", "last known"]
-        if self._is_lost(item):
-            return [f"{format_node(self._state, item.sender)}'s client got its OK here", "got its OK"]
-        progress = self._state.multicasts.messages.get((item.membership.ring_id, item.seq))
-        if progress is not None and progress.recovery_seq and (nodeids := progress.recipients & progress.received):
-            names = format_nodes(self._state, sorted(nodeids))
-            return [f"{names} got this in recovery", f"{names}: in recovery", "recovered"]
-        return []
+ORDER_LOG = Panel({Layer.ORDER}, measure_table, _draw)

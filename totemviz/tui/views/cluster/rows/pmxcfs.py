@@ -1,4 +1,4 @@
-"""The rows on the path of a write: the client, FUSE, pmxcfs, the disk, and CPG.
+"""The rows on the path of a write: the client, FUSE, pmxcfs, the disk with its write-ahead log, and CPG.
 
 The disk is a side branch of pmxcfs, because a change doesn't pass through it on its way to corosync.
 """
@@ -7,152 +7,129 @@ from __future__ import annotations
 
 from rich.cells import cell_len
 
-from totemviz.tui.drawing.palette import HUES, Blend, Tone
+from totemviz.tui.drawing.palette import Blend, Tone
 from totemviz.tui.drawing.text import choose_label
 from totemviz.tui.views.cluster.parts import FULL_CARD_WIDTH, Card, CardRow, Column, Space
-from totemviz.tui.views.cluster.revealable_layers import HA_LAYERS, Layer
-from totemviz.tui.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene
+from totemviz.tui.views.cluster.revealable_layers import Layer
+from totemviz.tui.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
+
+CHECKPOINT_BYTES = 32 + 1000 * (24 + 4096)
+"""The size of a write-ahead log with 1,000 pages, at which SQLite checkpoints (`SQLITE_DEFAULT_WAL_AUTOCHECKPOINT`)."""
+DEFAULT_DISK = "nvme"
 
 
-def _teaches_writes(scene: ClusterScene) -> bool:
-    """Return whether a lesson follows a write, so that its text talks about each stop on the way."""
-    return scene.explains_layers and Layer.CLIENT in scene.layers and not scene.layers & HA_LAYERS
-
-
-def _measure_client(scene: ClusterScene, _width: int) -> list[Space]:
-    if Layer.CLIENT not in scene.layers:
-        return []
-    is_used = any(node.client.state for node in scene.nodes.values())
-    return [Space(0 if not scene.layers & HA_LAYERS else 1 if is_used else 4)]
+def _name_stop(card: Card, name: str) -> Label:
+    """Return the name of an idle stop on the path of a write. Only the node of the client has these names."""
+    write = card.scene.write
+    is_writer = write is None or write.node == card.node.nodeid
+    is_named = is_writer and Layer.CLIENT in card.scene.layers and not card.node.is_offline
+    return create_label("idle", Tone.FAINT, name) if is_named else NO_LABEL
 
 
 def _draw_client(card: Card) -> None:
-    canvas, (state, content, _) = card.canvas, card.node.client
+    state, content, _ = card.node.client
+    write = card.scene.write
+    is_save = write is None or any(map(write.uses_temporary_file, write.changes))
     room = card.width - len(" client ") - 1
-    if state.tone is Tone.PROBLEM and not choose_label(state.wordings[:1], room - len(content.wordings[-1]) - 3):
-        content = NO_LABEL  # The error message matters more.
-    text = choose_label(content.wordings, room - len(state.wordings[-1]) - 3)
-    free = card.put_header("client", state.narrow_to(room - cell_len(text) - 3) if text else state)
+    needed = state.wordings[0 if state.tone is Tone.PROBLEM else -1]  # An error message matters more than the content.
+    text = choose_label(content.wordings, room - len(needed) - 3)
+    if text:
+        state = state.narrow_to(room - cell_len(text) - 3)
+    free = card.put_header("web UI" if is_save else "client", state, term="client")
     if text and state.solid:
-        canvas.put(free.start + 1, card.y, text, Tone.INK, bold=True)
+        card.canvas.put(free.start + 1, card.y, text, Tone.INK, bold=True)
     elif text:
         tone = card.scene.get_sender_tone(card.node.nodeid)
-        canvas.put(free.start, card.y, f" {text} ", Tone.HEAD, Blend(Tone.BLOCK, tone, 0.25))
-
-
-def _measure_fuse(scene: ClusterScene, _width: int) -> list[Space]:
-    has_lock = Layer.LOCK in scene.layers and scene.expands_ha
-    if Layer.CLIENT not in scene.layers and not has_lock:
-        return []
-    is_needed = (has_lock and scene.explains_ha) or scene.names_write_path
-    return [Space(1 if _teaches_writes(scene) else 2 if is_needed else 4)]
-
-
-def _name_if_useful(scene: ClusterScene, connector: Label) -> Label:
-    """Reduce an idle connector to a plain line, unless a write or a lesson calls for its name."""
-    is_plain = connector.tone is Tone.FAINT and connector and not scene.names_write_path
-    return connector._replace(wordings=("│",), tone=Tone.LINE) if is_plain else connector
+        card.canvas.put(free.start, card.y, f" {text} ", Tone.HEAD, Blend(Tone.BLOCK, tone, 0.25))
 
 
 def _draw_fuse(card: Card) -> None:
-    if Layer.PMXCFS in card.scene.layers or card.node.fuse.tone is Tone.PROBLEM:
-        card.put_connector(_name_if_useful(card.scene, card.node.fuse), "FUSE")
+    card.put_connector(card.node.fuse or _name_stop(card, "│ FUSE"), "FUSE")
 
 
 def _draw_header(card: Card) -> None:
-    scene, (state, memdb, _) = card.scene, card.node.pmxcfs
-    name = scene.watched.file_name if scene.watched and card.node.value else ""
-    names = [name]
-    if not scene.shows_ring:
-        card.canvas.put(card.put_header("pmxcfs", NO_LABEL).start, card.y, name, Tone.DIM)
-        return
-    if state.kind == "pmxcfs_applies":  # The version changes at this moment, so it has to stay visible.
-        state = state._replace(wordings=memdb.wordings)
-    elif name and state.kind == "unrecorded":  # The value can't be understood without the name of its file.
-        state = state._replace(wordings=state.wordings[-1:])
-    elif not state and memdb.kind == "memdb_version":
-        has_room = len(f" pmxcfs {name} {memdb.wordings[0]} ") <= card.width
-        state = (
-            memdb
-            if scene.explains_layers or (scene.names_write_path and has_room)
-            else memdb._replace(wordings=memdb.wordings[-1:])
-        )
-        # Without its extension, a name such as `corosync` wouldn't look like a file name.
-        stem = name.partition(".")[0]
-        short_name = f"{stem}…" if stem.isdigit() else min(name, f"{name[:4]}…{name[-5:]}", key=len)
-        is_crowded = len(f" pmxcfs {short_name} ") <= card.width < len(f" pmxcfs {name} {state.wordings[-1]} ")
-        if name and is_crowded and len(scene.nodes) > 3:
-            # The value can't be understood without its file, but it can without the version.
-            state, names = NO_LABEL, [name, short_name]
+    state = card.node.pmxcfs.state or _name_stop(card, "memdb")
     free = card.put_header("pmxcfs", state)
-    card.canvas.put(free.start, card.y, choose_label(names, len(free)), Tone.INK if state.solid else Tone.DIM)
-    if "memdb" in state.wordings[0]:
+    if card.scene.watched and card.node.value:
+        name = choose_label([card.scene.watched.file_name], len(free))
+        card.canvas.put(free.start, card.y, name, Tone.INK if state.solid else Tone.DIM)
+    if state.kind in ("idle", "applies"):
         card.canvas.explain(free.stop, card.y, card.right - free.stop, "memdb")
 
 
-def _summarize_pmxcfs(_scene: ClusterScene, node: NodeScene) -> Label:
-    state, memdb, detail = node.pmxcfs
-    if state or memdb.kind != "memdb_version":
-        return state or detail
-    return memdb._replace(tone=Tone.FAINT, wordings=memdb.wordings[-1:])
+def _begin_branch(card: Card) -> int:
+    """Draw the line that passes the disk on its way to corosync, and return the indent of the disk."""
+    for y in range(card.y, card.y + card.height):
+        card.canvas.put(card.x + 2, y, "" if card.node.is_offline else "│", Tone.LINE)
+    return 7 if card.frame.width >= FULL_CARD_WIDTH else 4
 
 
-def _measure_disk(scene: ClusterScene, _width: int) -> list[Space]:
-    if Layer.DISK not in scene.layers:
-        return []
-    if not scene.shows_disks:
-        # If there is room, keep it free, so that the ring doesn't move when a write begins.
-        return [Space(9, 2)] if scene.state.is_simulated else []
-    return [Space(0), Space(2 if scene.is_lesson and not scene.layers & HA_LAYERS else 4)]
+def _is_disk_of_interest(card: Card) -> bool:
+    is_unusual = card.scene.state.nodes[card.node.nodeid].disk != DEFAULT_DISK
+    return card.scene.is_lesson or is_unusual or card.node.disk.state.tone is Tone.PROBLEM
 
 
 def _draw_disk(card: Card) -> None:
-    canvas, node, (state, database, durability) = card.canvas, card.node, card.node.disk
-    for line in range(0 if node.is_offline else card.height):
-        canvas.put(card.x + 2, card.y + line, "│", Tone.FAINT if card.scene.names_write_path else Tone.LINE)
-    if not card.scene.shows_disks or (node.is_offline and state.tone is not Tone.PROBLEM):
+    status, disk_type, database = card.node.disk
+    indent = _begin_branch(card)
+    arrow = card.node.pmxcfs.detail or (database if database.solid else NO_LABEL)
+    branch = ("┗━▶" if arrow else "╰──")[: indent - 3]
+    if not card.node.is_offline:
+        card.canvas.put(card.x + indent - len(branch), card.y, branch, arrow.tone if arrow else Tone.LINE)
+    state = status or database
+    names = (
+        [f"disk: {disk_type.wordings[0]}", disk_type.wordings[0]] if disk_type and _is_disk_of_interest(card) else []
+    )
+    shows_file = Layer.FILE in card.scene.layers
+    if shows_file and card.height == 1 and not status:
+        names = ["config.db"]
+    elif shows_file and card.height > 1:
+        state = status
+        card.put_header("config.db", database, indent=indent, line=1)
+    name = choose_label(names, card.width - indent - len(state.wordings[-1]) - 2)
+    card.put_header(name or "disk", state, indent=indent, term="disk")
+    if card.height > 1 and not shows_file:
+        card.put_line(database if status else NO_LABEL, status, "fsync", line=1, indent=indent)
+
+
+def _draw_log(card: Card) -> None:
+    """Draw the write-ahead log as a gauge that ends at the fsync of a checkpoint."""
+    indent = _begin_branch(card)
+    if card.node.is_offline or not _is_disk_of_interest(card):
         return
-    is_wide = card.frame.width >= FULL_CARD_WIDTH
-    indent = 8 if is_wide else 5 if card.width > 21 else 4
-    branch = node.storage.fit(3 if is_wide else 1)
-    canvas.put(card.x + indent - len(branch), card.y, branch, node.storage.tone)
-    is_quiet = state.kind in ("disk_type", "")
-    if card.height > 1:
-        if is_wide and state.tone is not Tone.PROBLEM:
-            state = state.narrow_to(card.width - indent - len(" disk config.db  "))
-        names_file = is_quiet and not is_wide and card.scene.write and card.width - indent >= len(" disk config.db ")
-        free = card.put_header("disk", database if names_file else state, indent)
-        if is_wide:
-            canvas.put(
-                free.start, card.y, choose_label(database.wordings, len(free)), Tone.INK if state.solid else Tone.DIM
-            )
-        card.put_line(durability, state, "page cache", line=1, indent=indent)
+    state = card.scene.state
+    status = card.node.disk.state
+    if state.run is not None and state.run.host_model == "article":
+        caption = create_label("log", Tone.DIM, "fsync after every change", "fsync each time", "always fsync")
+        card.put_line(caption, status, "article model", indent=indent)
+        return
+    share = state.nodes[card.node.nodeid].wal_bytes / CHECKPOINT_BYTES
+    is_checkpoint = share >= 1 and card.node.disk.detail.kind == "fsync"
+    percent = f"{int(100 * min(1, share))}%"
+    wordings = (
+        ["log is full: checkpoint", "checkpoint"] if is_checkpoint else [f"write-ahead log {percent}", f"log {percent}"]
+    )
+    card.put_line(create_label("log", Tone.DIM, *wordings), status, "write-ahead log", indent=indent)
+    card.put_line(NO_LABEL, status, "checkpoint", line=1, indent=indent)
+    end = card.right - len(" fsync ")
+    card.canvas.put_bar(card.x + indent + 1, card.y + 1, end - card.x - indent - 1, share, Tone.DATA)
+    if is_checkpoint:
+        card.canvas.put_chip(end, card.y + 1, "fsync", Tone.DATA)
     else:
-        has_room = card.width - indent >= len(" config.db ○ RAM ")
-        names_file = has_room and card.scene.write and not card.scene.is_lesson and state.tone is not Tone.PROBLEM
-        name = database.wordings[-1] if names_file else "disk"
-        # Next to the name of the file, the type of the disk would seem to say that the changes are stored there.
-        shows_durability = is_quiet and (names_file or durability.tone is not Tone.FAINT)
-        card.put_header(name, durability if shows_durability else state, indent)
+        card.canvas.put(end, card.y + 1, "▸fsync", Tone.FAINT)
 
 
-def _summarize_disk(scene: ClusterScene, node: NodeScene) -> Label:
-    is_active = node.disk.state.tone in HUES
-    return (node.disk.state or node.disk.detail) if scene.shows_disks or is_active else NO_LABEL
+def _summarize_disk(_scene: ClusterScene, node: NodeScene) -> Label:
+    return node.disk.state or node.disk.detail
 
 
-def _measure_cpg(scene: ClusterScene, _width: int) -> list[Space]:
-    if not scene.layers >= {Layer.PMXCFS, Layer.COROSYNC}:
-        return []
-    return [Space(1 if _teaches_writes(scene) else 2 if scene.names_write_path else 4)]
+def _draw_cpg(card: Card) -> None:
+    card.put_connector(card.node.cpg or _name_stop(card, "│ CPG"), "CPG")
 
 
-CLIENT = CardRow(_measure_client, _draw_client)
-FUSE = CardRow(_measure_fuse, _draw_fuse)
-HEADER = CardRow(
-    lambda scene, _: [Space(0)] if Layer.PMXCFS in scene.layers else [],
-    _draw_header,
-    Column("pmxcfs", 10, 4, _summarize_pmxcfs),
-)
-DISK = CardRow(_measure_disk, _draw_disk, Column("disk", 8, 5, _summarize_disk))
-CPG = CardRow(_measure_cpg, lambda card: card.put_connector(_name_if_useful(card.scene, card.node.cpg), "CPG"))
+CLIENT = CardRow({Layer.CLIENT}, [Space(0)], _draw_client)
+FUSE = CardRow({Layer.FUSE}, [Space(2)], _draw_fuse)
+HEADER = CardRow({Layer.PMXCFS}, [Space(0)], _draw_header, Column("pmxcfs", 10, 4, lambda _, node: node.pmxcfs.state))
+DISK = CardRow({Layer.DISK}, [Space(0), Space(6)], _draw_disk, Column("disk", 10, 5, _summarize_disk))
+LOG = CardRow({Layer.WAL}, [Space(2, 2)], _draw_log)
+CPG = CardRow({Layer.PMXCFS, Layer.COROSYNC}, [Space(2)], _draw_cpg)

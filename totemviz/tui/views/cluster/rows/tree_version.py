@@ -34,13 +34,14 @@ def _draw(card: Card) -> None:
     canvas, nodeid = card.canvas, card.node.nodeid
     card.fill(card.node.pmxcfs.state)
     if (sync := _find_sync(card.scene, nodeid)) is None:
+        current = card.scene.state.nodes[nodeid].version
+        if current >= 0 and not card.node.is_offline:
+            canvas.put_line(card.x + 1, card.y, [(f"version {current}", Tone.DIM)], card.right)
         return
     version, role, tone = _describe(card.scene, sync, nodeid)
     if len(version) + len(role) + 4 > card.width:
         role = ""
     names = "version ", "v" if version[0].isdigit() else ""
-    if card.scene.state.is_simulated and card.scene.state.nodes[nodeid].version > max(sync.versions.values()).version:
-        names = "version was ", "was "  # The header already shows a later version.
     name = choose_label(names, card.width - len(version) - len(role) - 4)
     canvas.put_line(card.x + 1, card.y, [(name, Tone.DIM), (version, Tone.HEAD)], card.right)
     if role == SyncRole.LEADER:
@@ -58,7 +59,8 @@ def _summarize(scene: ClusterScene, node: NodeScene) -> Label:
 
 
 VERSION = CardRow(
-    lambda scene, _: [Space(1)] if any(_find_sync(scene, nodeid) for nodeid in scene.nodes) else [],
+    {Layer.SYNC, Layer.PMXCFS},
+    [Space(1)],
     _draw,
     Column("version", 11, 1, _summarize, "leader"),
 )

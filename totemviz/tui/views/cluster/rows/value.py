@@ -8,24 +8,16 @@ from textual.geometry import Region
 from totemviz.tui.drawing.palette import Blend, Paint, Tone
 from totemviz.tui.drawing.text import choose_label, fit_text
 from totemviz.tui.views.cluster.parts import Card, CardRow, Column, Space
-from totemviz.tui.views.cluster.revealable_layers import HA_LAYERS, Layer
+from totemviz.tui.views.cluster.revealable_layers import Layer
 from totemviz.tui.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene
-
-
-def _has_alarm(scene: ClusterScene) -> bool:
-    return any(node.value_notice.tone is Tone.PROBLEM for node in scene.nodes.values())
-
-
-def _measure_value(scene: ClusterScene, _width: int) -> list[Space]:
-    if Layer.PMXCFS not in scene.layers or scene.watched is None:
-        return []
-    is_beside_the_point = scene.is_lesson and scene.layers & HA_LAYERS and not _has_alarm(scene)
-    return [Space(4 if is_beside_the_point else 1), Space(8, 2)]
 
 
 def _draw_value(card: Card) -> None:
     node = card.node
     card.fill(node.pmxcfs.state if node.pmxcfs.state.tone is not Tone.DATA else NO_LABEL)
+    if node.value_notice.solid and NOTICE not in card.rows:
+        _draw_notice(card)
+        return
     if not node.value:
         return
     box = Region(card.x + 1, card.y, card.width - 2, card.height)
@@ -94,34 +86,19 @@ def _summarize_value(_scene: ClusterScene, node: NodeScene) -> Label:
     return node.value._replace(wordings=(*signed, *node.value.wordings), solid=False)
 
 
-def _measure_notice(scene: ClusterScene, _width: int) -> list[Space]:
-    if Layer.PMXCFS not in scene.layers or not (scene.shows_ring or _has_alarm(scene)):
-        return []
-    is_stalled = any(node.pmxcfs.detail.tone is Tone.PROBLEM for node in scene.nodes.values())
-    return [Space(0 if _has_alarm(scene) else 2 if is_stalled else 3 if scene.explains_layers else 5)]
-
-
 def _draw_notice(card: Card) -> None:
-    """Draw the most urgent fact about the node's files: a loss or a difference, a stall, a delay, or a change."""
-    node, (state, memdb, detail) = card.node, card.node.pmxcfs
-    background = state if state.tone is not Tone.DATA else NO_LABEL
-    if node.value_notice.tone is Tone.PROBLEM:
-        card.fill(background)
-        text = node.value_notice.fit(card.width - 2)
-        text = fit_text(" " * ((card.width - 2 - cell_len(text)) // 2) + text, card.width - 2)
-        if node.value_notice.solid:
-            card.canvas.put(card.x + 1, card.y, text, Tone.INK, Tone.PROBLEM, bold=True)
-        else:
-            card.canvas.put(card.x + 1, card.y, text, Tone.PROBLEM, bold=True)
-    elif memdb.kind == "memdb_backlog":
-        card.put_line(memdb, background, "memdb")
-    elif detail.tone is Tone.PROBLEM and detail != state:
-        card.put_line(detail, background, "pmxcfs")
-    elif node.value_notice or detail == state or (node.value and detail.kind == "unrecorded"):
-        card.put_line(node.value_notice, background)
-    else:
-        card.put_line(detail, background, "applied" if detail.kind == "applied" else "memdb")
+    """Draw the most urgent fact about the node's files: a loss or a difference, a wait, a change, or a delay."""
+    state, applied, wait = card.node.pmxcfs
+    notice = card.node.value_notice
+    if notice.tone is not Tone.PROBLEM:
+        notice = wait.add_prefix(" ") or applied or notice
+    card.put_line(notice, NO_LABEL if state.tone is Tone.DATA else state, "memdb")
+    if notice.solid:
+        text = fit_text(notice.fit(card.width - 2).center(card.width - 2), card.width - 2)
+        card.canvas.put(card.x + 1, card.y, text, Tone.INK, Tone.PROBLEM, bold=True)
 
 
-VALUE = CardRow(_measure_value, _draw_value, Column("value", 15, 1, _summarize_value, "watched line"))
-NOTICE = CardRow(_measure_notice, _draw_notice)
+VALUE = CardRow(
+    {Layer.FILE}, [Space(0), Space(8, 2)], _draw_value, Column("value", 15, 1, _summarize_value, "watched line")
+)
+NOTICE = CardRow({Layer.PMXCFS}, [Space(3)], _draw_notice)

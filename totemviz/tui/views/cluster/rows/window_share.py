@@ -5,13 +5,8 @@ from __future__ import annotations
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.cluster.parts import Card, CardRow, Space
 from totemviz.tui.views.cluster.revealable_layers import Layer
-from totemviz.tui.views.cluster.scene import ClusterScene
 
 _NAME = "sent"
-
-
-def _measure(scene: ClusterScene, _width: int) -> list[Space]:
-    return [Space(1)] if scene.is_lesson and Layer.WINDOW in scene.layers else []
 
 
 def _draw(card: Card) -> None:
@@ -29,4 +24,4 @@ def _draw(card: Card) -> None:
     canvas.explain(card.x, card.y, card.width, "fcc")
 
 
-SHARE = CardRow(_measure, _draw)
+SHARE = CardRow({Layer.WINDOW}, [Space(1)], _draw)

@@ -1,19 +1,24 @@
-"""The row that shows a node's last two aru readings as bars above the copies that it keeps.
+"""The panel that shows each node's last two aru readings as bars above the copies that it keeps.
 
-A copy is discarded when both bars cover it. The row appears while a lost message makes that rule matter.
+A copy is discarded when both bars cover it. The panel appears while a lost message makes that rule matter.
 """
 
 from __future__ import annotations
 
+from textual.geometry import Region
+
 from totemviz.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
 from totemviz.state.multicasts import MulticastProgress
+from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.palette import Blend, Tone
 from totemviz.tui.drawing.text import choose_label
-from totemviz.tui.views.cluster.parts import Card, CardRow, Column, Space
+from totemviz.tui.views.cluster.parts import Card, Panel, Space
 from totemviz.tui.views.cluster.revealable_layers import Layer
-from totemviz.tui.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
+from totemviz.tui.views.cluster.scene import ClusterScene
 
 _NAMES = ("previous aru", "prev aru", "prev"), ("latest aru", "last aru", "last"), ("copies", "copy")
+_MIN_CARD_WIDTH = 16
+_GAP = 3
 _STUB_WIDTH = 5
 """The part of a bar that stands for all older messages."""
 
@@ -27,13 +32,12 @@ _STATUS_LABELS = {
 
 def _find_subject(scene: ClusterScene) -> MulticastProgress | None:
     """Return the message whose copies to show. A lesson about the copies shows the latest one if none is at stake."""
-    if Layer.COPIES not in scene.layers:
-        return None
     state = scene.state
     is_forming = any(node.is_forming for node in scene.nodes.values())
     running = [nodeid for nodeid, node in state.nodes.items() if node.state == "OPERATIONAL"]
     message = find_message_at_stake(state, state.nodes if scene.is_lesson else () if is_forming else running)
-    if message is None and (scene.is_lesson or "second_aru_reading" in state.missing_rules):
+    is_taught = scene.is_lesson and Layer.STAGES not in scene.layers
+    if message is None and (is_taught or "second_aru_reading" in state.missing_rules):
         return next(reversed(state.multicasts.messages.values()), None)
     return message
 
@@ -43,14 +47,32 @@ def _read_status(scene: ClusterScene, nodeid: int, message: MulticastProgress, s
     return get_copy_status(scene.state, nodeid, seq) if readings and readings.ring_id == message.ring_id else None
 
 
-def _measure(scene: ClusterScene, _width: int) -> list[Space]:
-    return [Space(1 if scene.is_lesson else 2, 3), Space(2 if scene.is_lesson else 3)] if _find_subject(scene) else []
+def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
+    message = _find_subject(scene)
+    if message is None:
+        return
+    # If not all nodes fit, those that have missed the message and the one with the token come first.
+    count = min(len(scene.nodes), max(1, (region.width + _GAP) // (_MIN_CARD_WIDTH + _GAP)))
+    ranked = sorted(scene.nodes.values(), key=lambda node: (node.nodeid not in message.missed_by, not node.has_turn))
+    pitch = (region.width + _GAP) // count
+    for index, node in enumerate(sorted(ranked[:count], key=lambda node: node.nodeid)):
+        frame = Region(region.x + index * pitch, region.y, pitch - _GAP, region.height)
+        canvas.fill(frame, Tone.CARD)
+        card = Card(canvas, scene, node, frame, (), has_neighbors=False)
+        status = _read_status(scene, node.nodeid, message, message.seq)
+        text, tone = _STATUS_LABELS[status] if status else ("", Tone.DIM)
+        canvas.put_line(card.x + 1, card.y, [(node.short_name, Tone.HEAD)], card.right)
+        canvas.put_right(card.right - 1, card.y, text, tone, bold=True)
+        card.y += 1
+        _draw_readings(card, message, status)
 
 
-def _draw(card: Card) -> None:
-    scene, canvas, nodeid = card.scene, card.canvas, card.node.nodeid
-    message, readings = _find_subject(scene), scene.state.nodes[nodeid].aru_readings
-    if message is None or readings is None or (status := _read_status(scene, nodeid, message, message.seq)) is None:
+def _draw_readings(card: Card, message: MulticastProgress, status: CopyStatus | None) -> None:
+    scene = card.scene
+    canvas = card.canvas
+    nodeid = card.node.nodeid
+    readings = scene.state.nodes[nodeid].aru_readings
+    if readings is None or status is None:
         return
     digits = len(str(message.seq))
     name_width = next((width for width in (12, 8) if card.width - width >= 2 * digits + 14), 4)
@@ -74,11 +96,6 @@ def _draw(card: Card) -> None:
     for x, seq in (first_x, message.seq - 1), (first_x + cell_width, message.seq):
         is_subject = is_acting and seq == message.seq
         _draw_copy(card, range(x, x + cell_width - 1), seq, _read_status(scene, nodeid, message, seq), is_subject)
-    if _read_status(scene, nodeid, message, message.seq + 1) is CopyStatus.KEPT:
-        canvas.put(card.right - 1, card.y + 2, "⋯", Tone.DIM)
-    if card.height > 3:
-        text, tone = _STATUS_LABELS[status]
-        canvas.put_right(card.right - 1, card.y + 3, text, tone, bold=is_acting or tone is Tone.PROBLEM)
 
 
 def _draw_bar(card: Card, y: int, columns: range, label: str, *, is_acting: bool) -> None:
@@ -103,12 +120,4 @@ def _draw_copy(card: Card, columns: range, seq: int, status: CopyStatus | None, 
         canvas.put(x, y, choose_label((f" {seq} ", str(seq)), width).center(width, "┄"), Tone.FAINT)
 
 
-def _summarize(scene: ClusterScene, node: NodeScene) -> Label:
-    message = _find_subject(scene)
-    if message is None or (status := _read_status(scene, node.nodeid, message, message.seq)) is None:
-        return NO_LABEL
-    text, tone = _STATUS_LABELS[status]
-    return create_label("copy", tone, f"{message.seq} {text}", text)
-
-
-COPIES = CardRow(_measure, _draw, Column("copy", 10, 3, _summarize, "kept copy"))
+COPIES = Panel({Layer.COPIES}, lambda _: [Space(1, 1 + len(_NAMES))], _draw)

@@ -1,0 +1,83 @@
+"""Chooses the subject of the Cluster view from what the user does."""
+
+from __future__ import annotations
+
+from totemviz.state.cluster import ClusterState
+from totemviz.state.guarantees import Guarantee, Status, check_guarantees
+from totemviz.state.rings import FORMING_STATES
+from totemviz.state.state_table import Severity
+from totemviz.trace.events import Intervened
+from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.views.cluster.revealable_layers import Subject
+
+_WRITE_ACTIONS = ("write", "write_in_place", "mkdir", "rename", "delete")
+_PACKET_ACTIONS = ("drop_token", "drop_message", "drop_packet", "delay_packet", "duplicate_packet", "reorder_packet")
+
+
+def suggest_subject(state: ClusterState, now_ns: int) -> Subject:
+    """Return the subject that shows the latest action, or else what is wrong at the virtual time `now_ns`."""
+    if _has_damaged_files(state):
+        return Subject.WRITE
+    problems = [span for span in state.spans.list_problems(now_ns) if span.row.severity is not Severity.INFO]
+    event = state.last_intervention
+    if event is None or not isinstance(event.body, Intervened):
+        has_history = any(span.is_notable(now_ns) and span.row.severity is Severity.FAULT for span in state.spans)
+        return Subject.FAULT if problems or has_history or state.is_from_logs else Subject.TOKEN
+    has_new_fault = any(span.id > event.id and span.row.severity is Severity.FAULT for span in problems)
+    if event.body.action in _PACKET_ACTIONS and not has_new_fault:
+        return Subject.TOKEN
+    is_background = event.body.is_scripted and bool(problems)
+    if event.body.action in _WRITE_ACTIONS and not (has_new_fault or is_background):
+        return Subject.WRITE
+    return Subject.FAULT
+
+
+def _has_damaged_files(state: ClusterState) -> bool:
+    """Return whether a write has been lost since the latest action, or the nodes have come to disagree."""
+    if any(lost.lost_ns >= state.last_intervention_ns for lost in state.files.lost_writes):
+        return True
+    return bool(state.missing_rules) and check_guarantees(state)[Guarantee.SAME_FILES].status is Status.BROKEN
+
+
+def _is_membership_changing(context: RenderContext) -> bool:
+    return any(node.state in FORMING_STATES for node in context.state.nodes.values())
+
+
+class SubjectChooser:
+    """Keeps the subject of one session. A subject that the user has chosen stays until the user's next action.
+
+    Attributes:
+        subject: The current subject.
+    """
+
+    def __init__(self) -> None:
+        self.subject = Subject.TOKEN
+        self._is_chosen = False
+        self._is_stepping = False
+        self._action_id = -1
+
+    def choose_next(self) -> None:
+        """Switch to the next subject."""
+        subjects = list(Subject)
+        self.subject = subjects[(subjects.index(self.subject) + 1) % len(subjects)]
+        self._is_chosen = True
+
+    def record_step(self) -> None:
+        """Record that the user is stepping. A membership change is too fast to be the subject during playback."""
+        self._is_stepping = True
+
+    def follow(self, context: RenderContext) -> None:
+        """Update the subject for the next frame."""
+        event = context.state.last_intervention
+        if event and isinstance(event.body, Intervened) and not event.body.is_scripted and event.id != self._action_id:
+            self._action_id = event.id
+            self._is_chosen = False
+            self._is_stepping = False
+        if context.playing:
+            self._is_stepping = False
+        if self._is_chosen:
+            return
+        if self._is_stepping and (self.subject is Subject.MEMBERSHIP or _is_membership_changing(context)):
+            self.subject = Subject.MEMBERSHIP
+        else:
+            self.subject = suggest_subject(context.state, context.now_ns)
