@@ -79,4 +79,6 @@ class Phraser:
         return fill_wording(wording, group, self._name_nodes, self.now_ns)
 
     def _name_nodes(self, nodeids: Collection[int]) -> str:
+        if len(nodeids) > 2 and self.names.keys() == set(nodeids):
+            return f"all {len(nodeids)} nodes"
         return name_nodes([self.names.get(nodeid, f"node {nodeid}") for nodeid in nodeids])

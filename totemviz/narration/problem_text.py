@@ -49,7 +49,7 @@ def _find_origin(log: SpanLog, span: Span, now_ns: int) -> Span:
 def _list_details(worst: list[Span], others: list[list[Span]], phraser: Phraser) -> list[str]:
     """Return the sentences after the first one. They have at most one timer, or else say what the worst state means."""
     roots = collect_roots(worst)
-    unrelated = [group for group in others if roots.isdisjoint(collect_roots(group))]
+    unrelated = [group for group in others if collect_roots(group) - roots]
     faults = [group for group in others if group[0].row.severity is Severity.FAULT]
     second = [phraser.to_sentence(phraser.describe_fully(group)) for group in [*unrelated, *faults][:1]]
     if timer := phraser.describe_timer(worst):
