@@ -6,10 +6,10 @@ from functools import cache
 from pathlib import Path
 
 import msgspec
+from totemviz.analysis.history.step_graph import find_nearest_causes
 
 from tests.sim.runs import run_cluster
 from totemviz.analysis.history import History
-from totemviz.analysis.history.step_graph import find_nearest_causes
 from totemviz.debugger.cursor import Cursor
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention

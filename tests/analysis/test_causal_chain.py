@@ -11,10 +11,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-
-from tests.sim.runs import SCENARIOS, find_events, run_cluster, run_file
 from totemviz.analysis.causal_chain import CausalChain, build_causal_chain, format_chain
 from totemviz.analysis.causal_graph import CausalGraph
+
+from tests.sim.runs import SCENARIOS, find_events, run_cluster, run_file
 from totemviz.debugger.cursor import Cursor
 from totemviz.pmxcfs.effects import ChangeApplied
 from totemviz.pmxcfs.linux_errno import Errno

@@ -6,15 +6,15 @@ from random import Random
 from typing import Any
 
 import pytest
-
-from tests.analysis.histories import DEMOS, index_world, list_arrows, run_demo, simulate, start_demo
-from tests.sim.runs import find_events, seconds
-from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS, STEP_TYPES, StepRole
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.analysis.history.step_graph import find_nearest_causes, trace_ancestors
 from totemviz.analysis.history.time_series import RESOLUTION_NS, LevelSeries, LongestWaitSeries, PeakSeries
+
+from tests.analysis.histories import DEMOS, index_world, list_arrows, run_demo, simulate, start_demo
+from tests.sim.runs import find_events, seconds
+from totemviz.analysis.history import History
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel

@@ -2,8 +2,8 @@
 
 from hypothesis import given
 from hypothesis import strategies as st
-
 from totemviz.analysis.history.time_series import RESOLUTION_NS, CountSeries
+
 from totemviz.units import SECOND
 
 

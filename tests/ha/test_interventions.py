@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
+from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
+from totemviz.analysis.event_to_explain import find_event_to_explain
 
 from tests.sim.runs import find_events, run_cluster, seconds
-from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
 from totemviz.analysis.diff import compare_runs
-from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.event_text import describe_event

@@ -10,6 +10,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
+from totemviz.analysis.causal_chain import build_causal_chain
+from totemviz.analysis.causal_graph import CausalGraph
 
 from tests.recording.capture_files import (
     Frame,
@@ -22,8 +24,6 @@ from tests.recording.capture_files import (
 from tests.recording.recordings import COLDBOOT, DATA, KNET
 from tests.recording.timelines import check_timeline, find_membership_events, list_memberships
 from tests.sim.runs import run_cluster, seconds
-from totemviz.analysis.causal_chain import build_causal_chain
-from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.corosync.conf import load
 from totemviz.recording.capture_loader import Recording, load_recording
 from totemviz.recording.packets.pcap import CaptureError

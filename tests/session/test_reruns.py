@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
+from totemviz.analysis.causal_chain import find_last_event
 
 from tests.tui.harness import drive
 from tests.tui.sessions import simulate
-from totemviz.analysis.causal_chain import find_last_event
 from totemviz.analysis.counterfactuals import ActionEffect, Outage, find_ruled_out_actions, find_topic
 from totemviz.session import reruns
 from totemviz.session.jobs import run_job

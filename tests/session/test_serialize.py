@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from tests.debugger.states import state
 from tests.tui.cluster.situations import at, simulate
-from totemviz.analysis.causal_chain import find_last_event
+from totemviz.analysis.packet_causes import find_last_event
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job

@@ -6,8 +6,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from tests.stories.player import Player
-from totemviz.analysis.counterfactuals import find_topic
-from totemviz.analysis.history.incident_steps import IncidentStep
+from totemviz.analysis.why import Change
 from totemviz.api.arguments import check_event_kind
 from totemviz.export.transcript import TranscriptFilter, narrate_timeline
 from totemviz.narration.headline import render_headline
@@ -81,30 +80,10 @@ def _get_owner(player: Player, span: Span) -> str:
 
 
 def list_needed_actions(player: Player, state: str, node: str) -> Iterable[str]:
-    step = _find_first_step(player, state, node)
-    if step is None:
-        return ["(the state never occurred)"]
     session = player.session
-    topic = find_topic(session.history, step.event_id, session.cursor.state, session.cursor_time_ns)
-    actions = reruns.list_actions_to_test(session, topic, step.event_id)
-    effects = run_job(reruns.rerun_without_each_job(session, topic, step.event_id, actions))
+    session.history.update(session.cursor_time_ns)
+    effects = run_job(reruns.find_action_effects_job(session, Change(_find_first_span(player, state, node))))
     return [_get_action(player, event_id) for event_id, effect in effects.items() if effect.matters]
-
-
-_STEP_KINDS = {"no_quorum": "quorum_lost", "no_qdevice_vote": "qdevice_lost", "guest_twice": "guest_duplicated"}
-
-
-def _list_steps(player: Player, state: str) -> list[IncidentStep]:
-    history = player.session.history
-    history.update(player.session.cursor_time_ns)
-    return [step for step in history.steps if step.kind == _STEP_KINDS.get(state, state)]
-
-
-def _find_first_step(player: Player, state: str, node: str) -> IncidentStep | None:
-    for step in _list_steps(player, state):
-        if node in (*map(player.get_node_name, step.nodes), *step.guests):
-            return step
-    return None
 
 
 def _get_action(player: Player, event_id: int) -> str:

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
+from itertools import chain
 from typing import Any
 
 from totemviz.narration.status_text import NodeFormatter, fill_wording
@@ -179,23 +180,44 @@ class Incident:
         """All cards, starting with those that the story needs most: the outcomes, their roots, and the path between."""
         outcomes = list_outcomes(self.cards)
         ancestors = [card for outcome in outcomes for card in self.list_ancestors(outcome)]
-        path = sorted(ancestors, key=lambda card: (card.span.row.severity is not Severity.FAULT, card.number))
         roots = [card for card in ancestors if not card.causes]
         actions = [card for card in self.cards if card.is_action]
-        recoveries = [card for card in self.cards if outcomes and card.span is outcomes[0].span]
-        rest = sorted(self.cards, key=lambda card: (card.edge is Edge.END, card.span.rank))
-        ordered = [*outcomes[:1], *roots[:1], *outcomes, *roots, *actions[-1:], *recoveries, *path, *actions, *rest]
-        return list(dict.fromkeys(ordered))
+        tiers = (
+            outcomes[:1],
+            roots[:1],
+            outcomes,
+            roots,
+            actions[-1:],
+            self._list_recoveries(outcomes[:1]),
+            sorted([*ancestors, *self._list_motives(roots)], key=_prefer_early_faults),
+            self._list_recoveries(outcomes),
+            actions,
+            sorted(self.cards, key=lambda card: (card.edge is Edge.END, card.span.rank)),
+        )
+        return list(dict.fromkeys(chain.from_iterable(tiers)))
+
+    def _list_recoveries(self, problems: list[Card]) -> list[Card]:
+        spans = [problem.span for problem in problems]
+        return [card for card in self.cards if card.edge is Edge.END and card.span in spans]
+
+    def _list_motives(self, actions: list[Card]) -> list[Card]:
+        """Return the problems that some actions have ended, such as the missing quorum before `pvecm expected`."""
+        action_ids = {action.span.id for action in actions}
+        return [card for card in self.cards if card.is_problem and action_ids.intersection(card.span.ended_by)]
 
     def main_chain(self, limit: int = MAX_MAIN_CARDS) -> list[Card]:
         """Return at most `limit` cards that lead from the root cause to the outcome, in numerical order."""
         return sorted(self.ranking[:limit], key=lambda card: card.number)
 
 
+def _prefer_early_faults(card: Card) -> tuple[bool, int]:
+    return card.span.row.severity is not Severity.FAULT, card.number
+
+
 def list_outcomes(cards: Iterable[Card]) -> list[Card]:
     """Return the worst problem among some cards, followed by the worst ones of the membership and of the writes."""
     problems = [card for card in cards if card.is_problem and card.span.row.past]
-    problems.sort(key=lambda card: card.span.rank)
+    problems.sort(key=lambda card: (card.span.rank, card.spans[-1].has_recovered))
     outcomes = problems[:1]
     for part in _OUTCOME_PARTS:
         outcomes += [card for card in problems if card.span.status.part is part][:1]
@@ -264,7 +286,7 @@ class _CardBuilder:
         causes = self._find_cards(span.causes)
         has_ended = span.end_ns is not None and span.end_ns <= self._now_ns
         if has_ended and not span.is_notable(self._now_ns):
-            return causes
+            return self._starts.get(span.end_id or -1, causes)  # It might have been a stage of the next state.
         if span.row.card or not causes:
             return [self._place(Card(self._choose_wording(span), Edge.START, [span], causes))]
         for cause in causes:

@@ -4,22 +4,23 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from functools import partial
 
 import msgspec
 
-from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.analysis.value_origins import UNKNOWN_VALUE, format_node_values
 from totemviz.debugger.cursor import Cursor
-from totemviz.narration.formatting import format_duration, format_elapsed, format_guest, format_node_state, format_nodes
+from totemviz.narration.formatting import format_duration, format_guest, format_node_state, format_nodes, format_seconds
+from totemviz.narration.status_text import fill_wording
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import read_pmxcfs
-from totemviz.state.forecasts import forecast_fencing
-from totemviz.state.guest import GuestSnapshot
 from totemviz.state.node import STARTUP_NS, NodeSnapshot
 from totemviz.totem import effects as totem
-from totemviz.trace.events import Event, Intervened
+from totemviz.trace.events import WORLD, Event, Intervened
+from totemviz.trace.status import Part, State
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
+
+MAX_NODE_PROBLEMS = 2
 
 
 class DiffRow(msgspec.Struct, frozen=True):
@@ -77,7 +78,7 @@ def compare_runs(first: Cursor, second: Cursor, time_ns: int) -> RunComparison:
         )
         rows.append(DiffRow(label, first_text, second_text))
     for nodeid in sorted({*states[0].nodes, *states[1].nodes}):
-        first_text, second_text = (_describe_node(state, nodeid) for state in states)
+        first_text, second_text = (_describe_node(state, nodeid, time_ns) for state in states)
         rows.append(DiffRow(format_nodes(states[0], [nodeid]), first_text, second_text))
     return RunComparison(_find_diverging_events(first.timeline, second.timeline, time_ns), tuple(rows))
 
@@ -92,7 +93,8 @@ def list_extra_actions(run: Timeline, other: Timeline, time_ns: int) -> list[Eve
         ]
         for timeline in (run, other)
     )
-    extra, events = Counter(key for key, _ in ours) - Counter(key for key, _ in theirs), dict(ours)
+    extra = Counter((key for key, _ in ours)) - Counter((key for key, _ in theirs))
+    events = dict(ours)
     return [events[key] for key in extra.elements()]
 
 
@@ -105,33 +107,30 @@ def _find_diverging_events(first: Timeline, second: Timeline, time_ns: int) -> t
     return None if one is other is None else (one, other)
 
 
-def _describe_node(cluster: ClusterState, nodeid: int) -> str:
+def _describe_node(cluster: ClusterState, nodeid: int, now_ns: int) -> str:
     node = cluster.nodes.get(nodeid)
     if node is None:
         return "–"
     if node.is_powered_off:
         return "offline"
-    ring = f", ring {node.ring_id} of {format_nodes(cluster, node.ring_members)}" if node.ring_members else ""
-    quorum = "" if node.quorate is None else ", quorum" if node.quorate else ", no quorum"
-    if not node.is_blocked:
-        state = "corosync isn't running" if node.state == "DOWN" else format_node_state(node)
-        pmxcfs = LANE_TEMPLATES[read_pmxcfs(cluster, node).status]
-        return f"{state}{ring}{quorum}" + (f", pmxcfs: {pmxcfs.labels[-1]}" if pmxcfs.is_problem else "")
-    up = [other for other, peer in cluster.nodes.items() if other != nodeid and peer.state == "OPERATIONAL"]
-    excluded_by = [other for other in up if nodeid not in cluster.nodes[other].members]
-    state = f"{' and '.join(node.blocked_processes) or 'all of it'} blocked"
-    return f"{state}, removed by {format_nodes(cluster, excluded_by)}" if excluded_by else f"{state}{ring}{quorum}"
+    name_nodes = partial(format_nodes, cluster)
+    problems = [span for span in cluster.spans.list_problems(now_ns) if span.node == nodeid]
+    texts = [fill_wording(span.row.text, [span], name_nodes, now_ns) for span in problems[:MAX_NODE_PROBLEMS]]
+    if texts or not node.ring_members:
+        return "; ".join(texts) or format_node_state(node)
+    return f"{format_node_state(node)}, ring {node.ring_id} of {name_nodes(node.ring_members)}"
 
 
 def _format_downtime(state: ClusterState, name: str, now_ns: int) -> str:
     """Format a guest's total downtime, rounded down as in the headline, or return an empty string if it had none."""
-    guest = state.guests.get(name) or GuestSnapshot(name)
-    downtime_ns = guest.get_downtime_ns(now_ns)
-    text = format_elapsed(downtime_ns) if downtime_ns >= SECOND else format_duration(downtime_ns)
-    if len(guest.runs_on) > 1:
-        return f"{text if downtime_ns else 'none'}, but it runs twice"
-    if guest.down_since_ns >= 0:
-        return f"{text} so far"
+    outages = [span for span in state.spans if span.state is State.GUEST_DOWN and span.status.name == name]
+    downtime_ns = sum(span.get_duration_ns(now_ns) for span in outages)
+    text = format_seconds(downtime_ns) if downtime_ns >= SECOND else format_duration(downtime_ns)
+    match state.spans.get_state(WORLD, Part.GUEST, name):
+        case State.GUEST_TWICE:
+            return f"{text if downtime_ns else 'none'}, but it runs twice"
+        case State.GUEST_DOWN:
+            return f"{text} so far"
     return text if downtime_ns else ""
 
 
@@ -148,7 +147,8 @@ def _format_membership_count(state: ClusterState, timeline: Timeline, now_ns: in
 
 def _format_longest_token_gap(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
     """Format the longest time in which no node accepted a token, after the first token."""
-    longest, before_ns = 0, -1
+    longest = 0
+    before_ns = -1
     for index in range(state.event_id + 1):
         event = timeline[index]
         if isinstance(event.body, totem.TokenReceived):
@@ -164,14 +164,15 @@ def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -
     done = [write for write in state.writes.values() if write.finished_ns >= 0 and not write.failed]
     failed = sum(write.failed for write in state.writes.values())
     text = f"{len(done)} of {len(state.writes)} done" + (f", {failed} failed" if failed else "")
-    lost = state.files.lost_writes  # Only the latest ones are remembered, so they can't be counted.
+    lost = [span for span in state.spans if span.state is State.WRITE_LOST]
     return f"{text}, but {'writes were' if lost[1:] else 'a write was'} lost" if lost else text
 
 
 def _format_fenced_nodes(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
-    fenced = [nodeid for nodeid, node in state.nodes.items() if node.fenced_ns >= 0]
+    fenced = sorted({span.node for span in state.spans if span.state is State.FENCED})
     text = format_nodes(state, fenced)
-    if threatened := sorted(forecast.node for forecast in forecast_fencing(state, now_ns)):
+    countdowns = (State.WATCHDOG_OVERDUE, State.WATCHDOG_EXPIRED)
+    if threatened := sorted({span.node for span in state.spans.list_current() if span.state in countdowns}):
         text += f", {'and' if fenced else 'but'} the watchdog is counting down on {format_nodes(state, threatened)}"
     return text
 
@@ -208,6 +209,13 @@ def _format_members(state: ClusterState, node: NodeSnapshot) -> str:
     return "not agreed yet" if node.state == "GATHER" else "–"
 
 
+def _format_worst_problem(state: ClusterState, nodeid: int) -> str:
+    for span in state.spans.list_problems(state.time_ns):
+        if span.node == nodeid:
+            return fill_wording(span.row.text, [span], partial(format_nodes, state), state.time_ns)
+    return "–"
+
+
 def compare_nodes(state: ClusterState, first: int, second: int) -> tuple[DiffRow, ...]:
     """Compare the nodes with the IDs `first` and `second`, and return a row for each value, such as the quorum.
 
@@ -217,11 +225,12 @@ def compare_nodes(state: ClusterState, first: int, second: int) -> tuple[DiffRow
         KeyError: One of the nodes doesn't exist.
     """
     nodes = (state.nodes[first], state.nodes[second])
-    values, others = format_node_values(state, first), format_node_values(state, second)
+    values = format_node_values(state, first)
+    others = format_node_values(state, second)
     members = DiffRow("members", *(_format_members(state, node) for node in nodes))
-    blocked = DiffRow("blocked", *(", ".join(node.waits) or "–" for node in nodes))
+    problems = [_format_worst_problem(state, nodeid) for nodeid in (first, second)]
     return (
-        *([blocked] if any(node.waits for node in nodes) else []),  # A blocked corosync keeps its old values.
+        DiffRow("problem", *problems),  # A blocked corosync keeps its old values.
         members,
         *(DiffRow(label, value, others[label]) for label, value in values.items()),
     )

@@ -18,7 +18,6 @@ from totemviz.narration.formatting import (
 )
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.cluster import ClusterState
-from totemviz.state.link_impairments import measure_links
 from totemviz.state.node import NodeSnapshot
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -107,7 +106,8 @@ def find_node_value_origins(cursor: Cursor, nodeid: int) -> list[ValueOrigin]:
 
     The values are those at the cursor, which doesn't move.
     """
-    timeline, position = cursor.timeline, cursor.position
+    timeline = cursor.timeline
+    position = cursor.position
     values = format_node_values(cursor.state, nodeid)
     event_ids: dict[str, int] = {}
     for window in SEARCH_WINDOWS:
@@ -118,7 +118,8 @@ def find_node_value_origins(cursor: Cursor, nodeid: int) -> list[ValueOrigin]:
             state.apply(timeline[index])
             for name, current in format_node_values(state, nodeid).items():
                 if current != before.get(name):
-                    before[name], event_ids[name] = current, index
+                    before[name] = current
+                    event_ids[name] = index
         if start < 0 or len(event_ids) == len(values):
             break
     return [
@@ -137,8 +138,7 @@ def iter_cluster_wide_value_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
     for number in sorted(cluster.writes, reverse=True)[:MAX_TRACED_WRITES]:
         yield from _iter_write_origins(cursor, number)
     for (source, target), link in sorted(cluster.links.items()):
-        delay_ns, is_maximum = measure_links([link], "max_delay_ns")
-        delay = f"{'up to ' if is_maximum else ''}{format_duration(int(delay_ns))}"
+        delay = f"up to {format_duration(link.max_delay_ns)}"
         quality = f"{link.loss_percent:g} % lost, {delay}" if cluster.is_simulated else "up"
         state = ("cut" if cluster.is_simulated else "down") if link.cut else quality
         event = _find_latest(
@@ -191,7 +191,8 @@ def _iter_token_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
 def _iter_write_origins(cursor: Cursor, number: int) -> Iterator[ValueOrigin]:
     """Yield the origin of each stage of a write, including one for each node that has or lost it."""
     state = cursor.state
-    write, name = state.writes[number], f"write {number}"
+    write = state.writes[number]
+    name = f"write {number}"
     yield ValueOrigin(
         f"{name} file", write.path, _find_latest(cursor, ev.WriteStarted, lambda body: body.write == number)
     )

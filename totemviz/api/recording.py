@@ -9,8 +9,9 @@ from typing import Any
 
 import msgspec
 
-from totemviz.analysis.causal_chain import explain_event, find_last_event
 from totemviz.analysis.outcome import ChainStep, Outcome, build_outcome, list_chain, list_guarantees
+from totemviz.analysis.packet_causes import find_last_event
+from totemviz.analysis.why import explain_event
 from totemviz.api.arguments import check_event_kind, find_nodeid
 from totemviz.api.picture import Picture, draw_picture
 from totemviz.debugger.cursor import Cursor

@@ -10,8 +10,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.analysis.causal_chain import build_causal_chain
-from totemviz.analysis.event_to_explain import find_event_to_explain
+from totemviz.analysis.why import choose_topic, find_root_action
 from totemviz.debugger.conditions import compile_condition
 from totemviz.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
@@ -84,7 +83,10 @@ def perform_action(session: Session, action: LessonAction) -> None:
         run_job(session.undo_job())
     elif isinstance(action, WhatIfAction):
         session.history.update(session.now_ns)
-        event = find_event_to_explain(session.history, session.cursor.state)
-        run_job(session.what_if_job(build_causal_chain(session.history.graph, event).first.id))
+        topic = choose_topic(session.history, session.cursor.position, session.cursor_time_ns)
+        cause = find_root_action(session.history, topic)
+        if cause is None:
+            raise ValueError("No fault or write caused this event.")
+        run_job(session.what_if_job(cause.id))
     else:
         session.intervene(action)

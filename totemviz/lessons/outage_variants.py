@@ -9,16 +9,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from itertools import islice
 from typing import Any, Literal, TypeAlias
 
 import msgspec
 
-from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
-from totemviz.analysis.causal_graph import CausalGraph
+from totemviz.analysis.history import History
+from totemviz.analysis.why import Change, Topic, explain, find_topic
 from totemviz.debugger.cursor import Cursor
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.repairs import Repair
-from totemviz.narration.event_text import describe_intervention, is_milestone
 from totemviz.narration.formatting import format_wall_time
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.trace.events import Event, Intervened
@@ -30,7 +30,6 @@ AnswerTopic: TypeAlias = Literal["", "cause", "fix"]
 STARTUP_NS = 10 * SECOND
 """The time that the nodes take to start. Earlier log lines are irrelevant to the incident."""
 
-_DELAY_PREFIX = re.compile(r"→ (?:\S+ \S+ later, )?")
 _NODE_FIELDS = ("node", "nodes", "source", "target", "local_disks")
 _NODE_ID_IN_NAME = re.compile(r"(?<=\bpve)[1-9]\b|(?<=\b1)[1-9](?=0\b)")
 """Matches the node ID in a node name or guest ID, such as the 3 in `pve3` and `vm:130`."""
@@ -111,36 +110,29 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         `timeline` is a run of this variant. Each line has the form `- HH:MM:SS sentence`. The list covers only the
         outcomes in `end` that have already occurred, and is "" if none has.
         """
-        interventions, causes, cursor, lines = (
-            self.find_intervention_events(timeline),
-            CausalGraph(timeline),
-            Cursor(timeline),
-            dict[int, str](),
-        )
-        search_from = interventions[0].id if interventions else len(timeline)
-        for end in self.end:
-            matches_end = EventMatcher(end).matches
-            end_id = next((event.id for event in timeline[search_from:] if matches_end(event)), None)
-            if end_id is None:
-                break
-            cursor.move_to(end_id)
-            chain = [
-                (event, _DELAY_PREFIX.sub("", text))
-                for event, text in narrate_chain(build_causal_chain(causes, end_id), cursor)
-                if event
-            ]
-            for event, text in (
-                *chain,
-                *(
-                    (intervention, describe_intervention(intervention, cursor.state))
-                    for intervention in interventions
-                    if intervention.id < end_id
-                ),
-            ):
-                if event.id >= interventions[0].id and is_milestone(event):
-                    lines[event.id] = f"- {format_wall_time(cursor.state, event.time_ns)[:8]} {text}"
-            search_from = end_id + 1
+        history = History(timeline)
+        history.update()
+        cursor = Cursor(timeline)
+        cursor.move_to(0)
+        lines = {}
+        for topic in self._list_topics(history):
+            for reason in explain(history, cursor, topic):
+                if reason.event is not None and (reason.card is not None or not isinstance(topic, Change)):
+                    time = format_wall_time(cursor.state, reason.event.time_ns)[:8]
+                    lines[reason.event.id] = f"- {time} {reason.text}"
         return "\n".join(line for _, line in sorted(lines.items()))
+
+    def _list_topics(self, history: History) -> list[Topic]:
+        """Return the outcomes that have occurred, and the interventions before them."""
+        interventions = self.find_intervention_events(history.timeline)
+        if not interventions:
+            return []
+        remaining = history.timeline.iter_range(interventions[0].id, len(history.timeline))
+        ends: list[Event] = []
+        for pattern in self.end:
+            ends += islice(filter(EventMatcher(pattern).matches, remaining), 1)
+        earlier = [event for event in interventions if ends and event.id < ends[-1].id]
+        return [find_topic(history, event) for event in (*earlier, *ends)]
 
     def remap_nodes(self, order: Sequence[int]) -> LessonVariant:
         """Return a copy in which the nodes have other IDs, including in node names and guest IDs in the text.

@@ -6,9 +6,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from totemviz.analysis.cards import Card
 from totemviz.analysis.history import History
-from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS, IncidentStep, StepRole
-from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.session.jobs import Job, run_world_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.world import World
@@ -79,21 +78,18 @@ def compare_with_other_model(scenario: Scenario, conf: CorosyncConf) -> Comparis
     return ComparisonRun(msgspec.structs.replace(scenario, host_model=other, interventions=interventions), conf)
 
 
-def find_root_cause(session: Simulation) -> IncidentStep | None:
+def find_root_cause(session: Simulation) -> Card | None:
     """Return the intervention that led to the most severe event of the incident at the cursor.
 
     This also brings `session.history` up to date.
 
     Returns:
-        The intervention as an `IncidentStep`, or None if there is no incident or
-        no intervention caused it.
+        The intervention's card, or None if there is no incident or if it has no intervention.
     """
     history = session.history
     history.update(session.now_ns)
     incident = history.find_incident(session.cursor_time_ns)
-    by_importance = sorted(incident, key=lambda step: (step.type.role is StepRole.ACTION, -step.type.weight))
-    ancestors = (ancestor for step in by_importance for ancestor in trace_ancestors(step))
-    return next((ancestor for ancestor in ancestors if ancestor.type.role is StepRole.ACTION), None)
+    return next((card for card in incident.ranking if card.is_action), None)
 
 
 def compare_without_root_cause(session: Simulation) -> ComparisonRun | None:
@@ -104,16 +100,16 @@ def compare_without_root_cause(session: Simulation) -> ComparisonRun | None:
     root = find_root_cause(session)
     if root is None:
         return None
-    by_event = session.history.data.chain.by_event
+    action_ids = {span.id for span in root.spans}
     # The scenario begins with the interventions that have been applied. One step can stand for several of them.
     omitted = {
         index
         for index, applied in enumerate(session.world.applied)
-        if by_event.get(applied.intervention.after_event + 1) is root
+        if applied.intervention.after_event + 1 in action_ids
     }
     scenario = make_time_based_scenario(session)
     kept = tuple(intervention for index, intervention in enumerate(scenario.interventions) if index not in omitted)
-    label = f"Without “{' '.join(session.history.describe(root))}”"
+    label = f"Without “{session.history.describe(root)}”"
     return ComparisonRun(msgspec.structs.replace(scenario, interventions=kept), session.conf, label)
 
 
@@ -133,6 +129,6 @@ def compare_with_scenario(scenario: Scenario, conf: CorosyncConf, fault_ns: int)
         fault_ns: The time of the fault, relative to the start of the recording. The scenario's first fault is shown at
             this time.
     """
-    faults = (action for action in scenario.interventions if action.__struct_config__.tag not in ROUTINE_ACTIONS)
+    faults = (action for action in scenario.interventions if action.card)
     times_ns = [int(action.at) for action in faults] or [int(action.at) for action in scenario.interventions]
     return ComparisonRun(scenario, conf, offset_ns=min(times_ns, default=0) - fault_ns)

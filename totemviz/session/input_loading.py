@@ -348,7 +348,7 @@ class Inputs(DiagnosisInputs):
         history = session.history
         history.update()
         findings = (chain.worst, *chain.cause[:1])
-        main, *related = (history.find_incident(one.began_ns - history.data.start.epoch_ns) for one in findings)
-        current = set(history.find_incident(session.cursor_time_ns))
-        if main and not any(map(current.intersection, (main, *related))):
-            session.cursor.move_to(main[0].event_id)
+        main, *related = (history.find_incident(one.began_ns - history.start.epoch_ns) for one in findings)
+        current = history.find_incident(session.cursor_time_ns)
+        if main.cards and current not in (main, *related):
+            session.cursor.move_to(main.cards[0].event_id)

@@ -89,7 +89,7 @@ def _add_measurements(outcome: Outcome, session: Simulation, since_ns: int) -> O
         watchdog_margin_s=min(filter(None, margins_s.values()), default=None),
         watchdog_margins_s=margins_s,
         writes=measure_writes(events, since_ns, now_ns, has_ha=session.world.has_ha),
-        longest_token_wait_s=session.history.data.token_waits.get_peak(min(since_ns, now_ns), now_ns) / SECOND,
+        longest_token_wait_s=session.history.series.token_waits.get_peak(min(since_ns, now_ns), now_ns) / SECOND,
         token_timeout_s=min(timeouts_s.values()),
         token_timeouts_s=timeouts_s,
     )

@@ -48,7 +48,7 @@ def draw_incident_picture(diagnosis: Diagnosis, theme: Theme) -> TimelinePicture
         return None
     timeline, chain = build_log_timeline(derive_timeline_events(diagnosis)), build_incident_chain(diagnosis)
     scene = build_incident_scene(timeline, chain.worst.began_ns - timeline[0].body.epoch_ns if chain is not None else 0)
-    if not (scene.runs[0].history.steps and timeline[-1].time_ns):
+    if not (scene.runs[0].history.cards and timeline[-1].time_ns):
         return None
     canvas, palette = draw_timeline(scene, PICTURE_COLUMNS, None).canvas, create_palette(theme)
     styles: dict[tuple[str, str, bool], int] = {}

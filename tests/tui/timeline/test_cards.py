@@ -8,14 +8,15 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+from totemviz.analysis.causal_chain import explain_event
+from totemviz.analysis.history.incident_steps import IncidentStep
+from totemviz.tui.views.timeline.card_layout import StepCard, arrange_key
 
 from tests.analysis.histories import index_world, list_arrows, run_demo, simulate
 from tests.sim.runs import find_events, seconds
 from tests.tui.snapshots import TextSnapshot
 from tests.tui.timeline.situations import HA, SITUATIONS, get_scene, get_text, get_tints, read_files, show
-from totemviz.analysis.causal_chain import explain_event
 from totemviz.analysis.history import History
-from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.session.disk_comparison import DiskTrial
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
@@ -24,7 +25,6 @@ from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.canvas import Canvas
-from totemviz.tui.views.timeline.card_layout import StepCard, arrange_key
 from totemviz.tui.views.timeline.scene import EventExplanation, TimedTextLine, TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import SignedDuration

@@ -97,6 +97,11 @@ class Intervention(
         return tuple(render_template(line, self, ClusterState(), label=_format_placeholders) for line in lines)
 
     @property
+    def is_random(self) -> bool:
+        """Whether chance decides what the intervention does to each packet, so that a rerun can differ by luck."""
+        return False
+
+    @property
     def arguments(self) -> dict[str, object]:
         """The fields that this type of intervention adds to the base class, with times as integer nanoseconds."""
         own = (item for item in msgspec.structs.asdict(self).items() if item[0] not in Intervention.__struct_fields__)

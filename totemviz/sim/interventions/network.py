@@ -161,6 +161,10 @@ class SetPacketLoss(LinkIntervention, frozen=True, kw_only=True, tag="loss"):
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, loss_percent=self.percent)
 
+    @property
+    def is_random(self) -> bool:
+        return 0 < self.percent < 100
+
 
 class SetPacketDuplication(LinkIntervention, frozen=True, kw_only=True, tag="duplicate"):
     """Deliver `percent` percent of the packets on the selected links twice, at random, from now on."""
@@ -183,6 +187,10 @@ class SetLinkDelay(LinkIntervention, frozen=True, kw_only=True, tag="delay"):
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, delay_ns=int(self.delay), jitter_ns=int(self.jitter))
+
+    @property
+    def is_random(self) -> bool:
+        return self.jitter > 0
 
 
 def _cut_temporarily(

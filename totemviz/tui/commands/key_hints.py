@@ -11,7 +11,13 @@ from totemviz.tui.widgets.footer import KeyHint
 
 _PAGE_KEYS = {
     Page.CLUSTER: (KeyHint("subject"), KeyHint("tab.why")),
-    Page.TIMELINE: (KeyHint("compare.next"), KeyHint("tab.why"), KeyHint("down", "card"), KeyHint("zoom")),
+    Page.TIMELINE: (
+        KeyHint("compare.next"),
+        KeyHint("tab.why"),
+        KeyHint("timeline.steps"),
+        KeyHint("down", "card"),
+        KeyHint("zoom"),
+    ),
     Page.WHY: (KeyHint("down", "cause", priority=1), KeyHint("back", "back", priority=1), KeyHint("page.down")),
     Page.SEQUENCE: (KeyHint("down", "row"), KeyHint("zoom", "detail")),
     Page.EVENTS: (KeyHint("tab.next"), KeyHint("down")),

@@ -143,6 +143,13 @@ COMMANDS = (
         Command("node.next", "Select the next node", format_action(SimulatorActions.action_cycle_node, 1), "n", "node"),
         Command("subject", "Change the subject", format_action(SimulatorActions.action_change_subject), "v", "subject"),
         Command("zoom", "Change the zoom level", format_action(SimulatorActions.action_zoom), "z", "zoom"),
+        Command(
+            "timeline.steps",
+            "List all steps of the incident",
+            format_action(SimulatorActions.action_toggle_all_steps),
+            "l",
+            "all steps",
+        ),
         Command("filter", "Filter the events", format_action(SimulatorActions.action_filter), caption="filter"),
         Command(
             "compare.next",

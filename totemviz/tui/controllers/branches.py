@@ -6,9 +6,8 @@ from collections.abc import Callable
 from functools import partial
 from itertools import permutations, zip_longest
 
-from totemviz.analysis.causal_chain import build_causal_chain
 from totemviz.analysis.diff import DiffRow, compare_nodes, compare_runs, list_extra_actions
-from totemviz.analysis.event_to_explain import find_event_to_explain
+from totemviz.analysis.why import choose_topic, find_root_action
 from totemviz.narration.event_text import describe_event, describe_intervention
 from totemviz.session.branches import Branch
 from totemviz.session.jobs import run_world_job
@@ -75,13 +74,15 @@ class BranchController:
         workspace, session = self.workspace, self.workspace.simulation
         workspace.pause()
         session.history.update(session.now_ns)
-        event = find_event_to_explain(session.history, workspace.state, workspace.picked_event_id)
-        chain = build_causal_chain(session.history.graph, event)
-        if chain.root_kind != "done":
+        topic = choose_topic(
+            session.history, session.cursor.position, session.cursor_time_ns, workspace.picked_event_id
+        )
+        cause = find_root_action(session.history, topic)
+        if cause is None:
             workspace.show_notice("No fault or write caused this event, so there is no cause to remove.")
             return
         original = session.branch
-        notice = f"This is the same run without “{describe_intervention(chain.first, workspace.state)}”."
+        notice = f"This is the same run without “{describe_intervention(cause, workspace.state)}”."
 
         def on_branched(branch: Branch) -> None:
             if (lesson := workspace.guiding_lesson) is not None:
@@ -90,7 +91,7 @@ class BranchController:
                 self._compare_branches(original, branch)
             workspace.show_notice(notice)
 
-        workspace.run_job(session.what_if_job(chain.first.id), on_branched)
+        workspace.run_job(session.what_if_job(cause.id), on_branched)
 
     def switch_host_model(self) -> None:
         """Rerun the simulation up to the current time in the other host model, and switch to that new branch.

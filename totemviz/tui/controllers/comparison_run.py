@@ -16,7 +16,7 @@ from totemviz.tui.controllers.playback_clock import FRAME_BUDGET_S
 from totemviz.tui.drawing.node_glyphs import replace_node_ids
 from totemviz.tui.screens.dialogs import JobRunner, MenuDialog, MenuItem
 from totemviz.tui.views.names import Page
-from totemviz.tui.views.timeline.scene import DisplayedRun
+from totemviz.tui.views.timeline.scene import DisplayedRun, KnownFault
 from totemviz.tui.workspace_state import Workspace
 from totemviz.units import SECOND
 
@@ -33,20 +33,20 @@ class _Option(NamedTuple):
     Attributes:
         title: The name in the menu.
         create: Returns the second run, or None if the option no longer applies.
-        note: The text, the time, and the event ID of an example's fault, or None. The ID is -1 if it wasn't recorded.
+        fault: The fault of an example recording, or None.
         key: A stable identifier for an option whose title can change. If it is "", the title identifies the option.
         remark: A sentence for the notice that introduces the second run, or "".
     """
 
     title: str
     create: Callable[[], compare.ComparisonRun | None]
-    note: tuple[str, int, int] | None = None
+    fault: KnownFault | None = None
     key: str = ""
     remark: str = ""
 
 
 class ComparisonRunController:
-    """The controller for the second run that the Timeline view shows below the session, for comparison.
+    """The controller for the second run that the Timeline view shows next to the session, for comparison.
 
     The constructor takes the workspace to operate on. Call `update` before each frame.
     """
@@ -68,12 +68,12 @@ class ComparisonRunController:
         return DisplayedRun(self._comparison.history, self._comparison.offset_ns, label)
 
     @property
-    def note(self) -> tuple[str, int, int] | None:
-        """The fault of the bundled example recording, as (description, virtual time in ns), for the Timeline view.
+    def fault(self) -> KnownFault | None:
+        """The fault of the bundled example recording, for the Timeline view.
 
         This is None unless the recording is being compared with a simulation of that fault.
         """
-        return None if self._option is None else self._option.note
+        return None if self._option is None else self._option.fault
 
     def update(self) -> bool:
         """Simulate the second run for a fraction of a second, and return whether it has caught up with the session.
@@ -110,7 +110,7 @@ class ComparisonRunController:
         other = HostModel.MEASURED if session.scenario.host_model is HostModel.ARTICLE else HostModel.ARTICLE
         options = [_Option(f"The same run in the {other} model", partial(compare.compare_host_models, session))]
         if (root := compare.find_root_cause(session)) is not None:
-            action = replace_node_ids(" ".join(session.history.describe(root)), self.workspace.nodes)
+            action = session.history.describe(root)
             create = partial(compare.compare_without_root_cause, session)
             options.append(_Option(f"The same run without “{action}”", create, key="root_cause"))
         for branch in session.branches:
@@ -129,9 +129,9 @@ class ComparisonRunController:
         fault_ns = example.get_fault_time_ns(session.timeline)
         create = partial(compare.compare_with_scenario, *example.load_scenario(), fault_ns)
         event = example.find_fault_event(session.timeline)
-        note = (example.fault, fault_ns, -1) if event is None else (example.fault, event.time_ns, event.id)
+        fault = KnownFault(example.fault, fault_ns if event is None else event.time_ns)
         title = f"A simulation of the same {'writes' if example.starts_with_write else 'fault'}"
-        return [_Option(title, create, note, remark=example.simulation_remark)]
+        return [_Option(title, create, fault, remark=example.simulation_remark)]
 
     def set_visible(self, visible: bool) -> None:
         """Start or end the comparison with a second run, without switching to the Timeline view.
@@ -195,7 +195,8 @@ class ComparisonRunController:
         remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else option.remark
         if workspace.is_demo_unfinished and not workspace.clock.playing:
             remark = f"Press {workspace.keymap.describe('play')} to run both to the end."
-        self._notice = f"The lower timeline shows {option.title[0].lower()}{option.title[1:]}. {remark}".strip()
+        place = "upper" if is_other_model and model is HostModel.ARTICLE else "lower"
+        self._notice = f"The {place} timeline shows {option.title[0].lower()}{option.title[1:]}. {remark}".strip()
         workspace.show_notice(self._notice)
 
     def dismiss_notice(self) -> None:

@@ -35,8 +35,8 @@ SYMBOLS = (
     ("Green", "Success. A finished step is marked with ✓."),
     ("▲", "An action that you took."),
     ("✖", "A failure, such as a lost packet or a node that is offline."),
-    ("◂", "In the Timeline view, a label for the short bar on its left. “Was” or “then” shows that it has ended."),
-    ("now:", "In the Timeline view, the state at the cursor. “Latest:” marks the last known state."),
+    ("◂", "In the Timeline view, a label for the short bar on its left."),
+    ("×3", "In the Timeline view, how often a step happened. The card has the time of the first occurrence."),
     ("?", "A value that the recording doesn't contain."),
 )
 KEY_COLUMN_WIDTH = 36

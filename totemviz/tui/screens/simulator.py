@@ -218,6 +218,13 @@ class SimulatorScreen(WorkspaceScreen):
         if isinstance(view := self.views.current, Navigable) and (notice := view.zoom()):
             self.workspace.show_notice(notice)
 
+    def action_toggle_all_steps(self) -> None:
+        """Show the Timeline view with its list of all steps, or hide that list if it is visible."""
+        was_visible = self.page is Page.TIMELINE
+        self.action_show(Page.TIMELINE)
+        if (timeline := self.views.timeline) is not None:
+            timeline.lists_all_steps = not (was_visible and timeline.lists_all_steps)
+
     def action_filter(self) -> None:
         if self._can_inspect():
             self.action_show(Page.SEQUENCE if self.page is Page.SEQUENCE else Page.EVENTS)

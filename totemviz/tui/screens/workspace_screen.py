@@ -263,7 +263,8 @@ class WorkspaceScreen(Screen[None]):
         if self.page is Page.TIMELINE and (timeline := self.views.timeline) is not None:
             if not self.comparison.update():
                 self.call_after_refresh(self.redraw)
-            timeline.comparison, timeline.note = self.comparison.run, self.comparison.note
+            timeline.comparison = self.comparison.run
+            timeline.fault = self.comparison.fault
 
     def _choose_key_hints(self, context: RenderContext) -> tuple[KeyHint, ...]:
         if not context.in_lesson:

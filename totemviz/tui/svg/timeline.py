@@ -11,7 +11,7 @@ from totemviz.tui.drawing.palette import Palette
 from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
-from totemviz.tui.views.timeline.time_axis import TimeAxis
+from totemviz.tui.views.timeline.time_axis import TimeAxis, list_card_times
 
 if TYPE_CHECKING:
     from totemviz.session.comparison_runs import ComparisonRun
@@ -27,12 +27,10 @@ def build_incident_scene(
     """
     history = History(timeline)
     history.update()
-    incident = history.find_incident(start_ns)
-    runs, ends_ns = [DisplayedRun(history)], [step.last_ns for step in incident]
+    runs = [DisplayedRun(history)]
     if comparison is not None:
         runs.append(DisplayedRun(comparison.history, comparison.offset_ns, comparison.label))
-        other_incident = comparison.history.find_incident(start_ns + comparison.offset_ns)
-        ends_ns += [step.last_ns - comparison.offset_ns for step in other_incident]
+    ends_ns = list_card_times(TimelineScene(tuple(runs), start_ns))
     return TimelineScene(tuple(runs), max(ends_ns, default=history.end_ns))
 
 
@@ -43,4 +41,4 @@ def render_timeline_svg(scene: TimelineScene, width: int, palette: Palette, axis
     """
     canvas = draw_timeline(replace(scene, scroll=0), width, None, flat=palette.flat, axis=axis).canvas
     rows = [canvas.render_row(y, palette) for y in range(canvas.height)]
-    return render_svg([Frame(rows)], f"Timeline: {scene.runs[0].history.data.start.display_title}")
+    return render_svg([Frame(rows)], f"Timeline: {scene.runs[0].history.start.display_title}")

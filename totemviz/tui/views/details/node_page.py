@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import math
 
-from totemviz.analysis.causal_chain import find_last_event
-from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
+from totemviz.analysis.packet_causes import find_last_event
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.narration.formatting import (
     DISK_FAULT_LABELS,
@@ -21,15 +20,17 @@ from totemviz.narration.formatting import (
     format_votes,
 )
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import CLEAN_EXIT_REASONS, read_power_off
+from totemviz.state.facts import CLEAN_EXIT_REASONS
 from totemviz.state.host_status import count_unapplied_changes, is_lock_renewal_failing
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, list_possibly_gathering
 from totemviz.state.stall_detection import find_process_stall
+from totemviz.state.state_table import get_row
 from totemviz.state.watchdog import WatchdogState, read_watchdog
 from totemviz.totem.effects import TotemTimer
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
+from totemviz.trace.status import Part
 from totemviz.tui.delayed_call import call_after_delay
 from totemviz.tui.drawing import node_glyphs
 from totemviz.tui.drawing.context import RenderContext, choose_displayed_node
@@ -79,7 +80,7 @@ class NodePage(TextPage):
             if context.state.is_simulated or node.info.is_configured:
                 head += [(f", {format_count(node.info.votes, 'vote')}", Tone.DIM)]
         if node.is_powered_off:  # Nothing runs on it, so only the disk has a state.
-            status = LANE_TEMPLATES[read_power_off(context.state, node).status].labels[0]
+            status = next(iter(get_row(context.state.spans.get_state(nodeid, Part.HOST)).labels), "offline")
             return [head, _draw_field("host", status, Tone.PROBLEM), _draw_disk(node, context.now_ns)[0]]
         return [
             head,

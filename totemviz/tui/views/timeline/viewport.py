@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from totemviz.tui.views.timeline.scene import TimelineScene
-from totemviz.tui.views.timeline.time_axis import TimeAxis, fit_axis_to_incident, fit_axis_to_whole_run
+from totemviz.tui.views.timeline.time_axis import TimeAxis, fit_axis_to_incident, fit_axis_to_whole_run, list_card_times
 
 ZOOM_FACTOR = 4
 ZOOM_STEPS = 2
@@ -26,7 +26,9 @@ class Viewport:
 
     def reset(self) -> None:
         """Forget any zooming and scrolling, so that the next `choose_axis` fits the axis to the incident."""
-        self._axis, self._is_manual, self._zoom_step = None, False, 0
+        self._axis = None
+        self._is_manual = False
+        self._zoom_step = 0
 
     def choose_axis(self, scene: TimelineScene, width: int, *, is_playing: bool) -> TimeAxis:
         """Return the time axis of `width` columns for the next frame, and remember it.
@@ -35,7 +37,9 @@ class Viewport:
         still shows the cursor and the incident, or if the user has zoomed or scrolled. A new width always gives a new
         axis.
         """
-        axis, has_moved, self._cursor_ns = self._axis, scene.cursor_ns != self._cursor_ns, scene.cursor_ns
+        axis = self._axis
+        has_moved = scene.cursor_ns != self._cursor_ns
+        self._cursor_ns = scene.cursor_ns
         if axis is None or axis.width != width:
             self.reset()
             axis = fit_axis_to_incident(scene, width)
@@ -52,7 +56,8 @@ class Viewport:
         Before the first `choose_axis` and right after `reset`, this does nothing.
         """
         if self._axis is not None:
-            self._axis, self._is_manual = self._axis.zoom(factor, anchor_ns), True
+            self._axis = self._axis.zoom(factor, anchor_ns)
+            self._is_manual = True
 
     def scroll(self, columns: int, scene: TimelineScene) -> None:
         """Scroll the time axis by `columns` to the future, or to the past if it is negative.
@@ -61,11 +66,11 @@ class Viewport:
         """
         if self._axis is None:
             return
-        first_ns, last_ns = min(-run.origin_ns for run in scene.runs), max(run.end_ns for run in scene.runs)
-        least = min(0, self._axis.to_column(first_ns))
-        most = max(0, self._axis.to_column(last_ns) - (self._axis.width - 1))
+        least = min(0, self._axis.to_column(scene.start_ns))
+        most = max(0, self._axis.to_column(scene.end_ns) - (self._axis.width - 1))
         if columns := min(max(columns, least), most):
-            self._axis, self._is_manual = self._axis.scroll(columns), True
+            self._axis = self._axis.scroll(columns)
+            self._is_manual = True
 
     def cycle_zoom(self, scene: TimelineScene) -> str:
         """Switch to the next zoom level, and return a phrase for the period that it shows.
@@ -82,7 +87,8 @@ class Viewport:
         else:
             axis = axis.zoom(ZOOM_FACTOR, scene.cursor_ns)
             axis = axis.scroll(axis.to_column(scene.cursor_ns) - axis.width // 2)
-        self._axis, self._is_manual = axis, True
+        self._axis = axis
+        self._is_manual = True
         if self._zoom_step > ZOOM_STEPS:
             return "the whole run"
         return f"the time around the cursor, magnified {ZOOM_FACTOR**self._zoom_step}×"
@@ -90,8 +96,6 @@ class Viewport:
 
 def _shows_everything(axis: TimeAxis, scene: TimelineScene) -> bool:
     """Return whether the cursor and all steps are on the axis, and no step lies in a compressed wait."""
-    times_ns = [
-        step.time_ns - run.origin_ns for run, steps in zip(scene.runs, scene.steps, strict=True) for step in steps
-    ]
-    is_compressed = any(wait.start_ns < time_ns < wait.end_ns for wait in axis.waits for time_ns in times_ns)
+    times_ns = list_card_times(scene)
+    is_compressed = any(map(axis.is_compressed, times_ns))
     return not is_compressed and all(map(axis.contains, (scene.cursor_ns, *times_ns)))

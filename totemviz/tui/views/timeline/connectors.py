@@ -80,7 +80,9 @@ def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[
 
 def _make_path(connector: Connector, top: int, height: int, level: int) -> list[tuple[int, int]]:
     """Return the cells of a line that runs sideways `level` rows below `top`."""
-    start, end, y = connector.card_x, connector.time_x, top + level
+    start = connector.card_x
+    end = connector.time_x
+    y = top + level
     return [
         *((start, row) for row in range(top - 1, y)),
         *((x, y) for x in range(start, end, 1 if end > start else -1)),

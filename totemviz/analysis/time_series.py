@@ -12,8 +12,8 @@ from totemviz.units import MS, SECOND
 RESOLUTION_NS = 10 * MS
 """Samples that are closer together than this are merged, which limits the memory for a busy ring."""
 
-_BLOCK_BITS, _LEVEL_COUNT = 6, 3
-_SPREAD_STEP_NS = 100 * MS
+_BLOCK_BITS = 6
+_LEVEL_COUNT = 3
 
 
 class PeakSeries:
@@ -47,13 +47,18 @@ class PeakSeries:
 
     def get_peak(self, start_ns: int, end_ns: int) -> int:
         """Return the largest sample from the virtual time `start_ns` up to but excluding `end_ns`, or 0 if none."""
-        first, end, peak = bisect_left(self._times_ns, start_ns), bisect_left(self._times_ns, end_ns), 0
+        first = bisect_left(self._times_ns, start_ns)
+        end = bisect_left(self._times_ns, end_ns)
+        peak = 0
         for level in self._levels:
-            first_block, end_block = -(-first >> _BLOCK_BITS), end >> _BLOCK_BITS
+            first_block = -(-first >> _BLOCK_BITS)
+            end_block = end >> _BLOCK_BITS
             if first_block >= end_block or level is self._levels[-1]:
                 return max(peak, max(level[first:end], default=0))
             edges = level[first : first_block << _BLOCK_BITS] + level[end_block << _BLOCK_BITS : end]
-            peak, first, end = max(peak, max(edges, default=0)), first_block, end_block
+            peak = max(peak, max(edges, default=0))
+            first = first_block
+            end = end_block
         return peak
 
 
@@ -101,7 +106,6 @@ class LongestWaitSeries(PeakSeries):
         # The long waits that aren't part of a longer one. Both lists of times are sorted.
         self._starts_ns: list[int] = []
         self._ends_ns: list[int] = []
-        self._nodes: list[int] = []
         # Until the latest sample ends, a wait that is at most this long changes nothing.
         self._sample_end_ns = self._negligible_ns = -1
 
@@ -111,15 +115,15 @@ class LongestWaitSeries(PeakSeries):
         self.open_waits[node] = time_ns
         # This runs for every token visit. On a busy ring, most waits are too short to change the latest sample.
         if start_ns is not None and (time_ns >= self._sample_end_ns or time_ns - start_ns > self._negligible_ns):
-            self.add_wait(start_ns, time_ns, node)
+            self.add_wait(start_ns, time_ns)
 
     def stop(self, node: int, time_ns: int) -> None:
         """End the wait of the node with the ID `node` at the virtual time `time_ns`. If it has none, do nothing."""
         if node in self.open_waits:
-            self.add_wait(self.open_waits.pop(node), time_ns, node)
+            self.add_wait(self.open_waits.pop(node), time_ns)
 
-    def add_wait(self, start_ns: int, end_ns: int, node: int = 0) -> None:
-        """Record a completed wait of a node between two virtual times. Add waits in the order of their ends."""
+    def add_wait(self, start_ns: int, end_ns: int) -> None:
+        """Record a completed wait between two virtual times. Add waits in the order of their ends."""
         self.add(end_ns, end_ns - start_ns)
         self._sample_end_ns = self._times_ns[-1] + RESOLUTION_NS
         self._negligible_ns = min(self._levels[0][-1], RESOLUTION_NS)
@@ -127,10 +131,8 @@ class LongestWaitSeries(PeakSeries):
             while self._starts_ns and self._starts_ns[-1] >= start_ns:
                 self._starts_ns.pop()
                 self._ends_ns.pop()
-                self._nodes.pop()
             self._starts_ns.append(start_ns)
             self._ends_ns.append(end_ns)
-            self._nodes.append(node)
 
     def get_peak(self, start_ns: int, end_ns: int) -> int:
         spanning = bisect_left(self._ends_ns, end_ns)
@@ -138,17 +140,6 @@ class LongestWaitSeries(PeakSeries):
         if self._includes_open_waits and self.open_waits:
             since_ns = min(since_ns, *self.open_waits.values())
         return max(super().get_peak(start_ns, end_ns), end_ns - since_ns)
-
-    def find_longest_waiter(self, start_ns: int, end_ns: int) -> int:
-        """Return the ID of the node with the longest wait in a period, or 0 if all nodes shared most of that wait."""
-        recorded = range(bisect_left(self._ends_ns, start_ns), bisect_left(self._starts_ns, end_ns))
-        waits = [(self._starts_ns[index], min(self._ends_ns[index], end_ns), self._nodes[index]) for index in recorded]
-        if self._includes_open_waits:
-            waits += [(since_ns, end_ns, node) for node, since_ns in self.open_waits.items() if since_ns < end_ns]
-        since_ns, until_ns, node = max(waits, key=lambda wait: wait[1] - wait[0], default=(0, 0, 0))
-        margin_ns = (until_ns - since_ns) // 4  # The nodes begin and end a shared wait at slightly different times.
-        has_other_wait_ended = super().get_peak(since_ns + margin_ns, until_ns - margin_ns) > 0
-        return node if has_other_wait_ended else 0
 
 
 class CountSeries:
@@ -160,7 +151,8 @@ class CountSeries:
     def __init__(self) -> None:
         self._times_ns: list[int] = []
         self._totals = [0]
-        self._rates, self._rate_count = PeakSeries(), 0
+        self._rates = PeakSeries()
+        self._rate_count = 0
         """The occurrences in the second up to each of the first `_rate_count` samples. `get_peak` fills it in."""
 
     def add(self, time_ns: int, count: int = 1) -> None:
@@ -170,17 +162,6 @@ class CountSeries:
         else:
             self._times_ns.append(time_ns)
             self._totals.append(self._totals[-1] + count)
-
-    def spread(self, start_ns: int, duration_ns: int, count: int) -> None:
-        """Add `count` occurrences evenly over a period. Unlike with `add`, the series can have later samples."""
-        parts = max(1, min(count, duration_ns // _SPREAD_STEP_NS))
-        samples = [(start_ns + duration_ns * (part + 1) // parts, (count + part) // parts) for part in range(parts)]
-        while self._times_ns and self._times_ns[-1] > start_ns:
-            samples.append((self._times_ns.pop(), self._totals.pop() - self._totals[-1]))
-        if self._rate_count > len(self._times_ns):
-            self._rates, self._rate_count = PeakSeries(), 0
-        for sample in sorted(samples):
-            self.add(*sample)
 
     def get_count(self, start_ns: int, end_ns: int) -> int:
         """Return the number of occurrences from the virtual time `start_ns` up to but excluding `end_ns`.
@@ -194,7 +175,8 @@ class CountSeries:
 
         The result doesn't average over a long period, so a burst has the same height at every zoom level.
         """
-        times_ns, totals = self._times_ns, self._totals
+        times_ns = self._times_ns
+        totals = self._totals
         for index in range(max(0, self._rate_count - 1), len(times_ns)):  # The last sample might have grown.
             first = bisect_right(times_ns, times_ns[index] - SECOND)
             self._rates.add(times_ns[index], totals[index + 1] - totals[first])
