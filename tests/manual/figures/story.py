@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from tests.manual.figures.drawing import NARROW_WIDTHS, WIDE, Drawing, Focus, Part, draw_moment, simplify_rings
+from tests.manual.figures.drawing import NARROW_WIDTHS, WIDE, Drawing, Focus, Part, draw_moment
 from totemviz.debugger.conditions import Condition, compile_condition
 from totemviz.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
@@ -71,7 +71,6 @@ class Story:
         self.steps: list[Step] = []
         self._layers = resolve_layers(())
         self._hidden: tuple[Part, ...] = ()
-        self._shows_aru = False
         self._intervened_ns = 0
 
     def start(self, settings: str = "", *, at_s: float = 2.003) -> None:
@@ -83,12 +82,10 @@ class Story:
         self.wait(at_s)
         self.run_until("happened(token_received, A)")
 
-    def show(self, *names: str, hide: Iterable[Part] = (), aru: bool = False) -> None:
-        """Show the layers that a lesson's `show` list would name, without the lines of the parts in `hide`.
-
-        The token's aru appears only if `aru` is true.
-        """
-        self._layers, self._hidden, self._shows_aru = resolve_layers(names), tuple(hide), aru
+    def show(self, *names: str, hide: Iterable[Part] = ()) -> None:
+        """Show the layers that a lesson's `show` list would name, without the lines of the parts in `hide`."""
+        self._layers = resolve_layers(names)
+        self._hidden = tuple(hide)
 
     def do(self, *interventions: AnyIntervention) -> None:
         """Apply interventions, and restart `elapsed_s`. The cursor stays where it is, so that no effect is skipped."""
@@ -120,7 +117,6 @@ class Story:
         """
         self.check(caption, (claim, *claims))
         scene = build_scene(RenderContext(self.session, self.session.cursor_time_ns), self._layers)
-        scene = simplify_rings(scene, shows_aru=self._shows_aru)
         drawings = {width: draw_moment(scene, width, self._hidden, tuple(focus)) for width in (WIDE, *NARROW_WIDTHS)}
         event = self.session.timeline[self.session.cursor.position]
         self.steps.append(Step(caption, drawings, event, serialize_session(self.session)))

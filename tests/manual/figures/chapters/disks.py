@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.drawing import SPACING
 from tests.manual.figures.story import HA_GUESTS, VM_100, A, B, C, Story, set_memory
 from totemviz.sim import interventions as do
-from totemviz.state.stall_detection import find_process_stall
-from totemviz.tui.views.cluster.layout import LayoutRow
+from totemviz.trace.status import Part, State
 from totemviz.tui.views.cluster.rows import corosync, gather_sets, pmxcfs
 from totemviz.tui.views.cluster.rows.high_availability import LOCK, WATCHDOG
 from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
@@ -16,7 +14,7 @@ HANG_DISK = do.InjectDiskFault(node=C, fault="stuck")
 
 def tell_article_model(story: Story) -> None:
     story.start('host_model = "article"', at_s=3)
-    story.show("disk", hide=[VALUE, NOTICE, LayoutRow.PADDING])
+    story.show("disk", hide=[VALUE, NOTICE])
     story.do(HANG_DISK, do.WriteFile(node=A))
     story.run_until("happened(fsync_started, C)")
     story.step(
@@ -42,7 +40,7 @@ def tell_article_model(story: Story) -> None:
 
 def tell_hung_disk(story: Story) -> None:
     story.start(f"seed = 7\n{HA_GUESTS}", at_s=18.5)  # This run is close to the median of the measured ones.
-    story.show("disk", "watchdog", "lock", hide=[VALUE, NOTICE, corosync.ACTIVITY, corosync.QUEUE, *SPACING])
+    story.show("disk", "watchdog", "lock", hide=[VALUE, NOTICE, corosync.ACTIVITY, corosync.QUEUE])
     story.do(HANG_DISK)
     story.run_until("node(C).blocked > 500ms")
     story.step(
@@ -81,7 +79,7 @@ def tell_hung_disk(story: Story) -> None:
 
 def tell_slow_node(story: Story) -> None:
     story.start(VM_100, at_s=3)
-    story.show("client", "disk", hide=[corosync.ACTIVITY, corosync.QUEUE, *SPACING])
+    story.show("client", "disk", hide=[corosync.ACTIVITY, corosync.QUEUE])
     story.do(HANG_DISK)
     story.wait(8)
     story.do(set_memory(C, 4096))
@@ -113,7 +111,7 @@ def tell_slow_node(story: Story) -> None:
 
 def tell_ring_id(story: Story) -> None:
     story.start(at_s=20)
-    story.show("disk", hide=[VALUE, NOTICE, gather_sets.SETS, corosync.QUEUE, *SPACING])
+    story.show("disk", hide=[VALUE, NOTICE, gather_sets.SETS, corosync.QUEUE])
     story.do(do.StopClusterServices(node=A))
     story.wait(5)
     story.do(HANG_DISK)
@@ -129,7 +127,7 @@ def tell_ring_id(story: Story) -> None:
         "A rejoins, which requires a new membership. Corosync on C has to write the membership's ID to the disk, so it "
         "blocks.",
         "node(A).corosync",
-        find_process_stall(story.state.nodes[C], "corosync", story.state.time_ns) is not None,
+        story.state.spans.get_state(C, Part.COROSYNC) is State.COROSYNC_BLOCKED,
         focus=[(corosync.HEADER, C)],
     )
     story.run_until("node(A).members == 2", "happened(sync_completed, B)")

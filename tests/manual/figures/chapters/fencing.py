@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.drawing import SPACING
 from tests.manual.figures.story import HA_GUESTS, A, C, Story
 from totemviz.sim import interventions as do
 from totemviz.tui.views.cluster.layout import LayoutRow
@@ -10,7 +9,7 @@ from totemviz.tui.views.cluster.rows.corosync import ACTIVITY, QUEUE
 from totemviz.tui.views.cluster.rows.high_availability import GUESTS, LOCK, WATCHDOG
 from totemviz.tui.views.cluster.rows.pmxcfs import FUSE
 
-_DETAILS = (FUSE, ACTIVITY, QUEUE, LayoutRow.TAGS, *SPACING)
+_DETAILS = (FUSE, ACTIVITY, QUEUE, LayoutRow.TAGS)
 
 
 def tell_fencing(story: Story) -> None:

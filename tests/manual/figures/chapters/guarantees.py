@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.drawing import COROSYNC, SPACING
+from tests.manual.figures.drawing import COROSYNC
 from tests.manual.figures.story import VM_100, A, B, C, Story, set_memory
 from totemviz.sim import interventions as do
-from totemviz.tui.views.cluster.panels.tables import TABLES
+from totemviz.tui.views.cluster.panels.order_log import ORDER_LOG
 from totemviz.tui.views.cluster.rows import corosync
 from totemviz.tui.views.cluster.rows.pmxcfs import CLIENT, CPG, FUSE
 from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
@@ -14,14 +14,14 @@ from totemviz.units import SECOND, Duration
 
 def tell_paused_node(story: Story) -> None:
     story.start(VM_100)
-    story.show("corosync", hide=SPACING)
+    story.show("corosync")
     story.do(do.PauseProcess(node=C, duration=Duration(10 * SECOND)))
     story.wait(2)
     story.step(
         "Node C hasn't failed, but its corosync is paused for 10 seconds. To A and B, this looks just like a power "
         "failure.",
         "node(C).corosync and token.how == waiting and token.node == C",
-        focus=[(corosync.HEADER, C)],
+        focus=[C],
     )
     story.run_until("node(A).members == 2", "happened(sync_completed, B)")
     story.step(
@@ -41,7 +41,7 @@ def tell_virtual_synchrony(story: Story) -> None:
         "Node A sends message 43. B delivers it, but the packet for C is lost.",
         story.memory == (4096, 4096, 2048),
         "node(B).aru == 43",
-        focus=[TABLES],
+        focus=[ORDER_LOG],
     )
     story.do(do.CutPower(node=A))
     story.wait(2)
@@ -57,13 +57,13 @@ def tell_virtual_synchrony(story: Story) -> None:
         "the new membership with the same history.",
         story.memory[1:] == (4096, 4096),
         "node(B).members == 2 and node(C).members == 2",
-        focus=[TABLES],
+        focus=[ORDER_LOG],
     )
 
 
 def tell_lost_write(story: Story) -> None:
     story.start(VM_100, at_s=45)
-    details = [FUSE, CPG, corosync.ACTIVITY, corosync.QUEUE, *SPACING]
+    details = [FUSE, CPG, corosync.ACTIVITY, corosync.QUEUE]
     story.show("client", "messages", hide=details)
     story.do(do.DropMessage(), set_memory(A, 4096))
     story.run_until("write(2).done")

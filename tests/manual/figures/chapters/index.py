@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.drawing import RING, SPACING
+from tests.manual.figures.drawing import RING
 from tests.manual.figures.story import VM_100, A, Story, set_memory
 from totemviz.tui.views.cluster.layout import LayoutRow
 from totemviz.tui.views.cluster.rows import corosync, high_availability, pmxcfs, value
@@ -10,7 +10,7 @@ from totemviz.tui.views.cluster.rows import corosync, high_availability, pmxcfs,
 
 def tell_parts(story: Story) -> None:
     story.start(VM_100.replace(", managed = false", ""), at_s=8)
-    details = [value.NOTICE, pmxcfs.FUSE, pmxcfs.CPG, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS, *SPACING]
+    details = [value.NOTICE, pmxcfs.FUSE, pmxcfs.CPG, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS]
     story.show("client", "disk", "messages", hide=details)
     story.step(
         "On each node, **pmxcfs** keeps a copy of all files in `/etc/pve`. One of them is the configuration of VM 100.",

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.drawing import COROSYNC, SPACING
+from tests.manual.figures.drawing import COROSYNC
 from tests.manual.figures.story import VM_100, A, B, C, Story, set_memory
 from totemviz.sim import interventions as do
 from totemviz.tui.views.cluster.layout import LayoutRow
-from totemviz.tui.views.cluster.panels.file_sync import FILE_SYNC
+from totemviz.tui.views.cluster.panels.commit_token import MEMBERSHIP_CHANGE
 from totemviz.tui.views.cluster.rows import corosync
-from totemviz.tui.views.cluster.rows.pmxcfs import CLIENT, CPG, DISK, FUSE, HEADER
+from totemviz.tui.views.cluster.rows.pmxcfs import CLIENT, CPG, DISK, FUSE
 from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
 
 
 def tell_write(story: Story) -> None:
     story.start(VM_100, at_s=45)
-    story.show("client", "messages", "disk", hide=[NOTICE, *SPACING])
+    story.show("client", "messages", "disk", hide=[NOTICE])
     story.run_until("happened(token_received, B)")
     story.do(set_memory(A, 4096))
     unchanged = (2048, 2048, 2048)
@@ -114,7 +114,7 @@ def tell_catching_up(story: Story) -> None:
     story.do(set_memory(A, 4096))
     story.run_until("write(2).applied == 2")
     story.wait(0.1)
-    story.show("sync", hide=[NOTICE, CPG, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS, FILE_SYNC, *SPACING])
+    story.show("sync", hide=[NOTICE, CPG, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS, MEMBERSHIP_CHANGE])
     story.step(
         "While node C is isolated, an admin on A changes the memory of VM 100. Totem won't resend this message to C, "
         "because C isn't a member.",
@@ -128,7 +128,7 @@ def tell_catching_up(story: Story) -> None:
         "C rejoins. Each pmxcfs stops accepting writes and sends an **index** with its version number and a checksum "
         "of each file.",
         "every(members == 3) and every(mode == START_SYNC)",
-        focus=[(HEADER, A), (HEADER, B), (HEADER, C)],
+        focus=["leader"],
     )
     story.run_until("node(C).mode == UPDATE")
     sync = story.state.find_file_sync(C, story.state.time_ns)

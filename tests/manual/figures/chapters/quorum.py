@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.drawing import SPACING
 from tests.manual.figures.story import VM_100, A, B, C, Story, set_memory
 from totemviz.sim import interventions as do
-from totemviz.tui.views.cluster.layout import LayoutRow
-from totemviz.tui.views.cluster.panels.commit_token import COMMIT_TOKEN
+from totemviz.tui.views.cluster.panels.commit_token import MEMBERSHIP_CHANGE
 from totemviz.tui.views.cluster.rows.corosync import ACTIVITY, QUEUE
 from totemviz.tui.views.cluster.rows.gather_sets import SETS
 from totemviz.tui.views.cluster.rows.pmxcfs import CLIENT, CPG, FUSE
@@ -15,7 +13,7 @@ from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
 
 def tell_membership(story: Story) -> None:
     story.start(VM_100)
-    story.show("membership", hide=[LayoutRow.PADDING])
+    story.show("membership")
     story.do(do.CutPower(node=C))
     story.wait(2)
     story.step(
@@ -52,7 +50,7 @@ def tell_membership(story: Story) -> None:
         "**Commit.** A has the lowest ID, so it sends a **commit token** around the new ring twice. Each member adds "
         "the ID of its old ring, and its aru, which shows which of the old messages it has.",
         "node(A).state == COMMIT and node(A).aru == 42 and node(B).aru == 42",
-        focus=[COMMIT_TOKEN],
+        focus=[MEMBERSHIP_CHANGE],
     )
     story.run_until("node(B).state == RECOVERY")
     story.step(
@@ -72,7 +70,7 @@ def tell_membership(story: Story) -> None:
 
 def tell_partition(story: Story) -> None:
     story.start(VM_100)
-    story.show("quorum", "client", hide=[FUSE, NOTICE, CPG, ACTIVITY, QUEUE, *SPACING])
+    story.show("quorum", "client", hide=[FUSE, NOTICE, CPG, ACTIVITY, QUEUE])
     story.wait(11)
     story.step(
         "Each node has one **vote**. While all nodes are connected, their membership has all three votes.",
@@ -114,7 +112,7 @@ def tell_partition(story: Story) -> None:
 
 
 def tell_qdevice(story: Story) -> None:
-    rows = [ACTIVITY, QUEUE, *SPACING]
+    rows = [ACTIVITY, QUEUE]
     story.start("cluster = { nodes = 2 }", at_s=3)
     story.show("quorum", hide=rows)
     story.do(do.CutPower(node=B))

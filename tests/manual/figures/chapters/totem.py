@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.drawing import SPACING
 from tests.manual.figures.story import VM_100, A, B, C, Story, set_memory
 from totemviz.sim import interventions as do
 from totemviz.tui.views.cluster.layout import LayoutRow
-from totemviz.tui.views.cluster.panels.tables import TABLES
-from totemviz.tui.views.cluster.rows.corosync import ACTIVITY, QUEUE
-from totemviz.tui.views.cluster.rows.kept_copies import COPIES
+from totemviz.tui.views.cluster.panels.kept_copies import COPIES
+from totemviz.tui.views.cluster.panels.order_log import ORDER_LOG
+from totemviz.tui.views.cluster.rows.corosync import QUEUE
 from totemviz.tui.views.cluster.rows.pmxcfs import CPG
 from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
 from totemviz.units import US, Duration
@@ -29,7 +28,7 @@ def _lose_message_to_c(story: Story) -> None:
 
 def tell_disagreement(story: Story) -> None:
     story.start(VM_100 + "cluster = { nodes = 2 }\nrules = { total_order = false }", at_s=3)
-    story.show("value", hide=[NOTICE, LayoutRow.PADDING, LayoutRow.RING, LayoutRow.TAGS, LayoutRow.RETURN])
+    story.show("value", hide=[NOTICE, LayoutRow.RING, LayoutRow.TAGS, LayoutRow.RETURN])
     story.step(
         "Nodes A and B each have a copy of the configuration of VM 100. In this cluster, a node applies each change as "
         "soon as it arrives.",
@@ -74,7 +73,7 @@ def tell_disagreement(story: Story) -> None:
 
 def tell_token(story: Story) -> None:
     story.start()
-    story.show("ring", hide=[LayoutRow.NETWORK])
+    story.show("ring")
     story.step(
         "Node A has the **token** (◆), so A can send new messages. The other nodes must wait.", "token.node == A"
     )
@@ -92,7 +91,7 @@ def tell_token(story: Story) -> None:
 
 def tell_order(story: Story) -> None:
     story.start(VM_100)
-    story.show("pmxcfs", "order", hide=[NOTICE, CPG, *SPACING])
+    story.show("pmxcfs", "order", hide=[NOTICE, CPG])
     story.run_until("happened(token_received, B)")
     story.do(set_memory(A, 4096), set_memory(B, 8192))
     story.run_until("happened(token_received, C)")
@@ -129,7 +128,7 @@ def tell_order(story: Story) -> None:
         "message.",
         story.memory == (8192, 2048, 8192),
         "node(B).aru == 42 and node(B).seq == 44",
-        focus=[TABLES],
+        focus=[ORDER_LOG],
     )
     story.run_until("write(3).applied == 3")
     story.step(
@@ -142,7 +141,7 @@ def tell_order(story: Story) -> None:
 
 def tell_four_stages(story: Story) -> None:
     story.start(VM_100)
-    story.show("stages", aru=True)
+    story.show("stages")
     story.do(set_memory(B, 4096))
     story.run_until("happened(token_received, B)")
     story.step(
@@ -172,7 +171,7 @@ def tell_four_stages(story: Story) -> None:
 
 def tell_lost_packet(story: Story) -> None:
     story.start(VM_100)
-    story.show("order", hide=[QUEUE, *SPACING])
+    story.show("order")
     _lose_message_to_c(story)
     story.step(
         "Node A multicasts message 43, but the network loses the packet for C.",
@@ -182,7 +181,7 @@ def tell_lost_packet(story: Story) -> None:
     story.step(
         "The token reaches C with `seq` 43. C's latest message is 42, so C now knows that it is missing one.",
         "token.seq == 43 and node(C).aru == 42",
-        focus=[(ACTIVITY, C), "seq"],
+        focus=[C, "seq"],
     )
     story.run_until(*["happened(token_received, A)", "happened(token_received, C)"] * 4, "happened(token_passed, C)")
     story.step(
@@ -196,19 +195,19 @@ def tell_lost_packet(story: Story) -> None:
         "A is the next node that has a copy of 43, so it sends the message again. B could have done the same.",
         story.visit.checked.resent == (43,),
         story.find_copies(43) == {A, B},
-        focus=[(ACTIVITY, A)],
+        focus=[A],
     )
     story.run_until("write(2).applied == 3")
     story.step(
         "C receives 43 and delivers it. The loss delayed the change on C, but the order is the same on all nodes.",
         story.memory == (4096, 4096, 4096),
-        focus=[TABLES],
+        focus=[ORDER_LOG],
     )
 
 
 def tell_aru(story: Story) -> None:
     story.start(VM_100)
-    story.show("copies", hide=[ACTIVITY, QUEUE, *SPACING], aru=True)
+    story.show("copies")
     _lose_message_to_c(story)
     story.step(
         "Node A sends message 43 and keeps a copy. A has all messages up to 43, so it raises the token's `aru` to 43. "
@@ -265,7 +264,7 @@ def tell_aru(story: Story) -> None:
 
 def tell_one_reading(story: Story) -> None:
     story.start(VM_100 + "rules = { second_aru_reading = false }")
-    story.show("copies", hide=[ACTIVITY, QUEUE, *SPACING], aru=True)
+    story.show("copies")
     _lose_message_to_c(story)
     story.run_until("happened(token_received, B)")
     story.step(

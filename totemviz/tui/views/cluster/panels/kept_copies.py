@@ -9,7 +9,7 @@ from textual.geometry import Region
 
 from totemviz.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
 from totemviz.state.multicasts import MulticastProgress
-from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.palette import Blend, Tone
 from totemviz.tui.drawing.text import choose_label
 from totemviz.tui.views.cluster.parts import Card, Panel, Space
@@ -58,6 +58,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     for index, node in enumerate(sorted(ranked[:count], key=lambda node: node.nodeid)):
         frame = Region(region.x + index * pitch, region.y, pitch - _GAP, region.height)
         canvas.fill(frame, Tone.CARD)
+        canvas.hotspots.append(Hotspot(frame, nodeid=node.nodeid))
         card = Card(canvas, scene, node, frame, (), has_neighbors=False)
         status = _read_status(scene, node.nodeid, message, message.seq)
         text, tone = _STATUS_LABELS[status] if status else ("", Tone.DIM)
