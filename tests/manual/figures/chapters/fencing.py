@@ -58,7 +58,7 @@ def tell_fencing(story: Story) -> None:
 def tell_failover(story: Story) -> None:
     # The times depend on when in their rounds the HA services notice the failure. This run is like the measured ones.
     story.start('ha = { nodes = [3], boot_time = "2min" }', at_s=23.5)
-    story.show("quorum", "guests", hide=_DETAILS)
+    story.show("quorum", "guests", "lock", hide=_DETAILS)
     story.do(do.CutLinks(nodes=(C,)))
     story.run_until("node(A).members == 2", "happened(sync_completed, B)")
     story.step(
@@ -83,13 +83,13 @@ def tell_failover(story: Story) -> None:
         round(story.elapsed_s) == 100,
         story.state.nodes[A].crm_state == "master",
         not story.find_guest_nodes(130),
-        focus=["HA master"],
+        focus=["HA master", (LOCK, C)],
     )
     story.run_until("happened(guest_placed, A)")
     story.step(
         "After **127 seconds**, the lock has expired. The HA master takes it and assigns VM 130 to A.",
         round(story.elapsed_s) == 127,
-        focus=[(GUESTS, A)],
+        focus=[(LOCK, C)],
     )
     story.run_until("happened(guest_started, A)")
     story.step(

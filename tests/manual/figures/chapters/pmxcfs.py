@@ -9,6 +9,7 @@ from totemviz.tui.views.cluster.layout import LayoutRow
 from totemviz.tui.views.cluster.panels.commit_token import MEMBERSHIP_CHANGE
 from totemviz.tui.views.cluster.rows import corosync
 from totemviz.tui.views.cluster.rows.pmxcfs import CLIENT, CPG, DISK, FUSE
+from totemviz.tui.views.cluster.rows.tree_version import VERSION
 from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
 
 
@@ -128,7 +129,7 @@ def tell_catching_up(story: Story) -> None:
         "C rejoins. Each pmxcfs stops accepting writes and sends an **index** with its version number and a checksum "
         "of each file.",
         "every(members == 3) and every(mode == START_SYNC)",
-        focus=["leader"],
+        focus=[(VERSION, A), (VERSION, B), (VERSION, C)],
     )
     story.run_until("node(C).mode == UPDATE")
     sync = story.state.find_file_sync(C, story.state.time_ns)

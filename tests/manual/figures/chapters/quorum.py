@@ -7,7 +7,7 @@ from totemviz.sim import interventions as do
 from totemviz.tui.views.cluster.panels.commit_token import MEMBERSHIP_CHANGE
 from totemviz.tui.views.cluster.rows.corosync import ACTIVITY, QUEUE
 from totemviz.tui.views.cluster.rows.gather_sets import SETS
-from totemviz.tui.views.cluster.rows.pmxcfs import CLIENT, CPG, FUSE
+from totemviz.tui.views.cluster.rows.pmxcfs import CLIENT, CPG
 from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
 
 
@@ -70,7 +70,7 @@ def tell_membership(story: Story) -> None:
 
 def tell_partition(story: Story) -> None:
     story.start(VM_100)
-    story.show("quorum", "client", hide=[FUSE, NOTICE, CPG, ACTIVITY, QUEUE])
+    story.show("quorum", "client", hide=[NOTICE, CPG, ACTIVITY, QUEUE])
     story.wait(11)
     story.step(
         "Each node has one **vote**. While all nodes are connected, their membership has all three votes.",

@@ -28,9 +28,12 @@ from totemviz.tui.views.cluster.scene import (
     format_countdown,
 )
 from totemviz.tui.views.cluster.status_labels import StatusLabels
+from totemviz.units import MS
 
 STAGE_NAMES = ("receive", "retransmit", "multicast", "pass")
 MAX_VOTE_DOTS = 7
+MIN_STOP_NS = 250 * MS
+"""How long the token must have stopped for the nodes to show their token timers."""
 _TURN_IS_OVER = create_label(
     "turn_over", Tone.DATA, "its turn is over: sends next lap", "sends on the next lap", "sends next lap"
 )
@@ -81,8 +84,26 @@ class CorosyncLabels:
             return LayerLabels(
                 self._label_phase(), self._label_forming(), queue if Layer.FILE in self._layers else NO_LABEL
             )
-        if problem := statuses.label(Part.TOKEN) or statuses.label_if_unknown(Part.COROSYNC):
-            return LayerLabels(problem, NO_LABEL, queue)
+        problem = statuses.label(Part.TOKEN) or statuses.label_if_unknown(Part.COROSYNC)
+        timer = self._label_token_timer()
+        if problem or timer:
+            return LayerLabels(problem, timer, queue)
+        return self._label_operational(queue)
+
+    def _label_token_timer(self) -> Label:
+        node = self._node
+        position = self._state.tokens.get(node.ring_id) if node.ring_id and node.state == "OPERATIONAL" else None
+        if position is None or position.status not in ("lost", "waiting"):
+            return NO_LABEL
+        left_ns = node.token_deadline_ns - self._now_ns
+        is_running = left_ns > 0 and "token_timeout" not in self._state.missing_rules
+        if not is_running or self._state.are_timeouts_assumed or self._now_ns - node.token_armed_ns < MIN_STOP_NS:
+            return NO_LABEL
+        left = format_countdown(left_ns)
+        wordings = f"token timeout in {left}", f"timeout in {left}", left
+        return create_label("token_timer", Tone.TOKEN, *wordings, term="token timeout")
+
+    def _label_operational(self, queue: Label) -> LayerLabels:
         if self._layers and Layer.MESSAGES not in self._layers:
             return LayerLabels()
         if not self.stop:
@@ -139,7 +160,7 @@ class CorosyncLabels:
     def _label_stage(self, visit: TokenVisit) -> Label:
         if visit.passed:
             name = format_node(self._state, visit.passed.successor)
-            wordings = [f"passes the token to {name}", f"passes to {name}"]
+            wordings = [f"passes it to {name}", f"passes to {name}"]
             return create_label("passes", Tone.TEXT, *wordings)
         if visit.multicast and visit.multicast.count:
             seqs = format_seqs(visit.multicast.seqs)

@@ -5,6 +5,8 @@ The network lies inside the ring's loop, so a message never appears to travel wi
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 from rich.cells import cell_len
 from textual.geometry import Region
 
@@ -21,9 +23,7 @@ def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
         _draw_route(canvas, packet, layout)
     for left, right in scene.splits:
         _draw_split(canvas, layout, left, right)
-    for packet in scene.packets:
-        for target in packet.targets:
-            _draw_copy(canvas, packet, target, layout)
+    _draw_copies(canvas, scene, layout)
     for node in scene.nodes.values():
         is_drawn_as_split = scene.splits and node.link.kind in ("cut", "isolated")
         if node.link and not is_drawn_as_split:
@@ -58,17 +58,28 @@ def _draw_route(canvas: Canvas, packet: PacketScene, layout: CardLayout) -> None
         canvas.put(x, y - 1, "┃" if x == source_x else "▲", tone)
 
 
-def _draw_copy(canvas: Canvas, packet: PacketScene, target: int, layout: CardLayout) -> None:
-    """Draw one copy of a multicast on the last stretch before its recipient."""
-    first, second, *_ = sorted(layout.columns.values())
-    stretch = second - first
-    goes_right = layout.columns[target] > layout.columns[packet.source]
-    label = packet.label.fit(stretch - 7)
+def _draw_copies(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:
+    """Draw each copy of a multicast on the last stretch before its recipient. Several copies share a stretch."""
+    columns = layout.columns
+    for left, right in pairwise(columns):
+        rightward = [each for each in scene.packets if right in each.targets and columns[each.source] < columns[right]]
+        leftward = [each for each in scene.packets if left in each.targets and columns[each.source] > columns[left]]
+        packets = [*rightward, *leftward]
+        for index, packet in enumerate(packets):
+            width = (columns[right] - columns[left] - 2) // len(packets)
+            slot = Region(
+                layout.find_middle(left) + 2 + index * width, layout.plan.rows[LayoutRow.NETWORK], width - 1, 1
+            )
+            _draw_copy(canvas, packet, slot, goes_right=index < len(rightward))
+
+
+def _draw_copy(canvas: Canvas, packet: PacketScene, slot: Region, *, goes_right: bool) -> None:
+    label = packet.label.fit(slot.width - 4)
     text = f"{label} ▸" if goes_right else f"◂ {label}"
     width = cell_len(text) + 2
-    distance = 2 + round(max(0, stretch - width - 3) * (1 - packet.progress))
-    x = layout.find_middle(target) + (1 - distance - width if goes_right else distance)
-    y = layout.plan.rows[LayoutRow.NETWORK]
+    share = packet.progress if goes_right else 1 - packet.progress
+    x = slot.x + round(max(0, slot.width - width) * share)
+    y = slot.y
     canvas.put_chip(x, y, text, packet.label.tone)
     canvas.hotspots.append(Hotspot(Region(x, y, width, 1), packet.label.term, event_id=packet.event_id))
 

@@ -16,6 +16,7 @@ from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.cluster.revealable_layers import VALUE_ONLY, Layer
 from totemviz.tui.views.cluster.scene import NO_LABEL, Label, PacketScene, create_label
 from totemviz.tui.views.cluster.status_labels import LINK_PARTS, StatusLabels, label_span
+from totemviz.tui.views.cluster.value_labels import list_line_wordings
 from totemviz.units import MS
 
 MAX_PACKETS = 3
@@ -59,7 +60,7 @@ def _label_message(state: ClusterState, progress: MulticastProgress, layers: Col
     number = f"{progress.seq} again" if len(progress.send_event_ids) > 1 else str(progress.seq)
     wordings = *(f"{number}: {content}" for content in contents), number, str(progress.seq)
     if layers == VALUE_ONLY and contents:
-        wordings = contents
+        wordings = *contents, *list_line_wordings(contents[-1])
     return create_label("packet", Tone.MEMBERSHIP if progress.recovery_seq else Tone.DATA, *wordings, term="multicast")
 
 

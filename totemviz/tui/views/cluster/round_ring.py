@@ -208,8 +208,10 @@ class RoundRing:
     def _draw_captions(self, ring: RingScene) -> None:
         """Write the captions inside a loop, or next to a node that is alone."""
         if len(ring.nodeids) == 1 < len(self._places):
+            note = self._scene.nodes[ring.nodeids[0]].problem
             for caption in ring.captions[:1]:
-                self._draw_note(caption, self._boxes[ring.nodeids[0]])
+                if caption.wordings[-1] not in note.wordings:
+                    self._draw_note(caption, self._boxes[ring.nodeids[0]])
             return
         points = [find_point(hop, 0.5) for hop in self._trace_hops(ring).values()]
         middle = Point(fmean(point.x for point in points), fmean(point.y for point in points))

@@ -138,7 +138,7 @@ class _SceneBuilder:
         applied = write.label_applied()
         value = self._values.label_node(nodeid, is_new=applied.tone is Tone.SUCCESS)
         watchdog = statuses.label(Part.WATCHDOG) or ha_labels.label_healthy_watchdog(state, node)
-        pmxcfs = statuses.label(*PMXCFS_PARTS) or write.label_memdb() or statuses.label_if_unknown(Part.PMXCFS)
+        pmxcfs = self._label_pmxcfs(node, statuses) or write.label_memdb()
         disk = statuses.label(*DISK_PARTS) or statuses.label_if_unknown(Part.DISK)
         return NodeScene(
             nodeid=nodeid,
@@ -170,6 +170,13 @@ class _SceneBuilder:
         if Layer.QUORUM in self._layers and node.info.votes > 1:  # Otherwise, the votes wouldn't seem to add up.
             return create_label("node_votes", Tone.DIM, format_count(node.info.votes, "vote"), term="votes")
         return ha_labels.label_master(self._state, node) if Layer.GUESTS in self._layers else NO_LABEL
+
+    def _label_pmxcfs(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
+        if problem := statuses.label(*PMXCFS_PARTS):
+            return problem
+        if node.quorate is False and statuses.find(Part.QUORUM):
+            return create_label("read_only", Tone.PROBLEM, "read-only")
+        return statuses.label_if_unknown(Part.PMXCFS)
 
     def _label_feed(self, statuses: StatusLabels) -> Label:
         """Return why the watchdog isn't being updated, or `NO_LABEL`."""

@@ -33,9 +33,7 @@ def label_span(state: ClusterState, span: Span, now_ns: int) -> Label:
     tooltip = f"{wordings[0]}\n{span.row.meaning}"
     share = None
     if span.row.timer and (left := format_time_left([span], now_ns)):
-        # For the watchdog, the countdown says more than the words do.
-        shortest = [f"{left} left", left] if span.status.part is Part.WATCHDOG else wordings
-        wordings = [*(f"{wording}, {left} left" for wording in wordings), *shortest]
+        wordings = _add_countdown(span, wordings, left)
         elapsed_ns = span.get_duration_ns(now_ns)
         share = elapsed_ns / (elapsed_ns + (span.status.deadline_ns or 0) - now_ns)
     tone = Tone.TEXT if span.row.severity is Severity.INFO else Tone.PROBLEM
@@ -43,6 +41,15 @@ def label_span(state: ClusterState, span: Span, now_ns: int) -> Label:
     is_root = tone is Tone.PROBLEM and (span.status.part is Part.HOST or not has_earlier_fault)
     label = Label(span.state, tone, tuple(wordings), solid=is_root, tooltip=tooltip, share=share)
     return label.add_prefix("≈ ") if span.is_inferred else label
+
+
+def _add_countdown(span: Span, wordings: list[str], left: str) -> list[str]:
+    """Return the wordings with the time that is left. For the watchdog, even the shortest one has that time."""
+    if span.status.part is not Part.WATCHDOG:
+        return [*(f"{wording}, {left} left" for wording in wordings), *wordings]
+    is_final = span.row.severity is Severity.FAULT
+    countdown = f"reset in {left}" if is_final else f"{left} left"
+    return [*(f"{wording}, {countdown}" for wording in wordings), countdown, f"reset {left}" if is_final else left]
 
 
 class StatusLabels:

@@ -125,8 +125,7 @@ class WriteLabels:
             wordings = [f"waits {format_countdown(waited_ns)}"] if waited_ns > MS else []
             return create_label("client_waits", Tone.DATA, *wordings, "waits")
         if write.failed:
-            error = strerror(write.result) if write.result else "aborted"
-            return create_label("client_failed", Tone.PROBLEM, f"✕ {error}", "✕ failed")
+            return create_label("client_failed", Tone.PROBLEM, "✕ failed")
         if not self._is_recent(write.finished_ns):  # A green OK would suggest that another write would succeed too.
             return create_label("client_ok", Tone.DIM, "got its OK", "got OK")
         took = format_duration(write.finished_ns - write.started_ns)
@@ -134,6 +133,9 @@ class WriteLabels:
 
     def label_fuse(self) -> Label:
         """Return the label for the line from the client to pmxcfs, if a call or its result is passing through."""
+        write = self._own_write
+        if write is not None and write.failed and write.result:
+            return create_label("fuse_error", Tone.PROBLEM, f"▲ {strerror(write.result)}")
         if self._stage is WriteStage.FINISHED:
             return create_label("fuse_reply", Tone.DATA, "▲ FUSE returns the result", "▲ FUSE")
         if self._stage is WriteStage.CALLED:
@@ -169,7 +171,7 @@ class WriteLabels:
         if change is None or change.operation in ("create", "truncate"):
             return NO_LABEL
         if self._nodeid in change.durable:
-            return create_label("durable", Tone.SUCCESS, "✓ durable", "✓", solid=is_acting)
+            return create_label("durable", Tone.SUCCESS, "✓ durable", "durable", "✓", solid=is_acting)
         if self._is_cached(change):
             return create_label("cached", Tone.DATA, "in page cache", "in RAM", "RAM", solid=is_acting)
         return NO_LABEL

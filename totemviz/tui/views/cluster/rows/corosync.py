@@ -72,7 +72,8 @@ def _draw_activity(card: Card) -> None:
     if queue and QUEUE not in card.rows and Layer.MESSAGES in card.scene.layers and not card.node.stop:
         activity = queue
     card.put_line(activity, state, activity.term)
-    card.put_timer(state)
+    if not activity:
+        card.put_timer(state)
 
 
 def _draw_queue(card: Card) -> None:

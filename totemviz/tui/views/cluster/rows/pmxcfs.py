@@ -31,8 +31,7 @@ def _draw_client(card: Card) -> None:
     write = card.scene.write
     is_save = write is None or any(map(write.uses_temporary_file, write.changes))
     room = card.width - len(" client ") - 1
-    needed = state.wordings[0 if state.tone is Tone.PROBLEM else -1]  # An error message matters more than the content.
-    text = choose_label(content.wordings, room - len(needed) - 3)
+    text = choose_label(content.wordings, room - len(state.wordings[-1]) - 3)
     if text:
         state = state.narrow_to(room - cell_len(text) - 3)
     free = card.put_header("web UI" if is_save else "client", state, term="client")
@@ -66,7 +65,8 @@ def _begin_branch(card: Card) -> int:
 
 def _is_disk_of_interest(card: Card) -> bool:
     is_unusual = card.scene.state.nodes[card.node.nodeid].disk != DEFAULT_DISK
-    return card.scene.is_lesson or is_unusual or card.node.disk.state.tone is Tone.PROBLEM
+    is_taught = card.scene.is_lesson and Layer.WAL in card.scene.layers and Layer.GUESTS not in card.scene.layers
+    return is_taught or is_unusual or card.node.disk.state.tone is Tone.PROBLEM
 
 
 def _draw_disk(card: Card) -> None:
