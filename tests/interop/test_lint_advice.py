@@ -11,15 +11,15 @@ from random import Random
 import msgspec
 import pytest
 
-from tests.diagnosis.lint_cases import DATA, WARNING_CASES, make_conf_text
 from tests.interop.namespaces import QNETD_HOST_NUMBER, run_in_namespaces
+from tests.lint.lint_cases import DATA, WARNING_CASES, make_conf_text
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
 from totemviz.corosync.conf_parser import ConfSection, format_tree
-from totemviz.diagnosis.lint.fault_tolerance import simulate_failures
-from totemviz.diagnosis.lint.fixes import apply_edits
-from totemviz.diagnosis.lint.quorum_rules import calculate_votes
-from totemviz.diagnosis.lint.report import lint_conf
-from totemviz.diagnosis.lint.warning import LintWarning
+from totemviz.lint.fault_tolerance import simulate_failures
+from totemviz.lint.fixes import apply_edits
+from totemviz.lint.quorum_rules import calculate_votes
+from totemviz.lint.report import lint_conf
+from totemviz.lint.warning import LintWarning
 
 VOTES = [1], [1, 1], [1, 2], [1, 1, 1], [1, 1, 1, 1], [2, 1, 1, 1, 1]
 TOTEM = (
@@ -34,7 +34,7 @@ QUORUM = (
     *("two_node: 1", "two_nodes: 1", "expected_votes: 1", "expected_votes: 9", "wait_for_all: 1"),
     *("last_man_standing: 1", "auto_tie_breaker: 1", "device {;model: net;votes: 1;}", "device {;model: net;}"),
 )
-FILES = [*sorted((DATA.parents[1] / "diagnosis" / "confs").glob("*.conf")), *sorted(DATA.glob("*.conf"))]
+FILES = [*sorted((DATA.parents[1] / "lint" / "confs").glob("*.conf")), *sorted(DATA.glob("*.conf"))]
 HEAD = """
 totem {
     version: 2

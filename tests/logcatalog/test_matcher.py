@@ -12,11 +12,11 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+from totemviz.diagnosis.incident.finding import FINDING_TYPES
 
 import totemviz
-from totemviz.diagnosis.incident.finding import FINDING_TYPES
 from totemviz.logcatalog import matcher
-from totemviz.logcatalog.matcher import find_template, match_line
+from totemviz.logcatalog.matcher import find_message, match_line
 from totemviz.totem.effects import Log, LogLevel
 
 ROOT = Path(totemviz.__file__).parent
@@ -124,11 +124,11 @@ def test_every_message_in_the_source_is_in_the_catalog():
 
 def test_most_specific_template_wins():
     loss = Log(LogLevel.DEBUG, "TOTEM", "The token was lost in the COMMIT state.")
-    assert find_template(loss).source == "totemsrp.c: timer_function_orf_token_timeout"
-    assert find_template(Log(LogLevel.DEBUG, "VOTEQ", "ATB_LOWEST decision: 1")) == "ATB_LOWEST decision: {}"
-    assert find_template(Log(LogLevel.NOTICE, "TOTEM", "Token has not been received in 2737 ms ")) is not None
-    assert find_template(Log(LogLevel.NOTICE, "dcdb", "members: 1/1002")).source == "dfsm.c: dfsm_cpg_confchg_callback"
-    assert find_template(Log(LogLevel.NOTICE, "TOTEM", "nobody says this")) is None
+    assert find_message(loss).source == "totemsrp.c: timer_function_orf_token_timeout"
+    assert find_message(Log(LogLevel.DEBUG, "VOTEQ", "ATB_LOWEST decision: 1")) == "ATB_LOWEST decision: {}"
+    assert find_message(Log(LogLevel.NOTICE, "TOTEM", "Token has not been received in 2737 ms ")) is not None
+    assert find_message(Log(LogLevel.NOTICE, "dcdb", "members: 1/1002")).source == "dfsm.c: dfsm_cpg_confchg_callback"
+    assert find_message(Log(LogLevel.NOTICE, "TOTEM", "nobody says this")) is None
 
 
 @pytest.mark.parametrize(

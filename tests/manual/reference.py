@@ -12,10 +12,10 @@ import click
 from tests.manual.api_reference import render_api
 from totemviz.cli import cli
 from totemviz.debugger import conditions
-from totemviz.diagnosis.incident.finding import FINDING_TYPES, FindingCategory
 from totemviz.lessons.catalog import find_lesson, load_all_levels
 from totemviz.lessons.tracks import PUZZLE_TRACK, TRACKS
 from totemviz.narration.glossary import GLOSSARY
+from totemviz.recording.rules import Rule
 from totemviz.sim import scenario_docs
 from totemviz.state.state_table import load_table
 from totemviz.trace.events import BODY_BY_KIND
@@ -114,26 +114,15 @@ def render_events() -> Iterator[str]:
     yield format_table(("Kind", "Meaning", "Fields"), rows)
 
 
-def render_findings() -> Iterator[str]:
-    yield "# Findings"
-    yield "`totemviz explain` can report these kinds of findings. The [JSON output](json.md) includes the kind."
-    titles = {
-        FindingCategory.FAILURE: "Failures",
-        FindingCategory.CAUSE: "Causes",
-        FindingCategory.GUEST_DOWNTIME: "Guest downtime",
-        FindingCategory.HARMLESS: "Harmless events",
-        FindingCategory.HEALTHY: "Signs of a healthy cluster",
-        FindingCategory.EVIDENCE_GAP: "Missing information",
-        FindingCategory.NOTE: "Notes",
-    }
-    for category in FindingCategory:
-        yield f"## {titles[category]}"
-        rows = (
-            (f"`{kind}`", finding_type.description)
-            for kind, finding_type in sorted(FINDING_TYPES.items())
-            if finding_type.category is category
-        )
-        yield format_table(("Kind", "Meaning"), rows)
+def render_inference_rules() -> Iterator[str]:
+    yield "# Inference rules"
+    yield (
+        "`totemviz explain` and `totemviz replay` report what logs and packet captures show. They go beyond that only "
+        "by the following rules, and mark the steps that they infer with `≈`. The L rules apply to logs, and the C "
+        "rules apply to captures."
+    )
+    yield "No rule concludes that something didn't happen, or that a cluster is healthy."
+    yield format_table(("Rule", "Inference", "Source"), ((rule.label, rule.inference, rule.source) for rule in Rule))
 
 
 def render_lessons() -> Iterator[str]:
@@ -185,7 +174,7 @@ PAGES: dict[str, Callable[[], Iterator[str]]] = {
     "reference/commands.md": render_commands,
     "reference/conditions.md": render_conditions,
     "reference/events.md": render_events,
-    "reference/findings.md": render_findings,
+    "reference/inference-rules.md": render_inference_rules,
     "reference/glossary.md": render_glossary,
     "reference/keys.md": render_keys,
     "reference/lessons.md": render_lessons,

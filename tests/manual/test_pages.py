@@ -16,7 +16,6 @@ from markdown_it import MarkdownIt
 
 from tests.commands import run_totemviz
 from tests.manual.reference import DOCS, PAGES, render_page
-from totemviz.diagnosis.incident.finding import FINDING_TYPES
 from totemviz.lessons.recordings import find_recording
 
 ROOT = DOCS.parents[1]
@@ -53,10 +52,6 @@ def list_example_commands() -> list[str]:
 @pytest.mark.parametrize("page", PAGES)
 def test_generated_page_is_current(page: str) -> None:
     assert (DOCS / page).read_text(encoding="utf-8") == render_page(page), "run: python -m tests.update_golden manual"
-
-
-def test_every_kind_of_finding_has_a_description() -> None:
-    assert [kind for kind, finding_type in FINDING_TYPES.items() if not finding_type.description] == []
 
 
 def test_links_and_anchors_exist() -> None:

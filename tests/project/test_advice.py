@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from tests.project.advised_commands import ADMIN_PROGRAMS, READ_ONLY_COMMANDS, SMALL_STEPS
-from totemviz.diagnosis.pve_manual import MANUAL_SECTIONS
+from totemviz.report.pve_manual import MANUAL_SECTIONS
 
 ROOT = Path(__file__).parents[2]
 OWN_PROGRAMS = {"totemviz", "python", "python3", "pip", "pipx", "pytest", "source", "cd", "git", "bash"}

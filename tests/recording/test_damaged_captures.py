@@ -9,16 +9,16 @@ import struct
 from pathlib import Path
 
 import pytest
+from totemviz.diagnosis.incident.finding import FINDING_TYPES
 
 from tests.commands import run_totemviz
 from tests.recording.capture_files import KEY, build_udp_packet, read_frames, write_encrypted_capture, write_frames
 from tests.recording.recordings import DATA, KNET
 from totemviz.corosync.conf import load
-from totemviz.diagnosis.incident.finding import FINDING_TYPES
 from totemviz.errors import UserError
 from totemviz.recording.capture_loader import Recording, load_recording
+from totemviz.recording.input_files import InputOpener
 from totemviz.recording.packets.crypto import Keyring
-from totemviz.session.input_loading import InputOpener
 from totemviz.trace.events import NodeSilent
 from totemviz.units import SECOND
 

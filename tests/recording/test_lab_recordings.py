@@ -10,6 +10,10 @@ from functools import cached_property
 from pathlib import Path
 
 import pytest
+from totemviz.recording.logs.events_from_lines import LogEvents
+from totemviz.recording.logs.node_names import build_history
+from totemviz.recording.logs.to_timeline import build_log_timeline
+from totemviz.replay.logs import read_logs
 
 from tests.recording.recordings import LAB
 from tests.recording.timelines import check_timeline, find_membership_events, list_memberships
@@ -19,10 +23,6 @@ from tests.tiers import mark_all_but
 from totemviz.lessons.recordings import list_recordings
 from totemviz.recording.capture_loader import Recording, load_recording
 from totemviz.recording.packets.crypto import Keyring
-from totemviz.replay.logs import read_logs
-from totemviz.replay.logs.events_from_lines import LogEvents
-from totemviz.replay.logs.node_names import build_history
-from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.totem.effects import MembershipInstalled, TokenPassed, TokenReceived
 from totemviz.trace.events import CaptureEnded
 from totemviz.trace.timeline import Timeline

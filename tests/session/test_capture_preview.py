@@ -7,7 +7,8 @@ import pytest
 
 from tests.recording.capture_files import read_frames, write_frames
 from tests.recording.recordings import DATA
-from totemviz.session.input_loading import InputOpener
+from totemviz.recording.input_files import InputOpener
+from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
 from totemviz.trace.events import NodeSilent
 from totemviz.units import SECOND
@@ -15,7 +16,7 @@ from totemviz.units import SECOND
 
 def _open_session(path: Path, *, load_fully: bool = False) -> Session:
     with InputOpener() as opener:
-        return opener.open_inputs([str(path)]).open_session(load_fully=load_fully)
+        return open_session(opener.open_inputs([str(path)]), load_fully=load_fully)
 
 
 @pytest.mark.parametrize("moved_ns", [0, SECOND])

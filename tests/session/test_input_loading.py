@@ -17,9 +17,10 @@ import pytest
 import zstandard
 
 from tests.commands import run_totemviz
-from totemviz.diagnosis.report import render_text
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, detect_file_type
-from totemviz.session.input_loading import InputOpener
+from totemviz.recording.input_files import InputOpener
+from totemviz.report.renderers import render_text
+from totemviz.session.input_loading import open_session
 from totemviz.sim.scenario import Scenario
 from totemviz.web.log_analyzer import analyze_files
 
@@ -106,7 +107,7 @@ def test_order_and_packaging_do_not_affect_the_result(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for names in write_input_variants(tmp_path):
         with InputOpener() as opener:
-            session = opener.open_inputs(names).open_session()
+            session = open_session(opener.open_inputs(names))
         run = session.cursor.state.run
         assert [node.name for node in run.nodes] == ["alpha", "beta", "gamma"], names
         assert run.timeouts_ms["token"] == 7650, names
@@ -131,7 +132,7 @@ def test_pipe_is_read_once_and_archive_size_is_limited(tmp_path, monkeypatch):
     writer.join()
     with zipfile.ZipFile(tmp_path / "bomb", "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("zeros", bytes(3 << 20))
-    monkeypatch.setattr("totemviz.session.input_loading.MAX_EXTRACTED_BYTES", 2 << 20)
+    monkeypatch.setattr("totemviz.recording.input_files.MAX_EXTRACTED_BYTES", 2 << 20)
     assert "The archive is too large" in run_totemviz("bomb", cwd=tmp_path).stderr
 
 
@@ -143,7 +144,7 @@ def test_notes_next_to_logs_are_ignored(tmp_path):
     quoted = LOG.decode().replace(" alpha corosync[900]: ", "")
     (directory / "README.md").write_text("What I did on that night, and what the nodes said to it.\n" * 9 + quoted)
     with InputOpener() as opener:
-        run = opener.open_inputs([str(directory)]).open_session().cursor.state.run
+        run = open_session(opener.open_inputs([str(directory)])).cursor.state.run
     assert sorted(node.name for node in run.nodes) == ["alpha", "beta", "node 3"]
     (tmp_path / "c.conf").write_bytes(CONF)
     (tmp_path / "notes").write_text("three nodes, one switch")

@@ -9,9 +9,10 @@ from threading import Event
 import pytest
 
 from tests.recording.recordings import COLDBOOT
+from totemviz.recording.input_files import InputOpener
 from totemviz.recording.observers import event_builder
 from totemviz.recording.packets import pcap
-from totemviz.session.input_loading import InputOpener
+from totemviz.session.input_loading import open_session
 from totemviz.session.jobs import run_job
 from totemviz.session.thread_job import run_in_thread
 
@@ -45,7 +46,7 @@ def test_every_pass_over_the_captures_reports_progress(monkeypatch: pytest.Monke
     with InputOpener() as opener:
         inputs = opener.open_inputs(map(str, COLDBOOT))
         inputs.on_capture_progress = fractions.append
-        inputs.open_session()
+        open_session(inputs)
     assert fractions == sorted(fractions)
     assert 0 < fractions[0] < 0.15
     assert 0.8 < fractions[-1] < 1

@@ -11,7 +11,7 @@ import pytest
 
 from tests.sim.runs import GOLDEN, SCENARIOS, run_file
 from totemviz.export.transcript import TranscriptFilter, format_transcript
-from totemviz.logcatalog.matcher import find_template
+from totemviz.logcatalog.matcher import find_message
 from totemviz.totem.effects import Log, LogLevel
 
 EVENT_FILTERS = tomllib.loads((GOLDEN / "event_filters.toml").read_text(encoding="utf-8"))
@@ -22,7 +22,7 @@ def test_transcript_matches_golden_file(name: str, update_snapshots: bool) -> No
     timeline = run_file(name).timeline
     log_messages = {(event.body.subsystem, event.body.text) for event in timeline if isinstance(event.body, Log)}
     assert len(log_messages) > 20
-    assert [pair for pair in sorted(log_messages) if find_template(Log(LogLevel.NOTICE, *pair)) is None] == []
+    assert [pair for pair in sorted(log_messages) if find_message(Log(LogLevel.NOTICE, *pair)) is None] == []
     groups, selection = EVENT_FILTERS["groups"], EVENT_FILTERS["scenarios"][name]
     lines = list(
         format_transcript(timeline, TranscriptFilter({kind for part in selection for kind in groups.get(part, [part])}))

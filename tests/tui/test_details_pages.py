@@ -12,7 +12,8 @@ from totemviz.analysis.value_origins import iter_cluster_wide_value_origins
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.pmxcfs.tree_entry import EntryType, TreeEntry
 from totemviz.recording.capture_loader import load_recording
-from totemviz.session.input_loading import InputOpener
+from totemviz.recording.input_files import InputOpener
+from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.state.facts import Component, FactKey
@@ -213,7 +214,7 @@ def test_routine_timers_do_not_look_like_problems():
 def open_pause(name: str) -> Session:
     """Open one file of a recording in which corosync was paused, and go to the start of the pause."""
     with InputOpener() as opener:
-        session = opener.open_inputs([str(SHIPPED / "corosync-paused" / name)]).open_session()
+        session = open_session(opener.open_inputs([str(SHIPPED / "corosync-paused" / name)]))
     session.cursor.move_to(next(event.id for event in session.timeline if isinstance(event.body, ev.NodeSilent)))
     return session
 

@@ -20,4 +20,4 @@ def test_the_first_frame_does_not_load_the_log_readers() -> None:
     """They and their catalog take a tenth of the startup time."""
     program = "import sys, totemviz.cli, totemviz.tui.app; print(*sys.modules)"
     modules = subprocess.check_output([sys.executable, "-c", program], text=True).split()
-    assert [name for name in modules if name.startswith(("totemviz.replay", "totemviz.logcatalog.matcher"))] == []
+    assert [name for name in modules if name.startswith(("totemviz.recording", "totemviz.logcatalog.matcher"))] == []

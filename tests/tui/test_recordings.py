@@ -7,7 +7,7 @@ from totemviz.analysis.diff import compare_nodes
 from totemviz.analysis.value_origins import find_node_value_origins
 from totemviz.errors import UserError
 from totemviz.lessons.recordings import ExampleRecording, find_recording
-from totemviz.session.input_loading import InputOpener
+from totemviz.recording.input_files import InputOpener
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.controllers.origin_and_link_dialogs import format_link_status

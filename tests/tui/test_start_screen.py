@@ -23,7 +23,7 @@ from totemviz.tui.settings import Settings
 from totemviz.tui.views.cluster.view import ClusterView
 from totemviz.tui.views.names import Page
 
-LOG = Path(__file__).parents[1] / "diagnosis" / "incident" / "golden" / "node-dies.log"
+LOG = Path(__file__).parents[1] / "recording" / "logs" / "data" / "node-dies.log"
 CONF = """\
 totem {
   version: 2

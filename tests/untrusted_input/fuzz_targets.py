@@ -244,10 +244,10 @@ def generate_database(rng: Random) -> bytes:
 @lru_cache
 def load_log_samples() -> list[bytes]:
     """Return a short log for each kind of finding, and one line in each log format."""
-    from tests.replay.logs.formats import FORMATS
+    from tests.recording.logs.formats import FORMATS
     from tests.untrusted_input.short_logs import CASES
 
-    stories = sorted((TESTS / "diagnosis" / "incident" / "golden").glob("*.log"))
+    stories = sorted((TESTS / "recording" / "logs" / "data").glob("*.log"))
     kinds = ["\n".join(lines) for _, _, lines in CASES.values()]
     return [*(path.read_bytes() for path in stories), *(text.encode() for text in (*kinds, *FORMATS.values()))]
 

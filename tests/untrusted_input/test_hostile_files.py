@@ -16,7 +16,7 @@ import zstandard
 
 from tests.commands import run_totemviz
 from totemviz.logcatalog.matcher import _compile_template
-from totemviz.replay.logs.line_reader import MAX_MESSAGE_LENGTH, clean_line
+from totemviz.recording.logs.line_reader import MAX_MESSAGE_LENGTH, clean_line
 from totemviz.totem import wire
 from totemviz.totem.effects import RingId
 from totemviz.trace.compact_token_runs import infer_token_stages

@@ -24,7 +24,7 @@ from totemviz.web.build import RELEASE_GLOB
 
 pytestmark = BROWSER_TEST
 
-EXAMPLE_LOGS = Path(__file__).parents[1] / "diagnosis" / "incident" / "golden"
+EXAMPLE_LOGS = Path(__file__).parents[1] / "recording" / "logs" / "data"
 SWITCH_OUTAGE_LOG = Path(__file__).parents[1] / "diagnosis/cases/log-switch-outage-two-fenced/journal.txt"
 MIN_TAP_SIZE_PX = 44
 FREE_PLAY_SELECTOR = ".running:not(:has(#lesson > *)) #toolbar"

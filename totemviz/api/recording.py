@@ -175,7 +175,7 @@ def load(*paths: str | os.PathLike[str]) -> Recording:
         UserError: The files contain no recording, or can't be understood.
         OSError: A file can't be read.
     """
-    from totemviz.session.input_loading import InputOpener  # noqa: PLC0415 - simulations don't need the log parsers
+    from totemviz.recording.input_files import InputOpener  # noqa: PLC0415 - simulations don't need the log parsers
 
     if not paths:
         raise UserError("No file was given. Pass the path of a packet capture or a log.")

@@ -1,4 +1,4 @@
-"""`totemviz explain`: diagnoses an incident from the logs of a real cluster."""
+"""`totemviz explain`: reports what the logs and captures of a real cluster show."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from totemviz.cli.file_dispatch import open_inputs, show_read_progress
 from totemviz.cli.lint import print_lint_report
 from totemviz.cli.options import add_report_options, authkey_option, conf_option
 from totemviz.cli.output import print_report, warn
-from totemviz.diagnosis.report import Report, ReportItem, ReportSection
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
+from totemviz.report.document import Report, ReportItem, ReportSection
 
 if TYPE_CHECKING:
     from totemviz.lessons.recordings import ExampleRecording
@@ -43,24 +43,26 @@ def explain(
     For best results, save each node's full log for the same period:
       journalctl --since yesterday -o short-iso-precise > NODE.log
 
-    You can also pass a corosync.conf, a forum post, or the output of pvecm status, ha-manager status, or
-    corosync-cfgtool -s. To look up a single log line, pass it in quotes instead of a file name. If FILE is
-    missing or is -, standard input is read.
+    You can add packet captures, and corosync.conf for the node names. To look up a single log line, pass it in
+    quotes instead of a file name. If FILE is missing or is -, standard input is read.
 
     For the fields of the --json output, see "JSON output" in the manual.
     """  # noqa: D301 - click needs a literal backspace character
+    from totemviz.report.explain import build_explain_report
+
     files = select_input_files(files, example)
     if not files and sys.stdin.isatty():
-        from totemviz.replay.logs import JOURNALCTL_COMMAND
+        from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
 
         raise UserError(f"No input was given. Pass a log file, or run: {JOURNALCTL_COMMAND} | totemviz explain")
     inputs = open_inputs(files or ("-",), conf, authkeys)
     if inputs.primary_type is FileType.CONF:
-        return print_lint_report(inputs.build_report(), output_format)
+        from totemviz.lint.report import lint_file
+
+        return print_lint_report(lint_file(inputs.sources[FileType.CONF][0]), output_format)
     with show_read_progress(inputs, print_warnings=False):
-        report = inputs.build_report()
-    # If a file beside a corosync.conf turns out not to be a log, there is no diagnosis to draw.
-    if output_format is None and "lines" in report.json_fields and inputs.diagnosis.history.logs.entries:
+        report = build_explain_report(inputs)
+    if output_format is None and report.json_fields["outcome"]["states_s"]:
         report = _add_picture_hint(report, _list_replay_arguments(files, example, conf, authkeys))
     print_report(report, output_format)
     if example is not None and output_format is None:

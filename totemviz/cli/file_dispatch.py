@@ -20,7 +20,7 @@ from totemviz.fileio.filetypes import FileType
 from totemviz.fileio.input_streams import is_literal_text_argument
 
 if TYPE_CHECKING:
-    from totemviz.session.input_loading import Inputs
+    from totemviz.recording.inputs import Inputs
 
 _OUTPUT_OPTIONS = ("--out", "--pcap")
 """Options whose value is an output file, which must not be mistaken for an input."""
@@ -39,7 +39,7 @@ def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterabl
         OSError: An input can't be read.
     """
     from totemviz.fileio.input_streams import InputSource
-    from totemviz.session.input_loading import InputOpener
+    from totemviz.recording.input_files import InputOpener
 
     root = click.get_current_context().find_root()
     if root.obj is None:  # Reuse the opener that selected the command, because a pipe can be read only once.

@@ -13,7 +13,7 @@ from totemviz.cli.output import print_report
 from totemviz.fileio.filetypes import FileType
 
 if TYPE_CHECKING:
-    from totemviz.diagnosis.report import Report
+    from totemviz.report.document import Report
 
 
 @click.command()
@@ -27,13 +27,12 @@ def lint(file: str, output_format: str | None) -> int:
 
     If corosync would reject the file, or if the file is damaged, the exit code is 2.
     """
-    from totemviz.diagnosis.report_from_inputs import build_conf_report
     from totemviz.fileio.input_streams import InputSource
+    from totemviz.lint.report import lint_file
 
     inputs = open_inputs([file])
     sources = inputs.sources[FileType.CONF] or [InputSource(file)]
-    report = inputs.build_report() if inputs.primary_type is FileType.CONF else build_conf_report(sources[0])
-    return print_lint_report(report, output_format)
+    return print_lint_report(lint_file(sources[0]), output_format)
 
 
 def print_lint_report(report: Report, output_format: str | None) -> int:

@@ -21,13 +21,11 @@ from totemviz.sanitize import escape_controls
 if TYPE_CHECKING:
     from click._termui_impl import ProgressBar
 
-    from totemviz.diagnosis.report import Report, ReportLineType
+    from totemviz.report.document import Report
+    from totemviz.report.renderers import ReportLineType
 
 HIGHLIGHT_STYLES = {r"\b\d\d:\d\d:\d\d(?:\.\d)?": "cyan", r"`[^`]+`": "green"}
 """The Rich styles for times and commands in a report, by regular expression."""
-
-_LOG_TIMESTAMP = re.compile(r"(?<=^ {6}).*?(?=(?:[\w.-]+ )?[\w.-]+(?:\[\d+\])?: )")
-"""Matches the timestamp of a quoted log line. It is dropped from long lines, because the finding repeats it."""
 
 
 def print_line(line: str = "") -> None:
@@ -96,7 +94,7 @@ def discard_stdout() -> None:
 
 
 def print_report(report: Report, output_format: str | None) -> None:
-    """Print a diagnosis report.
+    """Print a report.
 
     Args:
         report: The report to print.
@@ -105,7 +103,7 @@ def print_report(report: Report, output_format: str | None) -> None:
     """
     from msgspec.structs import replace
 
-    from totemviz.diagnosis.report import (
+    from totemviz.report.renderers import (
         DEFAULT_WIDTH,
         ReportLineType,
         render_json,
@@ -136,7 +134,7 @@ def _print_colored(lines: Iterable[tuple[ReportLineType, str]], host_names: Iter
     from rich.console import Console
     from rich.text import Text
 
-    from totemviz.diagnosis.report import ReportLineType
+    from totemviz.report.renderers import ReportLineType
 
     line_styles = {ReportLineType.HEADLINE: "bold", ReportLineType.TITLE: "bold cyan", ReportLineType.EVIDENCE: "dim"}
     console = Console(file=getattr(sys.stdout, "unfiltered", sys.stdout), highlight=False)
@@ -144,8 +142,6 @@ def _print_colored(lines: Iterable[tuple[ReportLineType, str]], host_names: Iter
     for line_type, line in lines:
         text = Text(escape_controls(line), line_styles.get(line_type, ""))
         if line_type is ReportLineType.EVIDENCE:
-            if len(line) > console.width:
-                text.plain = _LOG_TIMESTAMP.sub("…", text.plain)
             text.truncate(console.width, overflow="ellipsis")
         else:
             for pattern, style in {host_pattern: "yellow", **HIGHLIGHT_STYLES}.items():

@@ -6,10 +6,10 @@ import tomllib
 from pathlib import Path
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.diagnosis.lint.fault_tolerance import describe_fault_tolerance
-from totemviz.diagnosis.lint.quorum_rules import calculate_votes
-from totemviz.diagnosis.report import Report, ReportSection, make_bullet_section
-from totemviz.replay.logs import JOURNALCTL_COMMAND
+from totemviz.lint.fault_tolerance import describe_fault_tolerance
+from totemviz.lint.quorum_rules import calculate_votes
+from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
+from totemviz.report.document import Report, ReportSection, make_bullet_section
 
 _TEXTS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
 

@@ -66,10 +66,11 @@ class ExampleRecording:
 
     def open_session(self) -> Session:
         """Read the recording, and return a session with the cursor at its first anomaly."""
-        from totemviz.session.input_loading import InputOpener  # noqa: PLC0415 - Listing the recordings must stay fast.
+        from totemviz.recording.input_files import InputOpener  # noqa: PLC0415 - Listing the recordings must stay fast.
+        from totemviz.session.input_loading import open_session  # noqa: PLC0415 - Listing the recordings must stay fast.
 
         with InputOpener() as opener:
-            session = opener.open_inputs(self.list_input_paths()).open_session(load_fully=True)
+            session = open_session(opener.open_inputs(self.list_input_paths()), load_fully=True)
         session.example_name = self.name
         return session
 

@@ -1,115 +1,111 @@
-"""Matching of log lines against the catalog of known messages.
+"""Matching of log lines against the catalog of known messages, whose format `rows` describes.
 
-The catalog is stored in TOML files, whose format `template_loader` describes. Each entry has a template in which `{}`
-matches any text, the upstream file and function that print it (corosync 3.1.7, libqb, libknet, pmxcfs, the HA manager,
-or the kernel), and an explanation for cluster admins. A test checks that the catalog covers every line that the
-simulator can print.
-
-`find_template` looks up a line from the simulator, `match_line` extracts the values from a line in a real log, and
-`match_truncated_line` does the same for a line whose end is missing.
+A test checks that the catalog covers every line that the simulator can print.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from functools import cache, lru_cache
 from typing import NamedTuple
 
-from totemviz.logcatalog.template_loader import LogTemplate, load_catalog
+from totemviz.logcatalog.rows import ANY_PROGRAM, FIELD_PATTERNS, PLACEHOLDER, Message, load_messages
 from totemviz.totem.effects import Log
 
-COROSYNC, PMXCFS = "corosync", "pmxcfs"
-PACEMAKER_PROGRAMS = frozenset(
-    (
-        *("pacemakerd", "pacemaker-based", "pacemaker-controld", "pacemaker-schedulerd", "pacemaker-fenced"),
-        *("pacemaker-execd", "pacemaker-attrd", "crmd", "pengine", "stonith-ng", "cib", "lrmd", "attrd", "sbd"),
-    )
-)
-"""Programs that use corosync in place of pmxcfs and the HA manager. Only a few of their messages are known."""
+COROSYNC = "corosync"
+PMXCFS = "pmxcfs"
 
-TEMPLATES_BY_PROGRAM, catalog = load_catalog()
-"""The templates of each known program.
+MESSAGES = tuple(load_messages())
+PROGRAMS = frozenset(program for message in MESSAGES for program in message.programs) - {ANY_PROGRAM}
+"""The programs that the catalog has messages for."""
 
-Lines from other programs are skipped, unless they match one of `_GENERIC_TEMPLATES`.
-"""
-_GENERIC_TEMPLATES = TEMPLATES_BY_PROGRAM.pop("any_program")
-TEMPLATES_BY_PROGRAM |= dict.fromkeys(sorted(PACEMAKER_PROGRAMS - TEMPLATES_BY_PROGRAM.keys()), ())
-HARMLESS_TEMPLATES = frozenset(line for table in TEMPLATES_BY_PROGRAM.values() for line in table if line.harmless)
-"""Messages that indicate no problem by themselves, even though some look like errors."""
+_MIN_DISTINCTIVE_LENGTH = 13
+"""With less literal text than this, a pattern such as `ERROR: {}` could match a line from any program."""
 
 
 class LineMatch(NamedTuple):
-    """A matched log line: its template, and the text that matched each `{}` in the template."""
+    """The catalog's row for a log line, and the text that matched each named placeholder."""
 
-    template: LogTemplate
-    values: tuple[str, ...]
+    message: Message
+    values: Mapping[str, str]
 
 
-class _Candidate(NamedTuple):
-    """A template and its longest literal part, which serves as a fast prefilter."""
+class _Pattern(NamedTuple):
+    """A wording of a message. Searching a line for `longest_literal` is much faster than matching it."""
 
     longest_literal: str
-    template: LogTemplate
+    literal_length: int
+    text: str
+    message: Message
 
 
-class _TemplateIndex:
-    """The templates of one program, indexed by the first word of the line."""
-
-    def __init__(self, templates: Iterable[LogTemplate]) -> None:
-        longest_first = sorted(templates, key=lambda entry: len(entry.replace("{}", "")), reverse=True)
-        self._candidates = [
-            (_get_first_word(template), _Candidate(max(template.split("{}"), key=len), template))
-            for template in longest_first
-        ]
-        self._first_words = {first for first, _ in self._candidates}
-        self._by_word: dict[str, list[_Candidate]] = {}
-
-    def get_candidates(self, text: str) -> list[_Candidate]:
-        """Return the templates that might match a line, those with the most literal text first."""
-        match = _WORD.match(text)
-        word = match.group() if match is not None else ""
-        if word not in self._first_words:
-            word = ""
-        candidates = self._by_word.get(word)
-        if candidates is None:
-            candidates = [candidate for first, candidate in self._candidates if first in (None, word)]
-            self._by_word[word] = candidates
-        return candidates
+@cache
+def _list_patterns(program: str | None) -> list[_Pattern]:
+    """Return the patterns of one program, or of all programs, starting with the most specific."""
+    patterns = []
+    for message in MESSAGES:
+        if program is None or program in message.programs or ANY_PROGRAM in message.programs:
+            for text in message.patterns:
+                literals = PLACEHOLDER.split(text)[::2]
+                patterns.append(_Pattern(max(literals, key=len), sum(map(len, literals)), text, message))
+    return sorted(patterns, key=lambda pattern: -pattern.literal_length)
 
 
-_MIN_LITERAL_LENGTH = 12
-"""Minimum number of literal characters that a truncated line with values must match."""
-_WORD = re.compile(r"[A-Za-z]+")
+@cache
+def compile_pattern(pattern: str) -> re.Pattern[str]:
+    """Compile a pattern. Each field ends at the first match of the next literal, so matching takes linear time."""
+    start, *parts = PLACEHOLDER.split(pattern)
+    fields = []
+    for name, literal in zip(parts[::2], parts[1::2], strict=True):
+        value = f"(?P<{name}>{FIELD_PATTERNS[name]})" if name else ".*?"
+        fields.append(value + re.escape(literal))
+    atomic_fields = [f"(?>{field})" for field in fields[:-1]]
+    return re.compile("".join([re.escape(start), *atomic_fields, *fields[-1:]]), re.DOTALL)
 
 
-def _get_first_word(template: str) -> str | None:
-    """Return the word that starts every line of a template.
+def _match_first(patterns: Iterable[_Pattern], text: str) -> LineMatch | None:
+    for pattern in patterns:
+        if pattern.longest_literal in text and (match := compile_pattern(pattern.text).fullmatch(text)):
+            return LineMatch(pattern.message, match.groupdict())
+    return None
 
-    The result is an empty string if the lines don't start with a word, and None if the word varies.
+
+@lru_cache(maxsize=4096)
+def match_line(program: str, text: str) -> LineMatch | None:
+    """Look up a log message, and return None if it is unknown.
+
+    Args:
+        program: The name of the program that wrote the message, such as `corosync` or `pve-ha-lrm`.
+        text: The message without its timestamp, host, and tag.
     """
-    if template.startswith("{}"):
+    return _match_first(_list_patterns(program), text)
+
+
+def match_bare_message(text: str) -> LineMatch | None:
+    """Look up a message that was pasted without the name of its program, and return None if it is unknown."""
+    patterns = (pattern for pattern in _list_patterns(None) if pattern.literal_length >= _MIN_DISTINCTIVE_LENGTH)
+    return _match_first(patterns, text)
+
+
+def find_message_by_start(text: str) -> Message | None:
+    """Return the only message that starts with `text`, or None. Terminals and people often cut long lines short."""
+    start = text.rstrip(" .>…")
+    if len(start) < _MIN_DISTINCTIVE_LENGTH:
         return None
-    match = _WORD.match(template)
-    if match is None:
-        return ""
-    return None if template.startswith("{}", match.end()) else match.group()
+    messages = {pattern.message for pattern in _list_patterns(None) if pattern.text.startswith(start)}
+    return messages.pop() if len(messages) == 1 else None
 
 
-@cache
-def _compile_template(template: str) -> re.Pattern[str]:
-    """Compile a template. Each field ends at the first match of the next literal, so matching takes linear time."""
-    first, *parts = map(re.escape, template.split("{}"))
-    fields = [*(f"(?>(.*?){part})" for part in parts[:-1]), *(f"(.*?){part}" for part in parts[-1:])]
-    return re.compile(first + "".join(fields), re.DOTALL)
+_LIBRARY_LITERALS = tuple(pattern.longest_literal for pattern in _list_patterns(ANY_PROGRAM))
 
 
-@cache
-def _get_template_index(process: str) -> _TemplateIndex:
-    """Return the template index of a program, building it on first use to keep imports fast."""
-    return _TemplateIndex(
-        (*TEMPLATES_BY_PROGRAM.get(process, ()), *(() if process in (COROSYNC, PMXCFS) else _GENERIC_TEMPLATES))
-    )
+def might_be_library_message(line: str) -> bool:
+    """Return whether a line might hold one of the messages that any program can log."""
+    for literal in _LIBRARY_LITERALS:  # noqa: SIM110 - runs on every line, and any() is twice as slow
+        if literal in line:
+            return True
+    return False
 
 
 def identify_process(log: Log) -> str:
@@ -118,155 +114,12 @@ def identify_process(log: Log) -> str:
     A subsystem that is the name of a known program, such as `pve-ha-lrm`, is returned as is. Any other subsystem means
     `corosync` if it is uppercase, such as `TOTEM`, and otherwise `pmxcfs`.
     """
-    if log.subsystem in TEMPLATES_BY_PROGRAM:
+    if log.subsystem in PROGRAMS:
         return log.subsystem
     return COROSYNC if log.subsystem.isupper() else PMXCFS
 
 
-def find_template(log: Log) -> LogTemplate | None:
-    """Return the catalog entry that explains a log line, or None if the line is unknown."""
+def find_message(log: Log) -> Message | None:
+    """Return the catalog's row for a log event, or None if the message is unknown."""
     match = match_line(identify_process(log), log.text.rstrip())
-    return match.template if match is not None else None
-
-
-_CFS_UNAVAILABLE_PHRASES = tuple(
-    max(line.split("{}"), key=len)
-    for line in (*catalog.NO_LOCK, *catalog.NO_QUORUM, *catalog.NO_CERTIFICATES, *catalog.NO_PMXCFS)
-)
-
-
-def is_cfs_unavailable_error(text: str) -> bool:
-    """Return whether a line from any program reports that /etc/pve is unavailable or read-only."""
-    for phrase in _CFS_UNAVAILABLE_PHRASES:  # noqa: SIM110 - runs on every line, and any() is twice as slow
-        if phrase in text:
-            return True
-    return False
-
-
-_ERROR_LEVELS = {"emerg", "alert", "crit", "critical", "err", "error"}
-_KNOWN_LEVELS = {"warn", "warning", "notice", "info", "debug", "trace", *_ERROR_LEVELS}
-_ERROR_WORDS = re.compile(
-    r"\b(?:errors?|fail(?:ed|ures?|s|ing)?|unable|can(?:not|'?t)|could(?: not|n't)|refus\w+|abort\w*|corrupt\w*|fatal"
-    r"|panic|critical|invalid|killed|crash\w*|lost|bug|oops|lockup|stalls?|hung|exhausted|exception|unexpected(?:ly)?"
-    r"|uncorrect\w+|offline|timed out|not responding|dropping|denied|reject\w*|assert\w*|segfault|overflow|mismatch"
-    r"|too many|no space|out of memory|is full|no such|unreachable|illegal|malformed|wrong)\b"
-)
-_ERROR_SUBSTRINGS = (
-    *("error", "fail", "unable", "can", "could", "refus", "abort", "corrupt", "fatal", "panic", "critical", "invalid"),
-    *("killed", "crash", "lost", "bug", "oops", "lockup", "stall", "hung", "exhausted", "exception", "unexpected"),
-    *("uncorrect", "offline", "timed out", "not respond", "dropping", "denied", "reject", "assert", "segfault"),
-    *("overflow", "mismatch", "too many", "no space", "out of memory", "is full", "no such", "unreachable", "illegal"),
-    *("malformed", "wrong"),
-)
-"""A prefilter for `_ERROR_WORDS`, ten times faster. Every match contains one of these strings."""
-
-
-def is_error_line(level: str, text: str) -> bool:
-    """Return whether a log message is an error, judging by its `level`, such as `err` or `notice`.
-
-    If the level is empty or unknown, words such as "failed" in `text` decide.
-    """
-    if level in _KNOWN_LEVELS:
-        return level in _ERROR_LEVELS
-    text = text.lower()
-    for substring in _ERROR_SUBSTRINGS:
-        if substring in text:
-            return _ERROR_WORDS.search(text) is not None
-    return False
-
-
-@lru_cache(maxsize=4096)
-def match_line(process: str, text: str) -> LineMatch | None:
-    """Look up a log message in the catalog of known messages.
-
-    Args:
-        process: The name of the program that wrote the message, such as `corosync` or `pve-ha-lrm`.
-        text: The message without its timestamp, host, and tag.
-
-    Returns:
-        The matching template and its variable parts, or None if the message is unknown.
-    """
-    for literal, template in _get_template_index(process).get_candidates(text):
-        if literal in text and (match := _compile_template(template).fullmatch(text)) is not None:
-            return LineMatch(_adapt_to_process(process, template, text), match.groups())
-    return None
-
-
-_CRM_EXPLANATIONS = (
-    ("status change ", "The node's CRM changed its role. The master makes the decisions, and a slave stands by."),
-    ("successfully acquired lock 'ha_manager_lock'", "This node is now the HA master, which decides where guests run."),
-    (
-        "successfully acquired lock 'ha_agent_",
-        "The HA master took a failed node's lock, so that node counts as fenced.",
-    ),
-    (
-        "lost lock '",
-        "The HA master couldn't renew this lock. That alone doesn't fence a node, but a lost LRM lock does.",
-    ),
-)
-"""The (prefix, explanation) of each message that has a different meaning in pve-ha-crm."""
-
-
-def _adapt_to_process(process: str, template: LogTemplate, text: str) -> LogTemplate:
-    """Return the template, with the CRM's source and explanation if the CRM and LRM share the message."""
-    if process == "pve-ha-crm":
-        for prefix, explanation in _CRM_EXPLANATIONS:
-            if text.startswith(prefix):
-                return LogTemplate(template, template.source.replace("LRM.pm", "CRM.pm"), explanation)
-    return template
-
-
-@lru_cache(maxsize=512)
-def match_truncated_line(process: str, text: str, has_cut_marker: bool) -> LineMatch | None:
-    """Look up a log message whose end is missing in the catalog of known messages.
-
-    Args:
-        process: The name of the program that wrote the message, such as `corosync`.
-        text: The start of the message, without its timestamp, host, and tag.
-        has_cut_marker: Whether the line was visibly truncated, for example with "...". If not, it must end in the fixed
-            text of a template.
-
-    Returns:
-        The matching template and its variable parts, with "" for the missing ones. The result is None if the message is
-        unknown or ambiguous.
-    """
-    matches = [
-        LineMatch(template, values)
-        for _, template in _get_template_index(process).get_candidates(text)
-        if not template.startswith("{}")
-        if (values := _match_template_prefix(template, text, has_cut_marker)) is not None
-    ]
-    # Old and new versions of a function can use different wording.
-    has_one_source = len({match.template.source for match in matches}) == 1
-    return min(matches, key=lambda match: len(match.values)) if has_one_source else None
-
-
-def _match_template_prefix(template: str, text: str, has_cut_marker: bool) -> tuple[str, ...] | None:
-    """Return the value of each `{}` if `text` is the start of a line of this template, or None.
-
-    Missing values are empty strings. Enough literal text must match, because a template that is mostly placeholders
-    matches almost anything.
-    """
-    first, *parts = template.split("{}")
-    if len(text) <= len(first):
-        return ("",) * len(parts) if first.startswith(text) else None
-    if not text.startswith(first):
-        return None
-    values = []
-    literal_length = len(first)
-    rest = text[literal_length:]
-    for part in parts:
-        value, literal, rest = rest.partition(part) if part else (rest, "", "")
-        if part and not literal:
-            literal = next((part[:size] for size in range(len(part), 0, -1) if value.endswith(part[:size])), "")
-            value = value.removesuffix(literal)
-            if (" " in value and len(literal) < _MIN_LITERAL_LENGTH) or not (literal.strip() or has_cut_marker):
-                return None
-            values.append("" if value.isdecimal() and not literal else value)  # A number might lack its last digits.
-            literal_length += len(literal) if len(literal) >= _MIN_LITERAL_LENGTH else 0
-            break
-        values.append(value)
-        literal_length += len(literal)
-    if literal_length < _MIN_LITERAL_LENGTH:
-        return None
-    return (*values, *("" for _ in range(len(parts) - len(values))))
+    return match.message if match is not None else None

@@ -65,7 +65,7 @@ class Phraser:
 
     def describe_timer(self, group: Sequence[Span]) -> str:
         """Return a sentence about the group's running timer, or "" if it has none."""
-        return fill_wording(group[0].row.timer, group, self._name_nodes, self.now_ns)
+        return fill_wording(group[0].row.timer, group, self.name_nodes, self.now_ns)
 
     def to_sentence(self, text: str) -> str:
         """Capitalize text, unless it starts with a name, and add a period."""
@@ -76,9 +76,10 @@ class Phraser:
         has_same_subject = nodes == {span.node for span in follows} and follows[0].row.text.startswith("{who} ")
         if has_same_subject and wording.startswith("{who} "):
             wording = wording.replace("{who}", pluralize(nodes, "it", "they"), 1)
-        return fill_wording(wording, group, self._name_nodes, self.now_ns)
+        return fill_wording(wording, group, self.name_nodes, self.now_ns)
 
-    def _name_nodes(self, nodeids: Collection[int]) -> str:
+    def name_nodes(self, nodeids: Collection[int]) -> str:
+        """Return the words for some nodes, such as `pve1 and pve2`."""
         if len(nodeids) > 2 and self.names.keys() == set(nodeids):
             return f"all {len(nodeids)} nodes"
         return name_nodes([self.names.get(nodeid, f"node {nodeid}") for nodeid in nodeids])

@@ -85,8 +85,8 @@ class _Board:
         self._notable_events.append(ev.Event(event_id, *fields))
         return event_id
 
-    def get_state(self, node: int, part: Part) -> State:
-        report = self._reports[node].get((part, ""))
+    def get_state(self, node: int, part: Part, name: str = "") -> State:
+        report = self._reports[node].get((part, name))
         return State.UNKNOWN if report is None else report.status.state
 
     def list_statuses(self, node: int, parts: Collection[Part]) -> list[Status]:
@@ -181,6 +181,16 @@ class StatusWriter:
         event_id = self._board.cause = self._board.write(node, body)
         handler(node, body)
         return event_id
+
+    def confirm(self, time_ns: int, node: int, event_id: int, body: ev.Body) -> None:
+        """Note that a capture also shows the logged event `event_id`, so that its states can outlast the log."""
+        if handler := self._handlers.get(type(body)):
+            self._board.begin(time_ns, event_id, _CAPTURE_RULES.get(type(body), Rule.RING).label)
+            handler(node, body)
+
+    def get_state(self, node: int, part: Part, name: str = "") -> State:
+        """Return the current state of a part."""
+        return self._board.get_state(node, part, name)
 
     # Hosts and daemons
 

@@ -1,4 +1,4 @@
-"""A session that shows the first anomaly in a large capture while the rest is still loading.
+"""A session that shows the first problem in a large capture while the rest is still loading.
 
 When loading finishes, the full timeline replaces the partial timeline. If the user has moved the cursor, it stays at
 the same time.
@@ -13,7 +13,8 @@ from threading import Thread
 from totemviz.errors import UserError
 from totemviz.fileio.input_streams import InputSource, ignore_progress
 from totemviz.recording.capture_loader import CaptureLoader, Recording
-from totemviz.replay.logs.to_timeline import find_first_anomaly
+from totemviz.recording.merge import MergedRecording
+from totemviz.report.incidents import RecordedIncidents
 from totemviz.session.session import Session
 from totemviz.units import SECOND
 
@@ -21,10 +22,10 @@ LARGE_CAPTURE_BYTES = 16 << 20
 """Minimum size for partial loading. Smaller captures load fast enough to be read in full."""
 
 FIRST_CHECK_FRACTION = 1 / 16
-"""The fraction of the input to read before the first search for anomalies. It doubles each time."""
+"""The fraction of the input to read before the first search for problems. It doubles each time."""
 
-ANOMALY_CONTEXT_NS = 20 * SECOND
-"""How much traffic after an anomaly must be loaded before the anomaly is shown."""
+PROBLEM_CONTEXT_NS = 20 * SECOND
+"""How much traffic after a problem must be loaded before the problem is shown."""
 
 
 class CapturePreviewSession(Session):
@@ -50,7 +51,7 @@ class CapturePreviewSession(Session):
         self._loader, self._sources, self._make_session = loader, sources, make_session
         self._full_session: Session | None = None
         self._error, self._is_complete = "", False
-        self.cursor.move_to(find_first_anomaly(partial.notable_events)[0])
+        self.cursor.move_to(_find_first_problem(partial))
         self._opened_at = self.cursor.position
         loader.on_progress = ignore_progress  # Disable progress reports, because the progress bar is gone.
         self._reader = Thread(target=self._read_rest, name="reading", daemon=True)
@@ -94,6 +95,10 @@ class CapturePreviewSession(Session):
         return f"Showing the start of the capture while the rest loads ({get_read_fraction(self._sources):.0%})."
 
 
+def _find_first_problem(capture: Recording) -> int:
+    return RecordedIncidents(MergedRecording(capture.timeline, capture.notable_events, [])).first_problem_id
+
+
 def get_read_fraction(sources: Sequence[InputSource]) -> float:
     """Return the fraction of the sources' total size that has been read, from 0.0 to 1.0.
 
@@ -103,15 +108,15 @@ def get_read_fraction(sources: Sequence[InputSource]) -> float:
     return sum(source.reported_bytes for source in sources) / sum(source.size for source in sources)
 
 
-def read_to_first_anomaly(loader: CaptureLoader, sources: Sequence[InputSource]) -> Recording | None:
-    """Read a large capture until shortly after its first anomaly, such as a lost token.
+def read_to_first_problem(loader: CaptureLoader, sources: Sequence[InputSource]) -> Recording | None:
+    """Read a large capture until shortly after its first problem, such as a lost token.
 
     Args:
         sources: The capture files that the loader reads, which provide the size and the progress.
         loader: The loader to read with. The caller can continue to read with it afterward.
 
     Returns:
-        The recording so far, or None if the whole capture was read because it is small or has no early anomaly. In that
+        The recording so far, or None if the whole capture was read because it is small or has no early problem. In that
         case, call `loader.finish()`.
     """
     is_large, has_threads = sum(source.size for source in sources) >= LARGE_CAPTURE_BYTES, sys.platform != "emscripten"
@@ -120,7 +125,7 @@ def read_to_first_anomaly(loader: CaptureLoader, sources: Sequence[InputSource])
         if loader.has_messages and get_read_fraction(sources) > next_check:
             next_check *= 2
             partial = loader.build_partial_recording()
-            anomaly_id, has_anomaly = find_first_anomaly(partial.notable_events)
-            if has_anomaly and partial.timeline[-1].time_ns - partial.timeline[anomaly_id].time_ns > ANOMALY_CONTEXT_NS:
+            problem_id = _find_first_problem(partial)
+            if problem_id and partial.timeline[-1].time_ns - partial.timeline[problem_id].time_ns > PROBLEM_CONTEXT_NS:
                 return partial
     return None

@@ -46,6 +46,7 @@ class State(StrEnum):
 
     # Fencing
     FENCED = auto()
+    RESTARTED = auto()
     BOOT_STALLED = auto()
     WATCHDOG_EXPIRED = auto()
     WATCHDOG_UNATTENDED = auto()
@@ -54,6 +55,7 @@ class State(StrEnum):
     # Guests
     GUEST_ERROR = auto()
     GUEST_DOWN = auto()
+    GUEST_STRANDED = auto()
 
     # Quorum and membership
     NO_QUORUM = auto()

@@ -1,4 +1,4 @@
-"""The Python side of the log analyzer, which renders a diagnosis as HTML and as a forum post."""
+"""The Python side of the log analyzer, which renders a report as HTML and as a forum post."""
 
 from __future__ import annotations
 
@@ -14,11 +14,14 @@ from typing import Any
 import msgspec
 from textual.theme import Theme
 
-from totemviz.diagnosis.report import Report, render_markdown
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
-from totemviz.replay.logs import LogError
-from totemviz.session.input_loading import InputOpener, Inputs
+from totemviz.lint.report import lint_file
+from totemviz.recording.input_files import InputOpener
+from totemviz.recording.inputs import Inputs
+from totemviz.report.document import Report
+from totemviz.report.explain import build_explain_report
+from totemviz.report.renderers import render_markdown
 from totemviz.tui.drawing.theme import DARK, LIGHT
 from totemviz.web.timeline_picture import TimelinePicture, draw_incident_picture, render_picture_svg
 
@@ -32,7 +35,7 @@ MAX_SHARED_CHART_BYTES = 100_000
 
 
 def analyze_files(names: list[str], prefers_light: bool = False) -> str:
-    """Diagnose the inputs in `names`, which are paths or literal log text, and return the result as a JSON object.
+    """Analyze the inputs in `names`, which are paths or literal log text, and return the result as a JSON object.
 
     The timeline is dark, unless `prefers_light` is true. The object has one of three forms:
 
@@ -69,24 +72,19 @@ def render_shared_timeline_picture(encoded: str) -> str:
 
 
 def _analyze(inputs: Inputs, theme: Theme) -> dict[str, Any]:
-    if inputs.primary_type not in (FileType.LOG, FileType.STATUS, FileType.CONF):
+    if inputs.primary_type is FileType.CONF:
+        report = lint_file(inputs.sources[FileType.CONF][0])
+        chart = None
+    elif inputs.primary_type is FileType.LOG:
+        report = build_explain_report(inputs)
+        chart = draw_incident_picture(inputs.merged, theme)
+    else:
         return {"openInSimulator": True}
-    report, chart = inputs.build_report(), _build_chart(inputs, theme)
     return {
         "html": "".join(_render_report(report)),
         "chart": render_picture_svg(chart) if chart is not None else "",
         "post": _render_forum_post(report, chart),
     }
-
-
-def _build_chart(inputs: Inputs, theme: Theme) -> TimelinePicture | None:
-    """Return the timeline picture, or None if the input shows no sequence of events."""
-    if inputs.primary_type is FileType.CONF:
-        return None
-    try:
-        return draw_incident_picture(inputs.diagnosis, theme)
-    except LogError:  # The input is a corosync.conf together with a text file that isn't a log.
-        return None
 
 
 def _render_forum_post(report: Report, chart: TimelinePicture | None) -> tuple[str, str]:
@@ -101,9 +99,9 @@ def _render_forum_post(report: Report, chart: TimelinePicture | None) -> tuple[s
 
 
 def _render_report(report: Report, *, short: bool = False) -> Iterator[str]:
-    """Yield the HTML of a report. The advice comes first, because it is the most urgent part during an outage."""
+    """Yield the HTML of a report."""
     yield f"<h2>{_render_inline(report.headline)}</h2>"
-    for section in sorted(report.iter_sections(short=short), key=lambda section: section.key != "advice"):
+    for section in report.iter_sections(short=short):
         if section.is_prose and section.items:
             yield from (f"<p>{_render_inline(item.text)}</p>" for item in section.items)
             continue

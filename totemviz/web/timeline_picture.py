@@ -12,10 +12,8 @@ from rich.segment import Segment
 from rich.style import Style
 from textual.theme import Theme
 
-from totemviz.diagnosis.incident import Diagnosis
-from totemviz.diagnosis.incident.failure_chain import build_incident_chain
-from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
-from totemviz.replay.logs.to_timeline import build_log_timeline
+from totemviz.recording.merge import MergedRecording
+from totemviz.report.incidents import RecordedIncidents
 from totemviz.tui.drawing.palette import create_palette
 from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.tui.svg.timeline import build_incident_scene
@@ -42,14 +40,12 @@ class TimelinePicture(NamedTuple):
     rows: Annotated[list[_Row], msgspec.Meta(min_length=1, max_length=MAX_PICTURE_ROWS)]
 
 
-def draw_incident_picture(diagnosis: Diagnosis, theme: Theme) -> TimelinePicture | None:
-    """Draw the Timeline view of a diagnosis's main incident, or return None if the logs show no sequence of events."""
-    if not diagnosis.history.logs.entries:
+def draw_incident_picture(recording: MergedRecording, theme: Theme) -> TimelinePicture | None:
+    """Draw the Timeline view of a recording's worst incident, or return None if it shows no sequence of events."""
+    incidents = RecordedIncidents(recording)
+    if not incidents.ranked or not incidents.end_ns:
         return None
-    timeline, chain = build_log_timeline(derive_timeline_events(diagnosis)), build_incident_chain(diagnosis)
-    scene = build_incident_scene(timeline, chain.worst.began_ns - timeline[0].body.epoch_ns if chain is not None else 0)
-    if not (scene.runs[0].history.cards and timeline[-1].time_ns):
-        return None
+    scene = build_incident_scene(recording.timeline, incidents.ranked[0].start_ns)
     canvas, palette = draw_timeline(scene, PICTURE_COLUMNS, None).canvas, create_palette(theme)
     styles: dict[tuple[str, str, bool], int] = {}
     rows = [

@@ -10,7 +10,8 @@ from typing import Any
 from tests.interop.qdevice_recorder import build_conf
 from totemviz.corosync.conf import parse
 from totemviz.debugger.cursor import StepUnit
-from totemviz.session.input_loading import InputOpener
+from totemviz.recording.input_files import InputOpener
+from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
@@ -78,7 +79,7 @@ def write_in_large_cluster(count: int) -> Session:
 
 def open_files(*paths: Path) -> Session:
     with InputOpener() as opener:
-        return opener.open_inputs([str(path) for path in paths]).open_session(load_fully=True)
+        return open_session(opener.open_inputs([str(path) for path in paths]), load_fully=True)
 
 
 def open_capture(seconds: float) -> Session:

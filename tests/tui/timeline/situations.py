@@ -11,8 +11,8 @@ from tests.interop.qdevice_recorder import build_conf
 from tests.sim.runs import seconds
 from totemviz.analysis.history import History
 from totemviz.lessons.recordings import find_recording
+from totemviz.recording.input_files import InputOpener
 from totemviz.session.comparison_runs import compare_with_scenario
-from totemviz.session.input_loading import InputOpener
 from totemviz.session.jobs import run_job
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel

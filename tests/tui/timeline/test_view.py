@@ -9,7 +9,8 @@ from tests.analysis.histories import DEMOS
 from tests.tui.harness import User, drive
 from tests.tui.timeline.situations import CASES
 from totemviz.lessons.recordings import find_recording
-from totemviz.session.input_loading import InputOpener
+from totemviz.recording.input_files import InputOpener
+from totemviz.session.input_loading import open_session
 from totemviz.session.serialize import restore_session
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
@@ -220,7 +221,7 @@ async def test_an_example_recording_of_an_outage_pauses_at_key_events():
 def test_logs_with_several_incidents_open_at_the_one_that_the_report_is_about():
     with InputOpener() as opener:
         paths = [str(path) for path in (CASES / "post-seven-nodes-at-once").iterdir() if path.name != "case.toml"]
-        session = opener.open_inputs(paths).open_session()
+        session = open_session(opener.open_inputs(paths))
     incident = session.history.find_incident(session.cursor_time_ns)
     assert len({node for step in incident if step.kind == "powered_off" for node in step.nodes}) == 7
 

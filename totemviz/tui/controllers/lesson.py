@@ -103,8 +103,8 @@ class LessonController:
 
     def _show_course_summary(self) -> None:
         """Show the course summary, with the values of the user's own cluster if the user has opened one."""
-        from totemviz.diagnosis.report import render_text  # noqa: PLC0415 - needed only after the last lesson
         from totemviz.lessons.course_summary import build_course_summary  # noqa: PLC0415
+        from totemviz.report.renderers import render_text  # noqa: PLC0415 - needed only after the last lesson
 
         default = build_cluster_conf(make_default_scenario())
         own = self.workspace.session if self.workspace.lesson is None else self._own_simulation

@@ -32,7 +32,7 @@ from totemviz.tui.views.names import Page
 from totemviz.tui.workspace_state import Workspace
 
 if TYPE_CHECKING:
-    from totemviz.session.input_loading import Inputs
+    from totemviz.recording.inputs import Inputs
 
 MAX_EVENTS_BEFORE_OPENING = 100_000
 
@@ -43,7 +43,7 @@ OPEN_FILES_HELP = """\
 1. On each node, save the log:
    {command} > NAME.log
 2. Copy the logs to this computer. You can add corosync.conf or a packet capture.
-3. Drag the files or their directory into this window, or type their paths. You can also paste a log or a forum post."""
+3. Drag the files or their directory into this window, or type their paths. You can also paste a log."""
 
 
 class SessionOpener:
@@ -109,7 +109,7 @@ class SessionOpener:
         """
 
         def on_result(choice: MenuChoice[bool]) -> None:
-            from totemviz.diagnosis.lint.report import lint_conf  # noqa: PLC0415 - slow to import
+            from totemviz.lint.report import lint_conf  # noqa: PLC0415 - slow to import
 
             if not choice.value:
                 self.workspace.open(restore_session(make_default_scenario(conf, ha_managed=False), conf))
@@ -177,7 +177,7 @@ class SessionOpener:
 
         If the user enters a lesson file, `open_lesson` is called with its path instead.
         """
-        from totemviz.replay.logs.line_reader import JOURNALCTL_COMMAND  # noqa: PLC0415 - most users never open a file
+        from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND  # noqa: PLC0415 - most users never open a file
 
         field = PromptField(OPEN_FILES_HELP.format(command=JOURNALCTL_COMMAND))
         parse = partial(self._read_files, open_lesson)
@@ -190,17 +190,14 @@ class SessionOpener:
         Raises:
             ValueError: The input can't be read or isn't supported.
         """
-        from totemviz.session.input_loading import InputOpener  # noqa: PLC0415 - most users never open a file
-        from totemviz.tui.screens.report_dialog import ReportDialog  # noqa: PLC0415
+        from totemviz.recording.input_files import InputOpener  # noqa: PLC0415 - most users never open a file
+        from totemviz.session.input_loading import open_session  # noqa: PLC0415 - most users never open a file
 
         if not text:
             raise ValueError("Enter a path, or paste a log.")
         try:
             with InputOpener() as opener:
                 inputs = opener.open_inputs(_parse_inputs(text))
-                if inputs.primary_type is FileType.STATUS:  # Status output has no timeline to step through.
-                    report = ReportDialog(inputs.build_report())
-                    return partial(self.workspace.show_dialog, report)
                 if inputs.primary_type is FileType.LESSON:
                     return partial(open_lesson, Path(inputs.sources[FileType.LESSON][0].path))
                 capture_bytes = sum(source.size for source in inputs.sources[FileType.CAPTURE])
@@ -209,16 +206,18 @@ class SessionOpener:
                     return partial(
                         self.workspace.run_job, job, self.open_session, "Reading the capture", on_error=self._show_error
                     )
-                return partial(self.open_session, inputs.open_session())
+                return partial(self.open_session, open_session(inputs))
         except OSError as error:
             raise ValueError(f"Can't read {error.filename}: {error.strerror or error}.") from None
 
 
 def _load_capture(inputs: Inputs, open_files: ExitStack, on_progress: Callable[[float], None]) -> Session:
     """Open a session on captures while reporting the progress, and then close `open_files`."""
+    from totemviz.session.input_loading import open_session  # noqa: PLC0415 - most users never open a file
+
     with open_files:
         inputs.on_capture_progress = on_progress
-        return inputs.open_session()
+        return open_session(inputs)
 
 
 def _open_on_timeline_if_troubled(session: Session) -> None:

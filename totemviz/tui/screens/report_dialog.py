@@ -11,7 +11,8 @@ from textual.containers import VerticalScroll
 from textual.content import Content
 from textual.widgets import Static
 
-from totemviz.diagnosis.report import Report, ReportLineType, render_lines_with_roles
+from totemviz.report.document import Report
+from totemviz.report.renderers import ReportLineType, render_lines_with_roles
 from totemviz.tui.commands.key_actions import format_action
 from totemviz.tui.screens.dialogs import Dialog, TextDialog
 

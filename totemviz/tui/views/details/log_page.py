@@ -105,13 +105,13 @@ def _explain_log_message(event: Event, width: int) -> list[Line]:
     """
     body = event.body
     assert isinstance(body, totem.Log)
-    from totemviz.logcatalog.matcher import find_template  # noqa: PLC0415 - the catalog is slow to load
+    from totemviz.logcatalog.matcher import find_message  # noqa: PLC0415 - the catalog is slow to load
 
-    meaning = find_template(body)
-    explanation = meaning.text if meaning is not None else "There is no explanation for this line."
+    message = find_message(body)
+    explanation = message.meaning if message is not None else "There is no explanation for this line."
     heading: Line = [
         ("─ ", Tone.FAINT),
-        (meaning.source if meaning is not None else "Unknown source", Tone.HEAD),
+        (message.source if message is not None else "Unknown source", Tone.HEAD),
         (" ", Tone.DIM),
     ]
     heading.append(("─" * max(0, width - measure_line(heading)), Tone.FAINT))

@@ -249,9 +249,9 @@ def find_upstream_reference(event: Event, function: SourceFunction) -> str:
     `function` cites.
     """
     if isinstance(event.body, totem.Log):
-        from totemviz.logcatalog.matcher import find_template  # noqa: PLC0415 - the catalog is slow to load
+        from totemviz.logcatalog.matcher import find_message  # noqa: PLC0415 - the catalog is slow to load
 
-        meaning = find_template(event.body)
+        meaning = find_message(event.body)
         return meaning.source if meaning is not None else function.upstream_reference
     return function.upstream_reference
 

@@ -1,0 +1,235 @@
+"""Finds out which node failures and partitions a cluster survives.
+
+`two_node`, `auto_tie_breaker`, `wait_for_all`, and a QDevice interact in ways that rules of thumb don't capture. This
+module therefore simulates the configured cluster, isolates nodes, and checks which side has quorum.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+import msgspec
+
+from totemviz.corosync.conf import CorosyncConf
+from totemviz.corosync.conf_schema import format_alternatives
+from totemviz.lint.general_rules import is_proxmox
+from totemviz.lint.quorum_rules import calculate_votes
+from totemviz.sim.host.qdevice import get_heartbeat_interval_ns
+from totemviz.sim.interventions import CutLinks, RestoreLinks, SetQdevicePower
+from totemviz.sim.scenario import Scenario, StartSpec
+from totemviz.sim.world import World
+from totemviz.units import MS, SECOND, Duration
+
+QDEVICE_ID = 0
+"""The ID that represents the QDevice in `NodeFailureTrialResult.isolated`."""
+
+MAX_SIMULATION_COST = 30_000
+"""The cost above which a simulation would take too long.
+
+The cost is the cube of the node count (one trial per node, with traffic between all pairs) times the seconds per trial.
+Ten nodes with corosync's default timeouts are just below the limit.
+"""
+
+BASE_EVENT_BUDGET, EVENT_BUDGET_FACTOR = 50_000, 800
+"""The simulation stops after the base number of events plus this factor times the cube of the node count.
+
+With the default settings, it needs about 600 times the cube. Unusual settings can keep the token from ever resting.
+"""
+
+_MAX_VOTES = 1 << 31  # Votes are sent as 32-bit numbers.
+_TIME_SLICE_NS = 50 * MS
+_NEVER = Duration(10**6 * SECOND)
+
+
+class _BudgetExceededError(Exception):
+    """The simulation needs more events than its budget allows."""
+
+
+class NodeFailureTrialResult(msgspec.Struct, frozen=True):
+    """The result of a simulation in which some nodes were isolated from the rest: which side had quorum.
+
+    Attributes:
+        isolated: The IDs of the isolated nodes, and `QDEVICE_ID` if the QDevice was offline. It is empty for the
+            baseline with all nodes online.
+        isolated_quorate: Whether the isolated nodes had quorum.
+        others_quorate: Whether the remaining nodes had quorum, which would be the same if the isolated nodes had
+            failed.
+    """
+
+    isolated: tuple[int, ...]
+    isolated_quorate: bool
+    others_quorate: bool
+
+
+def describe_fault_tolerance(conf: CorosyncConf) -> Iterator[str]:
+    """Yield sentences that say which failures the cluster survives, starting with the worst problem.
+
+    If the cluster is too large to simulate, the answer is calculated from the votes.
+    """
+    trials = simulate_failures(conf)
+    if not conf.has_quorum:
+        yield (
+            "The file has no quorum provider, so corosync runs without quorum and every partition continues "
+            f"independently.{' /etc/pve stays read-only.' if is_proxmox(conf) else ''} To enable quorum, add a quorum "
+            "section with 'provider: corosync_votequorum'."
+        )
+    elif not trials:
+        yield from _describe_from_votes(conf)
+        yield "This result is calculated from the votes because simulating this cluster would take too long."
+    else:
+        yield from _describe_from_trials({node.nodeid: node.name for node in conf.nodes}, trials)
+
+
+def _describe_from_votes(conf: CorosyncConf) -> Iterator[str]:
+    votes = calculate_votes(conf)
+    if votes.total < votes.quorum:
+        yield f"The cluster is never quorate, because it needs {votes.quorum} votes and has only {votes.total}."
+    elif len(conf.nodes) > 1 and not votes.may_fail:
+        yield "The cluster can lose quorum if a single node fails."
+    elif len(conf.nodes) > 1:
+        yield f"The cluster stays quorate if {_describe_failure(votes.may_fail, len(conf.nodes))}."
+
+
+def _describe_failure(failed: int, total: int) -> str:
+    return f"any one of its {total} nodes fails" if failed == 1 else f"any {failed} of its {total} nodes fail"
+
+
+def _describe_from_trials(names: dict[int, str], trials: Sequence[NodeFailureTrialResult]) -> Iterator[str]:
+    baseline = next(trial for trial in trials if not trial.isolated)
+    if not baseline.others_quorate:
+        yield "The cluster is never quorate, because the nodes don't have enough votes even if all are online."
+        return
+    single = [trial for trial in trials if len(trial.isolated) == 1 and QDEVICE_ID not in trial.isolated]
+    split_brains = [trial for trial in trials if trial.isolated_quorate and trial.others_quorate]
+    if split_brains and len(names) > 2:
+        node_names = (
+            format_alternatives([names[trial.isolated[0]] for trial in split_brains if len(trial.isolated) == 1])
+            or "half of the cluster"
+        )
+        yield f"If {node_names} is isolated, both partitions are quorate and continue independently (split brain)."
+    elif len(names) > 1:
+        yield from _describe_tolerated_failures(names, single, trials)
+        if split_brains:
+            yield "However, if the network between the nodes fails, both nodes stay quorate (split brain)."
+    device = next((trial for trial in trials if trial.isolated == (QDEVICE_ID,)), None)
+    if device and not device.others_quorate:
+        yield "If the QDevice is offline, the cluster loses quorum even though all nodes are online."
+
+
+def _describe_tolerated_failures(
+    names: dict[int, str], single: Sequence[NodeFailureTrialResult], trials: Sequence[NodeFailureTrialResult]
+) -> Iterator[str]:
+    fatal = [names[trial.isolated[0]] for trial in single if not trial.others_quorate]
+    harmless = [names[trial.isolated[0]] for trial in single if trial.others_quorate]
+    if not harmless:
+        yield "The cluster loses quorum if any node fails."
+        return
+    if fatal:
+        yield (
+            f"The cluster stays quorate if {format_alternatives(harmless)} fails, "
+            f"but it loses quorum if {format_alternatives(fatal)} fails."
+        )
+        return
+    max_failures = max(
+        len(trial.isolated) for trial in trials if trial.others_quorate and QDEVICE_ID not in trial.isolated
+    )
+    needs_qdevice = any(QDEVICE_ID in trial.isolated[:-1] and not trial.others_quorate for trial in trials)
+    condition = ", as long as the QDevice is online" if needs_qdevice else ""
+    yield f"The cluster stays quorate if {_describe_failure(max_failures, len(names))}{condition}."
+    half = next((trial for trial in trials if 2 * len(trial.isolated) == len(names) > 2), None)
+    if half and not half.others_quorate:
+        if half.isolated_quorate:
+            yield f"If the cluster splits in half, the partition with {names[half.isolated[0]]} stays quorate."
+        else:
+            yield "If the cluster splits in half, neither partition is quorate."
+
+
+def simulate_failures(conf: CorosyncConf) -> tuple[NodeFailureTrialResult, ...]:
+    """Simulate the loss of each node, of growing groups of nodes, and of the QDevice.
+
+    Each trial says which side had quorum. The first trial is a baseline with all nodes online. The result is
+    empty if the file has no quorum provider or the simulation would take too long.
+    """
+    # This speeds up the simulation and doesn't affect which side wins.
+    fast_quorum = msgspec.structs.replace(conf.quorum, device_timeout_ms=1000)
+    conf = msgspec.structs.replace(conf, quorum=fast_quorum)
+    if calculate_votes(conf).total >= _MAX_VOTES:
+        return ()
+    if not conf.has_quorum or len(conf.nodes) ** 3 * _estimate_settle_time_ns(conf) / SECOND > MAX_SIMULATION_COST:
+        return ()
+    scenario = Scenario(start=StartSpec(pmxcfs_delay=_NEVER))
+    try:
+        return tuple(_FailureSimulator(World(scenario, conf)).run_trials())
+    except _BudgetExceededError:
+        return ()
+
+
+def _estimate_settle_time_ns(conf: CorosyncConf) -> int:
+    """Return how long the remaining nodes need to form a new ring, allowing for one failed attempt.
+
+    A QDevice and its nodes notice a lost connection within two heartbeats.
+    """
+    device_ns = 0 if conf.quorum.device is None else 2 * get_heartbeat_interval_ns(conf)
+    return (conf.totem.failure_detection_ms + conf.totem.token_ms) * MS + device_ns + 2 * SECOND
+
+
+class _FailureSimulator:
+    def __init__(self, world: World) -> None:
+        self.world = world
+        self.conf = world.conf
+        self.settle_ns = _estimate_settle_time_ns(self.conf)
+
+    def run_trials(self) -> Iterator[NodeFailureTrialResult]:
+        """Yield the result of each trial. All trials run one after another in the same simulation."""
+        all_nodes = tuple(self.world.hosts)
+        self._wait()
+        yield NodeFailureTrialResult((), False, self._has_quorum(all_nodes))
+        # Only a cluster with a QDevice can survive the loss of more than half of its nodes.
+        order = self._sort_by_importance()
+        group_sizes = range(2, len(order) if self.conf.quorum.device else len(order) // 2 + 1)
+        single_nodes = ((node,) for node in all_nodes if len(order) > 1)
+        trials = [self._isolate(isolated) for isolated in (*single_nodes, *(order[:count] for count in group_sizes))]
+        yield from trials
+        if self.conf.quorum.device:
+            self.world.intervene(SetQdevicePower())
+            self._wait()
+            yield NodeFailureTrialResult((QDEVICE_ID,), False, self._has_quorum(all_nodes))
+            max_failures = max((len(trial.isolated) for trial in trials if trial.others_quorate), default=1)
+            yield msgspec.structs.replace(
+                self._isolate(order[:max_failures]), isolated=(QDEVICE_ID, *order[:max_failures])
+            )
+
+    def _sort_by_importance(self) -> tuple[int, ...]:
+        tie_breaker = self.conf.quorum.auto_tie_breaker_node
+        sign = -1 if tie_breaker == "highest" else 1
+        tie_breaker_rank = {int(nodeid): rank for rank, nodeid in enumerate(tie_breaker.split()) if nodeid.isdecimal()}
+        order = sorted(
+            self.conf.nodes,
+            key=lambda node: (
+                -node.votes,
+                tie_breaker_rank.get(node.nodeid, len(tie_breaker_rank)),
+                sign * node.nodeid,
+            ),
+        )
+        return tuple(node.nodeid for node in order)
+
+    def _isolate(self, isolated: tuple[int, ...]) -> NodeFailureTrialResult:
+        world, others = self.world, [node for node in self.world.hosts if node not in isolated]
+        world.intervene(CutLinks(nodes=isolated))  # The QDevice stays connected to the remaining nodes.
+        self._wait()
+        trial = NodeFailureTrialResult(isolated, self._has_quorum(isolated), self._has_quorum(others))
+        world.intervene(RestoreLinks())
+        self._wait()
+        return trial
+
+    def _wait(self) -> None:
+        world, until_ns = self.world, self.world.now_ns + self.settle_ns
+        budget = BASE_EVENT_BUDGET + EVENT_BUDGET_FACTOR * len(self.conf.nodes) ** 3
+        while (next_ns := world.next_ns) is not None and next_ns <= until_ns:
+            if world.run_until(min(until_ns, next_ns + _TIME_SLICE_NS)) or world.event_count > budget:
+                raise _BudgetExceededError
+        world.run_until(until_ns)
+
+    def _has_quorum(self, nodes: Iterable[int]) -> bool:
+        daemons = [self.world.hosts[node].daemon for node in nodes]
+        return any(daemon is not None and daemon.votequorum.quorate for daemon in daemons)

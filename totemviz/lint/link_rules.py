@@ -1,0 +1,239 @@
+"""Lint rules for the links, addresses, ports, and node names in a corosync.conf."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
+
+import msgspec
+
+from totemviz.corosync.conf import CorosyncConf, count_address_only_nodes
+from totemviz.corosync.log_messages import PORT
+from totemviz.lint.fixes import ConfEdit
+from totemviz.lint.general_rules import is_proxmox, suggest_node_id_edits
+from totemviz.lint.warning import LintWarning, make_warning
+from totemviz.totem.config import Transport
+
+_ASSUMED_PREFIX_LENGTH = {4: 24, 6: 64}
+"""The assumed network prefix length by IP version. The file has no netmasks, so the advice mentions this."""
+
+_COROSYNC_3_KEYS = {"rrp_mode": "link_mode", "ringnumber": "linknumber"}
+
+
+class LinkSettings(msgspec.Struct, frozen=True):
+    """The effective settings of one corosync link.
+
+    Attributes:
+        link: The link number.
+        port: The port that the link uses.
+        priority: Its `knet_link_priority`. The link with the highest priority is preferred.
+        is_active: Whether the link carries the cluster traffic while it is up.
+        addresses: The address of each node on this link, in the order of the nodelist.
+        protocol: `UDP` or `SCTP`.
+    """
+
+    link: int
+    port: int
+    priority: int
+    is_active: bool
+    addresses: tuple[str, ...]
+    protocol: str = "UDP"
+
+
+def list_link_settings(conf: CorosyncConf) -> tuple[LinkSettings, ...]:
+    """Return the effective settings of each link.
+
+    With `link_mode: passive`, only one link is active: the one with the highest priority, and then the lowest number.
+    """
+    preferred, mode = conf.select_best_link(conf.links), conf.tree.merged("totem").get_text("link_mode", "passive")
+    settings = []
+    for index, link in enumerate(conf.links):
+        interface, addresses = conf.get_interface_section(link), tuple(node.addresses[index] for node in conf.nodes)
+        is_sctp = conf.transport is Transport.KNET and interface.get_text("knet_transport") == "sctp"
+        port, is_active = interface.get_int("mcastport", PORT + link), link == preferred or mode != "passive"
+        priority, protocol = conf.get_link_priority(link), "SCTP" if is_sctp else "UDP"
+        settings.append(LinkSettings(link, port, priority, is_active, addresses, protocol))
+    return tuple(settings)
+
+
+def check_links(conf: CorosyncConf) -> Iterator[LintWarning]:
+    """Yield warnings about links, ports, addresses, and names that don't work as they appear to."""
+    links = list_link_settings(conf)
+    yield from _check_link_priority(conf, links)
+    yield from _check_link_numbers(conf, links)
+    yield from _check_addresses(conf, links)
+    yield from _check_sctp(conf, links)
+    yield from _check_names_and_ids(conf)
+    yield from _check_corosync_2_keys(conf)
+    yield from _check_ineffective_keys(conf)
+
+
+def _check_link_priority(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
+    priorities = {settings.priority for settings in links}
+    active = next(settings for settings in links if settings.is_active)
+    if len(priorities) > 1 and not all(settings.is_active for settings in links):
+        line = conf.get_interface_section(active.link).get("knet_link_priority")
+        yield make_warning(conf, "link_priority", line.line if line else 0, link=active.link, priority=active.priority)
+
+
+def _check_link_numbers(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
+    """Check for interface sections without `linknumber`. Files for corosync 2 use `ringnumber` instead."""
+    sections = [section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")]
+    unnumbered = [section for section in sections if not section.get("linknumber")]
+    old = [section for section in unnumbered if section.get("ringnumber")]
+    misread = [section for section in old if (entry := section.get("ringnumber")) and entry.value != "0"]
+    misread = misread or (unnumbered[1:] if not old else [])
+    if misread:
+        has_priorities = len({settings.priority for settings in links}) > 1
+        ports = " and ".join(
+            f"link {settings.link} uses port {settings.port}"
+            + (f" with priority {settings.priority}" if has_priorities else "")
+            for settings in links
+        )
+        every = "both interface sections apply" if len(unnumbered) == 2 else "all unnumbered interface sections apply"
+        reason = "Corosync ignores ringnumber" if old else "linknumber is missing"
+        numbers = {
+            index: section.get_text("ringnumber", str(index))
+            for index, section in enumerate(sections)
+            if section in unnumbered
+        }
+        rings = {index: number for index, number in numbers.items() if number in map(str, conf.links)}
+        edits = [
+            ConfEdit(f"totem.interface.{index}.linknumber", rings[index], "ringnumber" if old else "")
+            for index in rings
+        ]
+        edits += [ConfEdit(f"totem.interface.{index}") for index in reversed(numbers) if index not in rings]
+        yield make_warning(conf, "ringnumber", misread[0].line, *edits, reason=reason, every=every, ports=ports)
+
+
+def _check_addresses(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
+    """Check for duplicate and loopback addresses, routed links, and links that share a network."""
+    line = conf.nodes[0].line
+    owners: dict[str, str] = {}
+    for node in conf.nodes:
+        if taken := [address for address in node.addresses if owners.setdefault(address, node.name) != node.name]:
+            other = owners[taken[0]]
+            yield make_warning(conf, "shared_address", node.line, node=node.name, other=other, address=taken[0])
+    for node in conf.nodes:
+        if loopbacks := [
+            address for address in node.addresses if (literal := _parse_ip_address(address)) and literal.is_loopback
+        ]:
+            yield make_warning(conf, "loopback", node.line, node=node.name, address=loopbacks[0])
+            break
+    for node in conf.nodes:
+        if len(set(node.addresses)) < len(node.addresses):
+            yield make_warning(conf, "same_address", node.line, node=node.name)
+            return
+    seen: dict[str, int] = {}
+    for settings in links:
+        networks = {_guess_network(address) for address in settings.addresses}
+        if len(networks) > 1 and "" not in networks:
+            outlier = _find_network_outlier(conf, settings.link)
+            node_name, address = outlier or ("", "")
+            values = {"link": settings.link, "count": len(networks), "network": min(networks)}
+            name = "routed_link.odd" if outlier else "routed_link"
+            yield make_warning(conf, name, line, node=node_name, address=address, **values)
+        network = networks.pop() if len(networks) == 1 else ""
+        if network and network in seen:
+            yield make_warning(conf, "same_network", line, other=seen[network], link=settings.link, network=network)
+        seen.setdefault(network, settings.link)
+
+
+def _find_network_outlier(conf: CorosyncConf, link: int) -> tuple[str, str] | None:
+    """Return (name, address) of the only node that is in a different network than all others, or None."""
+    by_network: dict[str, list[tuple[str, str]]] = {}
+    for node in conf.nodes:
+        address = node.addresses[conf.links.index(link)]
+        by_network.setdefault(_guess_network(address), []).append((node.name, address))
+    fewest, *rest = sorted(by_network.values(), key=len)
+    return fewest[0] if len(fewest) == len(rest) == 1 < len(rest[0]) else None
+
+
+def _check_names_and_ids(conf: CorosyncConf) -> Iterator[LintWarning]:
+    named = [node for node in conf.nodes if any(_parse_ip_address(address) is None for address in node.addresses)]
+    if named:
+        address = next(address for address in named[0].addresses if _parse_ip_address(address) is None)
+        yield make_warning(conf, "name_as_address", named[0].line, address=address)
+    lines: dict[str, int] = {}
+    for node in conf.nodes:
+        if node.name in lines:
+            yield make_warning(conf, "same_name", node.line, node=node.name, other=lines[node.name])
+        lines.setdefault(node.name, node.line)
+    without_id = [node for node in conf.nodes if node.nodeid_generated]
+    if without_id:
+        known = [
+            f"{node.name} gets {int(literal)}"
+            for node in without_id
+            if (literal := _parse_ip_address(node.addresses[0]))
+        ]
+        ids, twice = f" ({', '.join(known)})" if known else "", count_address_only_nodes(conf.tree)
+        values = {"token_ms": conf.totem.token_ms, "count": len(conf.nodes) + twice}
+        name = "nodeid_missing.counted_twice" if twice else "nodeid_missing"
+        yield make_warning(conf, name, without_id[0].line, *suggest_node_id_edits(conf), ids=ids, **values)
+
+
+def _check_sctp(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
+    entries = (
+        conf.get_interface_section(settings.link).get("knet_transport")
+        for settings in links
+        if settings.protocol == "SCTP"
+    )
+    if entry := next(entries, None):
+        yield make_warning(conf, "sctp", entry.line)
+
+
+def _check_corosync_2_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
+    """Check for keys of corosync 2, which is still in use and reads the same file differently."""
+    interfaces = [section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")]
+    entries = [
+        conf.tree.get_effective_entry("totem", "rrp_mode"),
+        *(section.get("ringnumber") for section in interfaces),
+    ]
+    if entry := next(filter(None, entries), None):
+        older = "corosync 2 (Proxmox VE 4 and 5)" if is_proxmox(conf) else "corosync 2"
+        yield make_warning(conf, "corosync_2", entry.line, key=entry.key, new=_COROSYNC_3_KEYS[entry.key], older=older)
+
+
+def _check_ineffective_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
+    """Check for keys that corosync accepts but that have no effect in this configuration."""
+    if entry := conf.tree.get_effective_entry("totem", "nodeid"):
+        yield make_warning(conf, "nodeid", entry.line, ConfEdit("totem.nodeid"))
+    keys = {entry.key: entry for link in conf.links for entry in conf.get_interface_section(link).entries}
+    if bind := keys.get("bindnetaddr"):
+        yield make_warning(
+            conf, "bindnetaddr", bind.line, *_remove_from_interfaces(conf, "bindnetaddr"), given=bind.value
+        )
+    group = keys.get("mcastaddr")
+    if conf.transport is Transport.UDP:
+        port, group_address = (
+            list_link_settings(conf)[0].port,
+            group.value if group else "an address that is derived from cluster_name",
+        )
+        yield make_warning(
+            conf, "multicast", group.line if group else 0, group=group_address, port=port, below=port - 1
+        )
+    elif group:
+        yield make_warning(
+            conf, "mcastaddr", group.line, *_remove_from_interfaces(conf, "mcastaddr"), transport=conf.transport
+        )
+
+
+def _remove_from_interfaces(conf: CorosyncConf, key: str) -> Iterator[ConfEdit]:
+    """Return the edits that remove a key from all interface sections."""
+    sections = enumerate(
+        section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")
+    )
+    return (ConfEdit(f"totem.interface.{index}.{key}") for index, section in sections if section.get(key))
+
+
+def _parse_ip_address(address: str) -> IPv4Address | IPv6Address | None:
+    try:
+        return ip_address(address)
+    except ValueError:
+        return None
+
+
+def _guess_network(address: str) -> str:
+    """Return the network that an address is probably in, or "" if it is a host name."""
+    literal = _parse_ip_address(address)
+    return str(ip_network((literal, _ASSUMED_PREFIX_LENGTH[literal.version]), strict=False)) if literal else ""

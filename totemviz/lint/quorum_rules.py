@@ -1,0 +1,254 @@
+"""Vote arithmetic, and lint rules for the quorum section of a corosync.conf."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import takewhile
+
+import msgspec
+
+from totemviz.corosync.conf import CorosyncConf
+from totemviz.corosync.conf_parser import ConfSection
+from totemviz.corosync.vote_table import compute_majority
+from totemviz.lint.fixes import QDEVICE_SECTION, ConfEdit, can_apply_edits, describe_edits
+from totemviz.lint.general_rules import is_proxmox
+from totemviz.lint.warning import LintWarning, make_warning
+
+
+class VoteSummary(msgspec.Struct, frozen=True):
+    """The votes of a cluster when all nodes are online.
+
+    Attributes:
+        total: The votes of all nodes and of the QDevice.
+        expected: The expected votes, from which the quorum is calculated.
+        quorum: The number of votes that a partition needs to be quorate.
+        may_fail: The number of arbitrary nodes that can fail at the same time without loss of quorum.
+        splits_in_half: Whether the cluster can split into two partitions with equal votes, so that neither has a
+            majority.
+    """
+
+    total: int
+    expected: int
+    quorum: int
+    may_fail: int
+    splits_in_half: bool
+
+
+def calculate_votes(conf: CorosyncConf) -> VoteSummary:
+    """Calculate the votes and quorum with all nodes online (`votequorum.c: calculate_quorum`)."""
+    node_votes = sorted((node.votes for node in conf.nodes), reverse=True)
+    device = conf.quorum.device or 0
+    votes = [*node_votes, 0 if conf.qdevice_fixes else device]
+    total = sum(votes)
+    expected = max(conf.expected_votes, sum(node_votes) + device)
+    two_node_limit = 2 if conf.quorum.two_node else 0  # With at most this many nodes, one vote is enough.
+    quorum = 1 if len(conf.nodes) <= two_node_limit else compute_majority(expected)
+    remaining_votes = (
+        total if len(node_votes) - failed <= two_node_limit else total - sum(node_votes[:failed])
+        for failed in range(1, len(node_votes))
+    )
+    subset_sums = {0}
+    for count in votes:
+        subset_sums |= {subtotal + count for subtotal in subset_sums}
+    return VoteSummary(
+        total=total,
+        expected=expected,
+        quorum=quorum,
+        may_fail=len([*takewhile(lambda rest: rest >= quorum, remaining_votes)]),
+        splits_in_half=total % 2 == 0 and total // 2 in subset_sums,
+    )
+
+
+def check_quorum(conf: CorosyncConf) -> Iterator[LintWarning]:
+    """Yield warnings about the votes, `two_node`, the QDevice, and other quorum settings in a corosync.conf.
+
+    Nothing is yielded if the file has no quorum provider.
+    """
+    if conf.has_quorum:
+        yield from filter(None, (rule(conf) for rule in QUORUM_RULES))
+
+
+def _check_two_node_cluster(conf: CorosyncConf) -> LintWarning | None:
+    options = conf.quorum
+    if len(conf.nodes) != 2 or options.device is not None or options.two_node or options.auto_tie_breaker:
+        return None
+    votes = calculate_votes(conf)
+    critical = [node.name for node in conf.nodes if votes.total >= votes.quorum > votes.total - node.votes]
+    if not critical:
+        return None
+    node_text = "either node" if len(critical) == 2 else critical[0]
+    consequence = "/etc/pve becomes read-only on the other node" if is_proxmox(conf) else "the other node loses quorum"
+    uneven = _reset_node_votes(conf) if len({node.votes for node in conf.nodes}) > 1 else ()
+    edits = (*uneven, *_add_qdevice(conf))
+    return make_warning(
+        conf,
+        "two_nodes",
+        0,
+        *edits,
+        critical=node_text,
+        consequence=consequence,
+        uneven=describe_edits(conf, uneven),
+    )
+
+
+def _check_two_node_option(conf: CorosyncConf) -> LintWarning | None:
+    options = conf.quorum
+    entry = conf.tree.get_effective_entry("quorum", "two_node")
+    if entry is not None and int(entry.value) and options.auto_tie_breaker:
+        return make_warning(conf, "two_node.off", entry.line, _REMOVE_TWO_NODE)
+    if not options.two_node or entry is None or len(conf.nodes) < 2:
+        return None
+    if len(conf.nodes) > 2:
+        waits = "two_node also enables wait_for_all, so a node that boots waits until all nodes are online."
+        waits = waits if options.wait_for_all_implied else ""
+        return make_warning(
+            conf, "two_node.many", entry.line, _REMOVE_TWO_NODE, count=len(conf.nodes), wait_for_all=waits
+        )
+    if dominant := [node.name for node in conf.nodes if 2 * node.votes > sum(node.votes for node in conf.nodes)]:
+        return make_warning(conf, "two_node.heavy", entry.line, _REMOVE_TWO_NODE, node=dominant[0])
+    better = "It is safer to add a third vote with a QDevice." if is_proxmox(conf) else ""
+    if not options.wait_for_all:
+        return make_warning(conf, "two_node.at_once", entry.line, ConfEdit("quorum.wait_for_all", "1"), better=better)
+    expected = options.expected_votes
+    if (expected or 2) <= min(node.votes for node in conf.nodes):
+        return make_warning(
+            conf, "two_node.undone", entry.line, _REMOVE_EXPECTED_VOTES, expected=expected, better=better
+        )
+    return make_warning(conf, "two_node", entry.line, better=better)
+
+
+_REMOVE_TWO_NODE, _REMOVE_EXPECTED_VOTES = ConfEdit("quorum.two_node"), ConfEdit("quorum.expected_votes")
+_KEYS_INCOMPATIBLE_WITH_QDEVICE = (
+    "two_node",
+    "last_man_standing",
+    "auto_tie_breaker",
+    "allow_downscale",
+    "expected_votes",
+)
+"""Keys to remove when adding a QDevice. `expected_votes` is included because it wouldn't count the new vote."""
+
+
+def _add_qdevice(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
+    """Return the edits that add a QDevice as `pvecm qdevice setup` does for an even number of nodes."""
+    written = {"model": "net", "votes": "1", "net.host": "ADDRESS", "net.algorithm": "ffsplit"}
+    removals = [
+        ConfEdit(f"quorum.{key}")
+        for key in _KEYS_INCOMPATIBLE_WITH_QDEVICE
+        if conf.tree.get_effective_entry("quorum", key)
+    ]
+    return *removals, *(ConfEdit(f"{QDEVICE_SECTION}.{key}", value) for key, value in written.items())
+
+
+def _reset_node_votes(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
+    nodes = enumerate(conf.nodes)
+    return tuple(ConfEdit(f"nodelist.node.{index}.quorum_votes", "1") for index, node in nodes if node.votes != 1)
+
+
+def _check_even_votes(conf: CorosyncConf) -> LintWarning | None:
+    votes, options = calculate_votes(conf), conf.quorum
+    if len(conf.nodes) < 3 or not votes.splits_in_half or options.auto_tie_breaker or conf.qdevice_fixes:
+        return None
+    nodes, uneven = len(conf.nodes), _reset_node_votes(conf)
+    edits: tuple[ConfEdit, ...] = uneven
+    if uneven and (nodes + (options.device or 0)) % 2:
+        fix = describe_edits(conf, uneven)
+        if not (options.device or options.expected_votes):
+            fix += f" Any {nodes // 2} of the {nodes} nodes can then fail."
+    elif options.device is None:
+        edits, fix = _add_qdevice(conf), "To get an odd number of votes, add a node or a QDevice."
+    else:
+        edits = (ConfEdit(QDEVICE_SECTION) if nodes % 2 else ConfEdit(f"{QDEVICE_SECTION}.votes", "1"),)
+        fix = describe_edits(conf, edits)
+    return make_warning(
+        conf, "even_votes", 0, *edits, votes=votes.total, half=votes.total // 2, quorum=votes.quorum, fix=fix
+    )
+
+
+def _check_expected_votes(conf: CorosyncConf) -> LintWarning | None:
+    entry = conf.tree.get_effective_entry("quorum", "expected_votes")
+    votes = calculate_votes(conf)
+    if entry is None or conf.quorum.expected_votes in (None, votes.total):
+        return None
+    values = {"given": int(entry.value), "votes": votes.total, "quorum": votes.quorum}
+    if int(entry.value) < votes.total:
+        return make_warning(conf, "expected_votes.below", entry.line, _REMOVE_EXPECTED_VOTES, **values)
+    return make_warning(
+        conf, "expected_votes.never" if votes.quorum > votes.total else "expected_votes", entry.line, **values
+    )
+
+
+def _check_wait_for_all(conf: CorosyncConf) -> LintWarning | None:
+    entry = conf.tree.get_effective_entry("quorum", "wait_for_all")
+    if entry is None or not conf.quorum.wait_for_all or len(conf.nodes) < 3:
+        return None
+    return make_warning(conf, "wait_for_all", entry.line)
+
+
+def _check_last_man_standing(conf: CorosyncConf) -> LintWarning | None:
+    entry = conf.tree.get_effective_entry("quorum", "last_man_standing")
+    if entry is None or not conf.quorum.last_man_standing:
+        return None
+    if all(node.votes == 1 for node in conf.nodes):
+        return make_warning(
+            conf, "last_man_standing", entry.line, window=f"{conf.quorum.last_man_standing_window_ms / 1000:g}"
+        )
+    edits = _reset_node_votes(conf)
+    # corosync rejects `auto_tie_breaker` with an odd total unless `wait_for_all` is set.
+    if not can_apply_edits(conf, *edits):
+        edits = (*edits, ConfEdit("quorum.wait_for_all", "1"))
+    return make_warning(conf, "last_man_standing.uneven", entry.line, *edits)
+
+
+def _check_qdevice(conf: CorosyncConf) -> LintWarning | None:
+    device, nodes, line = conf.quorum.device, len(conf.nodes), _find_qdevice_section(conf).line
+    if device is None and line:
+        return make_warning(conf, "device.without_model", line, *_add_qdevice(conf))
+    if device is None or (nodes == 2 and device == 1):  # This is the setup that a QDevice is designed for.
+        return None
+    one_vote = ConfEdit(f"{QDEVICE_SECTION}.votes", "1")
+    if device == 0:
+        return make_warning(conf, "device.no_vote", line, ConfEdit(QDEVICE_SECTION) if nodes % 2 else one_vote)
+    votes = calculate_votes(conf)
+    if nodes == 1:
+        return make_warning(
+            conf, "device.one_node", line, ConfEdit(QDEVICE_SECTION), votes=votes.total, quorum=votes.quorum
+        )
+    node_votes = votes.total - device
+    odd = "A QDevice isn't recommended for an odd number of nodes." if nodes % 2 else ""
+    if node_votes - max(node.votes for node in conf.nodes) >= votes.quorum:
+        return make_warning(conf, "device", line, odd=odd) if odd else None
+    if node_votes >= votes.quorum:
+        is_any = node_votes - min(node.votes for node in conf.nodes) < votes.quorum
+        return make_warning(
+            conf, "device.spare" if device == 1 else "device.many_votes", line, any_node=is_any, odd=odd
+        )
+    # With one vote, the real problem is that `expected_votes` is too high.
+    return None if device == 1 else make_warning(conf, "device.decides", line, one_vote)
+
+
+def _check_qdevice_algorithm(conf: CorosyncConf) -> LintWarning | None:
+    """Check that the QDevice has the votes that its algorithm requires (`man corosync-qdevice`)."""
+    section = _find_qdevice_section(conf)
+    line = (section.get_effective_entry("net", "algorithm") or section).line
+    if edits := [ConfEdit(key, value) for key, value in conf.qdevice_fixes.items()]:
+        return make_warning(conf, "device_votes", line, *edits)
+    if conf.quorum.device_algorithm == "lms" and conf.quorum.device not in (None, len(conf.nodes) - 1):
+        return make_warning(conf, "device_votes.lms", line, ConfEdit(f"{QDEVICE_SECTION}.votes"))
+    return None
+
+
+def _find_qdevice_section(conf: CorosyncConf) -> ConfSection:
+    sections = [device for quorum in conf.tree.find_sections("quorum") for device in quorum.find_sections("device")]
+    return sections[0] if sections else ConfSection("device", 0)
+
+
+QUORUM_RULES = (
+    _check_two_node_cluster,
+    _check_two_node_option,
+    _check_even_votes,
+    _check_expected_votes,
+    _check_wait_for_all,
+    _check_last_man_standing,
+    _check_qdevice,
+    _check_qdevice_algorithm,
+)

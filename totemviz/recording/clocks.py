@@ -1,0 +1,75 @@
+"""Rule L3: the nodes install a membership together, so its times in two sources show how far their clocks differ."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from statistics import median_low
+
+from totemviz.fileio.input_streams import InputWarning
+from totemviz.logcatalog.rows import LogEvent
+from totemviz.recording.capture_loader import Recording
+from totemviz.recording.logs.hosts import Logs
+from totemviz.recording.logs.memberships import UNKNOWN_RING, parse_ring_id
+from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.timestamps import DAY_NS, has_date
+from totemviz.totem.effects import MembershipInstalled, RingId
+from totemviz.units import SECOND
+
+_TOLERANCE_NS = 2 * SECOND
+"""A smaller difference isn't corrected, because many logs have only whole seconds."""
+_TIME_ZONE_STEP_NS = 900 * SECOND
+
+
+def align_logs(logs: Logs) -> Iterator[InputWarning]:
+    """Move the lines of each host to the clock that most hosts agree on, and yield a note for each host that moved."""
+    installed_ns: dict[RingId, int] = {}
+    shifts_ns = {}
+    for host, lines in logs.by_host.items():
+        own_ns = _date_memberships(lines)
+        shifts_ns[host] = _measure_shift_ns(own_ns, installed_ns) or 0
+        installed_ns = {ring: time_ns + shifts_ns[host] for ring, time_ns in own_ns.items()} | installed_ns
+    for host, lines in logs.by_host.items():
+        shift_ns = _round_to_time_zone(shifts_ns[host] - _find_majority(list(shifts_ns.values())))
+        if shift_ns:
+            for line in lines:
+                line.time_ns += shift_ns
+            message = f"Its times were moved by {shift_ns / SECOND:+,.0f} s to match the other nodes' memberships."
+            yield InputWarning(host, message, is_damage=False)
+
+
+def find_capture_shift_ns(capture: Recording, logs: Logs) -> int:
+    """Return what to add to the Unix times of a capture to get the times of the logs, which must be aligned."""
+    epoch_ns: int = capture.timeline[0].body.epoch_ns
+    captured_ns = {
+        event.body.ring_id: epoch_ns + event.time_ns
+        for event in capture.notable_events
+        if isinstance(event.body, MembershipInstalled) and (event.body.joined or event.body.left)
+    }
+    lines = [line for lines in logs.by_host.values() for line in lines]
+    shift_ns = _measure_shift_ns(captured_ns, _date_memberships(lines))
+    if shift_ns is not None:
+        return shift_ns
+    if lines and not has_date(lines[0].time_ns):
+        return epoch_ns % DAY_NS - epoch_ns
+    return logs.utc_offset_ns or 0
+
+
+def _date_memberships(lines: list[LogLine]) -> dict[RingId, int]:
+    times_ns = {parse_ring_id(line): line.time_ns for line in lines if line.event is LogEvent.NEW_MEMBERSHIP}
+    times_ns.pop(UNKNOWN_RING, None)
+    return times_ns
+
+
+def _measure_shift_ns(own_ns: Mapping[RingId, int], reference_ns: Mapping[RingId, int]) -> int | None:
+    differences_ns = [reference_ns[ring] - time_ns for ring, time_ns in own_ns.items() if ring in reference_ns]
+    return _round_to_time_zone(median_low(differences_ns)) if differences_ns else None
+
+
+def _find_majority(shifts_ns: list[int]) -> int:
+    """Return the shift that the most hosts share. In a tie, the first host's clock counts."""
+    return max(shifts_ns, key=lambda own_ns: sum(abs(other_ns - own_ns) <= _TOLERANCE_NS for other_ns in shifts_ns))
+
+
+def _round_to_time_zone(shift_ns: int) -> int:
+    zone_ns = round(shift_ns / _TIME_ZONE_STEP_NS) * _TIME_ZONE_STEP_NS
+    return zone_ns if abs(shift_ns - zone_ns) <= _TOLERANCE_NS else shift_ns

@@ -1,0 +1,61 @@
+"""The outages of the guests that HA recovers. Only the line about the recovery shows which node a guest was on."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from totemviz.logcatalog.rows import LogEvent
+from totemviz.recording.logs.logged_event import LoggedEvent
+from totemviz.totem.effects import Log
+from totemviz.trace.events import WORLD, NodeFenced
+from totemviz.trace.status import Part, State, Status
+from totemviz.units import SECOND
+
+_RECOVERY_NS = 300 * SECOND
+"""How long a recovery can follow a reset, and a start can follow a recovery, for the two to belong together."""
+
+
+def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Iterator[LoggedEvent]:
+    """Yield the start of each recovered guest's outage. If no log shows its end, the guest then becomes unknown.
+
+    Args:
+        events: The events of all logs, in time order.
+        ids: The node IDs, by host name.
+    """
+    resets: dict[int, LoggedEvent] = {}
+    missed: dict[int, LoggedEvent] = {}
+    recoveries: dict[str, LoggedEvent] = {}
+    for event in events:
+        line = event.line
+        if isinstance(event.body, NodeFenced):
+            resets[event.node] = event
+        if line is None or not isinstance(event.body, Log):
+            continue
+        guest = line.values.get("guest", "")
+        if guest in recoveries and event.time_ns - recoveries[guest].time_ns > _RECOVERY_NS:
+            yield _lose_track(guest, recoveries.pop(guest))
+        match line.event:
+            case LogEvent.HOST_MISSED:
+                missed[ids[line.values["host"]]] = event
+            case LogEvent.GUEST_RECOVERED:
+                node = ids[line.values["host"]]
+                recoveries[guest] = event
+                yield from _begin_outage(guest, node, event, resets.get(node), missed.get(node))
+            case LogEvent.GUEST_STARTED:
+                recoveries.pop(guest, None)
+    for guest, recovery in recoveries.items():
+        yield _lose_track(guest, recovery)
+
+
+def _begin_outage(
+    guest: str, node: int, recovery: LoggedEvent, reset: LoggedEvent | None, missed: LoggedEvent | None
+) -> Iterator[LoggedEvent]:
+    """Report a guest as down since its node's reset. A node that was only unreachable might have kept it running."""
+    for start, state in ((reset, State.GUEST_DOWN), (missed, State.GUEST_STRANDED)):
+        if start is not None and recovery.time_ns - start.time_ns <= _RECOVERY_NS:
+            yield LoggedEvent(start.time_ns, WORLD, Status(Part.GUEST, state, guest, (node,)), rule=start.rule)
+            return
+
+
+def _lose_track(guest: str, recovery: LoggedEvent) -> LoggedEvent:
+    return LoggedEvent(recovery.time_ns, WORLD, Status(Part.GUEST, State.UNKNOWN, guest))

@@ -1,0 +1,227 @@
+"""Conversion of the lines of one host to events and status reports, as the rows of the catalog specify."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+
+from totemviz.corosync.effects import QuorumChanged, SyncCompleted
+from totemviz.logcatalog.rows import LogEvent, StatedStatus
+from totemviz.narration.formatting import format_count
+from totemviz.pmxcfs.dfsm_modes import DfsmMode
+from totemviz.pmxcfs.effects import DfsmModeChanged
+from totemviz.recording.logs.logged_event import LoggedEvent
+from totemviz.recording.logs.memberships import UNKNOWN_RING, read_membership
+from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.resets import find_unlogged_resets
+from totemviz.recording.rules import Rule
+from totemviz.totem.effects import Log, LogLevel, StateEntered
+from totemviz.totem.states import GATHER, OPERATIONAL, GatherReason
+from totemviz.trace import events as ev
+from totemviz.trace.events import UNKNOWN
+from totemviz.trace.status import Part, State, Status
+from totemviz.units import MS, SECOND
+
+_SAME_BOOT_NS = 10 * SECOND
+"""The signs of one boot, such as the journal's marker and the kernel's first line, lie within this time."""
+_LAST_LINE_VALIDITY_NS = 2 * SECOND
+"""How long the states at the end of a log still count. Without this, the last state would have no duration at all."""
+_MAX_KNET_LINES = 64
+
+_LEVELS = {level.value: level for level in LogLevel}
+_MODES = {mode.text: mode.name for mode in DfsmMode}
+
+
+def to_log_event(line: LogLine) -> Log:
+    """Return the event that shows a line in the log tab."""
+    level = _LEVELS.get(line.header.level, LogLevel.NOTICE)
+    return Log(level, line.header.tag or line.program, line.text)
+
+
+def read_host_events(lines: list[LogLine], ids: Mapping[str, int]) -> list[LoggedEvent]:
+    """Return the events in the lines of one host. Inferred events can be out of order.
+
+    Args:
+        lines: The lines, in time order.
+        ids: The node ID of each host that the lines mention.
+    """
+    return _HostReader(lines, ids).read()
+
+
+class _HostReader:
+    def __init__(self, lines: list[LogLine], ids: Mapping[str, int]) -> None:
+        self._lines = lines
+        self._ids = ids
+        self._node = ids[lines[0].host]
+        self._events: list[LoggedEvent] = []
+        self._index = 0
+        self._resets_ns = list(find_unlogged_resets(lines))[::-1]
+        self._host_state = State.OK
+        self._booted_ns = lines[0].time_ns
+        self._replicas: set[int] = set()
+        self._earlier_replicas: set[int] = set()
+        self._leader: set[int] = set()
+        self._handlers: dict[LogEvent | None, Callable[[], None]] = {
+            LogEvent.BOOTED: self._on_boot,
+            LogEvent.RESET: self._on_reset,
+            LogEvent.POWERED_OFF: self._on_journal_stopped,
+            LogEvent.DAEMON_STARTED: self._on_daemon_started,
+            LogEvent.PAUSE_ENDED: self._on_pause_ended,
+            LogEvent.LINK_DOWN: self._on_link_down,
+            LogEvent.LINK_UP: lambda: self._add_link_change(self._line, "up"),
+            LogEvent.TOKEN_LOST: self._on_token_lost,
+            LogEvent.NEW_MEMBERSHIP: self._on_new_membership,
+            LogEvent.SYNC_COMPLETED: lambda: self._add(SyncCompleted(UNKNOWN_RING)),
+            LogEvent.QUORUM_LOST: lambda: self._add_quorum(quorate=False),
+            LogEvent.QUORUM_GAINED: lambda: self._add_quorum(quorate=True),
+            LogEvent.PMXCFS_MODE: self._on_pmxcfs_mode,
+            LogEvent.PMXCFS_MEMBERS: self._on_pmxcfs_members,
+            LogEvent.PMXCFS_LEADER: self._on_pmxcfs_leader,
+            LogEvent.PMXCFS_UPDATED: self._on_pmxcfs_updated,
+        }
+
+    @property
+    def _line(self) -> LogLine:
+        return self._lines[self._index]
+
+    def read(self) -> list[LoggedEvent]:
+        for index, line in enumerate(self._lines):
+            self._index = index
+            if self._resets_ns and self._resets_ns[-1] < line.time_ns:
+                self._add_unlogged_reset()
+            self._read_line(line)
+        end_ns = self._line.time_ns + _LAST_LINE_VALIDITY_NS
+        if self._resets_ns:
+            end_ns = max(end_ns, self._resets_ns[-1])
+            self._add_unlogged_reset()
+        self._events.append(LoggedEvent(end_ns, self._node, ev.SourceEnded()))
+        return self._events
+
+    def _read_line(self, line: LogLine) -> None:
+        if line.is_informative:
+            self._add(to_log_event(line))
+        if handler := self._handlers.get(line.event):
+            handler()
+        if line.message is not None and not line.is_cut:
+            for stated in line.message.statuses:
+                self._add_stated(stated)
+
+    def _add(self, body: ev.Body, rule: Rule | None = None) -> None:
+        self._events.append(LoggedEvent(self._line.time_ns, self._node, body, self._line, rule))
+
+    def _add_stated(self, stated: StatedStatus) -> None:
+        values = self._line.values
+        node = self._node
+        status = Status(stated.part, stated.state, stated.name, detail=stated.detail)
+        if "guest" in values:
+            node = ev.WORLD
+            peers = () if stated.state is State.UNKNOWN else (self._node,)
+            status = Status(stated.part, stated.state, values["guest"], peers)
+        elif "host" in values:
+            node = self._ids[values["host"]]
+        elif "peer" in values:
+            node = int(values["peer"])
+        if stated.state is State.SHUTTING_DOWN:
+            self._host_state = stated.state
+        self._events.append(LoggedEvent(self._line.time_ns, node, status, self._line, ends=stated.ends))
+
+    # The host
+
+    def _on_boot(self) -> None:
+        if self._host_state is State.OK:
+            is_same_boot = self._line.time_ns - self._booted_ns <= _SAME_BOOT_NS
+            if is_same_boot:
+                return
+            last = self._lines[self._index - 1]
+            for body in (ev.SourceEnded(), Status(Part.HOST, State.RESTARTED)):
+                self._events.append(LoggedEvent(last.time_ns, self._node, body, last))
+        self._add_boot()
+
+    def _add_boot(self, rule: Rule | None = None) -> None:
+        self._host_state = State.OK
+        self._booted_ns = self._line.time_ns
+        self._replicas = set()
+        self._add(ev.NodeBooted(), rule)
+
+    def _on_reset(self) -> None:
+        self._host_state = State.FENCED
+        self._add(ev.NodeFenced())
+
+    def _add_unlogged_reset(self) -> None:
+        self._host_state = State.FENCED
+        self._events.append(LoggedEvent(self._resets_ns.pop(), self._node, ev.NodeFenced(), rule=Rule.RESET))
+
+    def _on_journal_stopped(self) -> None:
+        if self._host_state is State.SHUTTING_DOWN:  # Otherwise, only systemd-journald is restarting.
+            self._add(ev.NodePoweredOff())
+
+    def _on_daemon_started(self) -> None:
+        if self._host_state is not State.OK:
+            self._add_boot(Rule.RESET)
+        self._replicas = set()
+        self._add(ev.ProcessStarted(self._line.program, self._line.header.pid))
+
+    # Corosync
+
+    def _on_pause_ended(self) -> None:
+        line = self._line
+        start_ns = max(0, line.time_ns - round(float(line.values["ms"]) * MS))
+        paused = Status(Part.COROSYNC, State.COROSYNC_PAUSED)
+        self._events.append(LoggedEvent(start_ns, self._node, paused, line, Rule.PAUSE))
+        self._add(Status(Part.COROSYNC, State.OK))
+
+    def _on_link_down(self) -> None:
+        """Report a failed link, but only if knet's next line about the peer shows whether another link is left."""
+        for later in self._lines[self._index : self._index + _MAX_KNET_LINES]:
+            if later.time_ns - self._line.time_ns > SECOND:
+                return
+            is_verdict = later.event in (LogEvent.BEST_LINK, LogEvent.NO_LINKS)
+            if is_verdict and later.values["peer"] == self._line.values["peer"]:
+                if later.event is LogEvent.BEST_LINK and later.values["link"] != self._line.values["link"]:
+                    self._add_link_change(later, "best")
+                self._add_link_change(self._line, "down")
+                return
+
+    def _add_link_change(self, line: LogLine, change: str) -> None:
+        self._add(ev.HostLinkChanged(int(line.values["peer"]), int(line.values["link"]), change, UNKNOWN))
+
+    def _on_token_lost(self) -> None:
+        reason = GatherReason.TOKEN_LOST_OPERATIONAL
+        self._add(StateEntered(GATHER, reason.value, reason.text, UNKNOWN_RING, (), ()))
+
+    def _on_new_membership(self) -> None:
+        membership = read_membership(self._lines, self._index)
+        self._add(membership)
+        self._add(StateEntered(OPERATIONAL, UNKNOWN, "", membership.ring_id, membership.members, ()))
+
+    def _add_quorum(self, *, quorate: bool) -> None:
+        self._add(QuorumChanged(quorate, UNKNOWN, UNKNOWN, UNKNOWN, UNKNOWN_RING, ()))
+
+    # pmxcfs
+
+    def _on_pmxcfs_mode(self) -> None:
+        self._add(DfsmModeChanged(self._line.header.tag, _MODES[self._line.text]))
+
+    def _on_pmxcfs_members(self) -> None:
+        if self._line.header.tag == "dcdb":
+            self._earlier_replicas = self._replicas
+            self._replicas = _parse_nodes(self._line)
+            self._leader = set()
+
+    def _on_pmxcfs_leader(self) -> None:
+        self._leader = _parse_nodes(self._line)
+
+    def _on_pmxcfs_updated(self) -> None:
+        """Report that the node has copied the leader's files, which is alarming if a newcomer overrules a majority."""
+        was_majority = 2 * len(self._earlier_replicas) > len(self._replicas)
+        if was_majority and self._leader - self._earlier_replicas:
+            self._add(Status(Part.REPLICATION, State.TREE_REPLACED), Rule.MEMBERSHIP_LINES)
+        elif self._leader:
+            # One update is for the root directory, which holds the version.
+            files = format_count(max(1, int(self._line.values["count"]) - 1), "changed file")
+            self._add(Status(Part.REPLICATION, State.CAUGHT_UP, peers=tuple(self._leader), detail=files))
+
+
+def _parse_nodes(line: LogLine) -> set[int]:
+    """Return the node IDs in a list of pmxcfs processes, such as `1/812, 2/790`."""
+    return set(map(int, re.findall(r"\b([1-9][0-9]{0,9})/", line.values["processes"])))

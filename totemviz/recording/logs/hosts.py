@@ -1,0 +1,195 @@
+"""Sorting of the lines of several log files by host and time, in one time zone."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
+from itertools import chain, groupby, pairwise
+from pathlib import Path
+from statistics import median_low
+from typing import NamedTuple
+
+from totemviz.fileio.input_streams import InputSource, InputWarning
+from totemviz.recording.logs.line_reader import LogError
+from totemviz.recording.logs.parser import LogLine, parse_log
+from totemviz.recording.logs.timestamps import DAY_NS, NO_TIME, has_date
+from totemviz.trace.events import UNNAMED_NODE
+from totemviz.units import SECOND, US
+
+MAX_NODES = 128
+"""The most nodes that the logs of one cluster can mention."""
+
+_QUALIFIED_NAME = re.compile(r"[A-Za-z][\w-]*(?:\.[\w-]+)+")
+_SUNDAY = 7
+_CLOCK_CHANGE_MONTHS = (3, 4, 10, 11)
+
+
+class Logs(NamedTuple):
+    """The lines of all log files.
+
+    Attributes:
+        by_host: The lines that have a time, in time order, by host name.
+        untimed: The other lines. They have a meaning, but state no events, because any duration would be made up.
+        utc_offset_ns: The UTC offset of all times, or None if no line states one.
+    """
+
+    by_host: dict[str, list[LogLine]]
+    untimed: list[LogLine]
+    utc_offset_ns: int | None
+
+    def iter_lines(self) -> Iterator[LogLine]:
+        """Iterate over all lines, one host after the other."""
+        return chain(*self.by_host.values(), self.untimed)
+
+
+def read_logs(sources: Sequence[InputSource]) -> Logs:
+    """Read log files. A file that is damaged, or that has nothing to read, gets an entry in its `warnings`.
+
+    Raises:
+        LogError: The logs are from too many hosts.
+        OSError: A file can't be read.
+    """
+    files = []
+    for source in sources:
+        default_host = Path(source.name).stem if len(sources) > 1 and source.path else UNNAMED_NODE
+        files.append(_read_file(source, default_host))
+    lines = list(chain(*files))
+    utc_offset_ns = _convert_to_one_zone(lines)
+    _add_missing_dates(files)
+    _shorten_host_names(lines)
+
+    host_count = len({line.host for line in lines})
+    if host_count > MAX_NODES:
+        raise LogError(f"The logs are from {host_count} nodes. Pass the logs from only one cluster.")
+    by_host = defaultdict(list)
+    for line in _select_timed(_remove_copies(files)):
+        by_host[line.host].append(line)
+    untimed = [line for line in lines if line.time_ns == NO_TIME and line.is_informative]
+    return Logs({host: _sort_by_time(by_host[host]) for host in sorted(by_host)}, untimed, utc_offset_ns)
+
+
+def _select_timed(lines: list[LogLine]) -> list[LogLine]:
+    return [line for line in lines if line.time_ns != NO_TIME]
+
+
+def _read_file(source: InputSource, default_host: str) -> list[LogLine]:
+    lines = parse_log(source)
+    if not any(line.is_informative for line in lines):
+        message = "The file has no log messages that totemviz recognizes."
+        source.warnings.append(InputWarning(source.name, message, is_damage=False))
+        return []
+    if _is_newest_first(_select_timed(lines)):
+        lines.reverse()
+    if any(_might_be_clock_change(*pair) for pair in pairwise(_select_timed(lines))):
+        message = (
+            "Daylight saving time might start or end in this log, so durations might be off by an hour. "
+            "Export the log with `-o short-iso-precise`."
+        )
+        source.warnings.append(InputWarning(source.name, message, is_damage=False))
+
+    hosts = {line.host for line in lines} - {""}
+    owner = hosts.pop() if len(hosts) == 1 else default_host
+    for line in lines:
+        line.host = line.host or owner
+    return list(_date_boot_markers(lines))
+
+
+def _is_newest_first(lines: list[LogLine]) -> bool:
+    """Return whether the time mostly runs backward, as in the output of `journalctl -r`."""
+    steps_ns = [second.time_ns - first.time_ns for first, second in pairwise(lines)]
+    backward = sum(step_ns < 0 for step_ns in steps_ns)
+    forward = sum(step_ns > 0 for step_ns in steps_ns)
+    return backward > 4 * forward
+
+
+def _might_be_clock_change(before: LogLine, after: LogLine) -> bool:
+    """Return whether local time skips an hour or runs backward during a night in which clocks can change."""
+    step_minutes = (after.time_ns - before.time_ns) / (60 * SECOND)
+    is_jump = 60 < step_minutes < 65 or -60 < step_minutes < -5
+    if not is_jump or before.utc_offset_ns is not None:
+        return False
+    time = datetime.fromtimestamp(before.time_ns // SECOND, UTC)
+    return time.isoweekday() == _SUNDAY and time.month in _CLOCK_CHANGE_MONTHS and time.hour < 4
+
+
+def _date_boot_markers(lines: list[LogLine]) -> Iterator[LogLine]:
+    """Give each boot marker the time and host of the next line. A marker between two hosts' lines is dropped."""
+    marker = None
+    previous_host = ""
+    for line in lines:
+        if line.is_boot_marker:
+            marker = line
+            continue
+        if line.time_ns != NO_TIME:
+            if marker is not None and line.host == previous_host:
+                marker.host = line.host
+                marker.time_ns = line.time_ns
+                marker.utc_offset_ns = line.utc_offset_ns
+                yield marker
+            marker = None
+            previous_host = line.host
+        yield line
+
+
+def _convert_to_one_zone(lines: list[LogLine]) -> int | None:
+    """Convert the times that state a UTC offset to the most common offset, and return that offset."""
+    offsets = Counter(line.utc_offset_ns for line in lines if line.utc_offset_ns is not None)
+    if not offsets:
+        return None
+    [(common_ns, _)] = offsets.most_common(1)
+    for line in lines:
+        if line.utc_offset_ns is not None:
+            line.time_ns += common_ns - line.utc_offset_ns
+    return common_ns
+
+
+def _add_missing_dates(files: list[list[LogLine]]) -> None:
+    """Move the lines that have only a time of day to the day that is closest to the other lines (rule L3)."""
+    dated_ns = [line.time_ns for line in chain(*files) if has_date(line.time_ns)]
+    if not dated_ns:
+        return
+    middle_ns = median_low(dated_ns)
+    for lines in files:
+        undated = [line for line in _select_timed(lines) if not has_date(line.time_ns)]
+        if undated:
+            days = round((middle_ns - undated[0].time_ns) / DAY_NS)
+            for line in undated:
+                line.time_ns += days * DAY_NS
+
+
+def _shorten_host_names(lines: list[LogLine]) -> None:
+    """Remove the domain from host names, as HA does, unless only the domain distinguishes two hosts."""
+    names = {line.host for line in lines}
+    short_names = {name: name.partition(".")[0] for name in names if _QUALIFIED_NAME.fullmatch(name)}
+    if len(set(short_names.values())) == len(short_names):
+        for line in lines:
+            line.host = short_names.get(line.host, line.host)
+
+
+def _remove_copies(files: list[list[LogLine]]) -> list[LogLine]:
+    """Return the lines of all files, without those that a daemon also wrote to another file or channel."""
+    numbered = [(index, line) for index, lines in enumerate(files) for line in lines]
+    numbered.sort(key=lambda pair: pair[1].time_ns // SECOND)
+    originals = []
+    for _, same_second in groupby(numbered, key=lambda pair: pair[1].time_ns // SECOND):
+        origins: dict[tuple[str, str, str], tuple[int, str]] = {}
+        for index, line in same_second:
+            origin = index, line.header.channel
+            if origins.setdefault((line.host, line.program, line.text), origin) == origin:
+                originals.append(line)
+    return originals
+
+
+def _sort_by_time(lines: list[LogLine]) -> list[LogLine]:
+    """Sort the lines of a host. Within a second, the lines that have no fraction of a second come last.
+
+    Only corosync's own log file has fractions by default, and the other daemons react to corosync.
+    """
+    precise_seconds = {line.time_ns // SECOND for line in lines if line.time_ns % SECOND}
+    for line in lines:
+        is_rounded = line.time_ns % SECOND == 0 and ".0" not in line.header.stamp
+        if is_rounded and line.time_ns // SECOND in precise_seconds and line.program != "kernel":
+            line.time_ns += SECOND - US
+    return sorted(lines, key=lambda line: line.time_ns)

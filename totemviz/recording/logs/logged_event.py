@@ -1,0 +1,30 @@
+"""The events that logs show, before they have a place in a timeline."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.rules import Rule
+from totemviz.trace.events import Body
+from totemviz.trace.status import State
+
+
+class LoggedEvent(NamedTuple):
+    """An event that a log states or implies.
+
+    Attributes:
+        time_ns: The local time since 1970.
+        node: The ID of the node that the event is about, or `WORLD`.
+        body: What happened.
+        line: The line that shows it, if any.
+        rule: The rule by which the event was inferred, or None if the line states it.
+        ends: If this isn't empty, a status counts only while its part is in one of these states.
+    """
+
+    time_ns: int
+    node: int
+    body: Body
+    line: LogLine | None = None
+    rule: Rule | None = None
+    ends: tuple[State, ...] = ()

@@ -1,0 +1,119 @@
+"""Rule L1: which host has which node ID. Corosync logs only IDs, and syslog and HA log only host names."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from itertools import count
+
+from totemviz.corosync.conf import CorosyncConf
+from totemviz.logcatalog.rows import LogEvent
+from totemviz.recording.logs.hosts import MAX_NODES, Logs
+from totemviz.recording.logs.line_reader import LogError
+from totemviz.recording.logs.memberships import parse_changes, parse_members, parse_node_ids
+from totemviz.recording.logs.parser import LogLine
+from totemviz.trace.events import NodeInfo
+from totemviz.units import SECOND
+
+_HA_NOTICES_NS = 20 * SECOND
+"""The HA master checks the membership every 10 seconds, so it notices a departure within two rounds."""
+
+
+def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -> list[NodeInfo]:
+    """Return all nodes that the inputs mention, in the order of their IDs.
+
+    A node whose name is unknown is called `node 3`. A host whose ID is unknown gets one that makes no difference, and
+    `is_id_assumed`. If it might be one of the unnamed nodes, their IDs are in `might_be`.
+
+    Args:
+        logs: The logs of the cluster.
+        conf: Its configuration, if there is one.
+        known_ids: The node IDs that a capture shows.
+
+    Raises:
+        LogError: The logs mention too many nodes.
+    """
+    ids = {node.name: node.nodeid for node in conf.nodes} if conf is not None else {}
+    lines = [line for lines in logs.by_host.values() for line in lines]
+    singled_out = known_ids.union(*map(_list_other_nodes, lines))
+    mentioned = singled_out.union(ids.values(), *map(_list_members, lines))
+    mentioned.update(int(line.values["peer"]) for line in lines if "peer" in line.values)
+    candidates = _collect_candidates(logs)
+    if max(len(mentioned), len(candidates)) > MAX_NODES:
+        raise LogError(f"The logs mention more than {MAX_NODES} nodes. Pass the logs from only one cluster.")
+
+    _eliminate(candidates, ids)
+    nodes = {nodeid: NodeInfo(nodeid, name) for name, nodeid in ids.items()}
+    for host in sorted(candidates.keys() - ids.keys()):
+        info = _assume_id(host, candidates[host] - nodes.keys(), singled_out, mentioned, set(nodes))
+        nodes[info.nodeid] = info
+    for nodeid in mentioned - nodes.keys():
+        nodes[nodeid] = NodeInfo(nodeid, f"node {nodeid}", is_configured=False)
+    return [nodes[nodeid] for nodeid in sorted(nodes)]
+
+
+def _list_members(line: LogLine) -> tuple[int, ...]:
+    if line.event is LogEvent.NEW_MEMBERSHIP:
+        return parse_changes(line)[0]
+    return parse_members(line) if line.event in (LogEvent.MEMBERS_SYNCING, LogEvent.MEMBERS_LISTED) else ()
+
+
+def _list_other_nodes(line: LogLine) -> tuple[int, ...]:
+    """Return the IDs in a line that can't be those of its own host."""
+    if line.event is LogEvent.NEW_MEMBERSHIP:
+        return parse_changes(line)[1]
+    return parse_node_ids(line.values["peer"]) if line.event is LogEvent.LINK_DOWN else ()
+
+
+def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
+    """Return the IDs that each host might have. The set is empty if nothing is known, or if the lines conflict."""
+    candidates: dict[str, set[int]] = {line.host: set() for line in logs.untimed if not logs.by_host}
+    for host, lines in logs.by_host.items():
+        constraints = [ids for ids in map(_find_own_ids, lines) if ids] or [set()]
+        candidates[host] = set.intersection(*constraints).difference(*map(_list_other_nodes, lines))
+    for lines in logs.by_host.values():
+        for host, departed in _match_departures(lines):
+            candidates[host] = candidates.get(host) or departed
+    return candidates
+
+
+def _find_own_ids(line: LogLine) -> set[int]:
+    """Return the IDs in a line among which its own host must be."""
+    if line.event in (LogEvent.MEMBERS_SYNCING, LogEvent.MEMBERS_LISTED):
+        return set(parse_members(line))
+    if line.event is LogEvent.PMXCFS_MEMBERS:
+        return set(map(int, re.findall(rf"\b([1-9][0-9]{{0,9}})/{line.header.pid}\b", line.values["processes"])))
+    return set()
+
+
+def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
+    """Yield each host that HA names. If HA has just missed it, also yield the IDs of the nodes that have just left."""
+    left_ns: dict[int, int] = {}
+    for line in lines:
+        if line.event is LogEvent.NEW_MEMBERSHIP:
+            left_ns |= dict.fromkeys(parse_changes(line)[1], line.time_ns)
+        elif line.event is LogEvent.HOST_MISSED:
+            since_ns = line.time_ns - _HA_NOTICES_NS
+            yield line.values["host"], {nodeid for nodeid, time_ns in left_ns.items() if time_ns >= since_ns}
+        elif "host" in line.values:
+            yield line.values["host"], set()
+
+
+def _eliminate(candidates: dict[str, set[int]], ids: dict[str, int]) -> None:
+    """Add each host to `ids` that has only one possible ID left."""
+    previous_count = -1
+    while len(ids) > previous_count:
+        previous_count = len(ids)
+        for host, possible in candidates.items():
+            remaining = possible.difference(ids.values())
+            if host not in ids and len(remaining) == 1:
+                ids[host] = remaining.pop()
+
+
+def _assume_id(host: str, possible: set[int], singled_out: set[int], mentioned: set[int], taken: set[int]) -> NodeInfo:
+    """Give a host one of its possible IDs if no line distinguishes them, and otherwise an ID that no node has."""
+    if possible and possible.isdisjoint(singled_out):
+        nodeid = min(possible, key=lambda nodeid: (not host.endswith(str(nodeid)), nodeid))
+        return NodeInfo(nodeid, host, is_id_assumed=True)
+    unused = next(nodeid for nodeid in count(1) if nodeid not in mentioned and nodeid not in taken)
+    return NodeInfo(unused, host, is_id_assumed=True, might_be=tuple(sorted(possible or mentioned - taken)))

@@ -1,0 +1,258 @@
+"""Parsing of a log file into the lines that matter.
+
+These are the lines that the catalog knows, the errors that it doesn't know, and the lines that show when the host was
+running. The meaning of an unknown line is never guessed.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, deque
+from collections.abc import Iterator, Mapping
+from itertools import chain
+from types import MappingProxyType
+
+import msgspec
+
+from totemviz.fileio.input_streams import InputSource
+from totemviz.logcatalog import matcher
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, LineMatch
+from totemviz.logcatalog.rows import LogEvent, Message
+from totemviz.recording.logs.error_lines import is_notable_error
+from totemviz.recording.logs.line_reader import clean_line, read_numbered_lines
+from totemviz.recording.logs.structured_formats import find_structured_reader
+from totemviz.recording.logs.syslog_header import UNRELATED_PROCESS, SplitLogLine, split_log_line, strip_function_name
+from totemviz.recording.logs.timestamps import NO_TIME, TimestampParser
+from totemviz.units import SECOND
+
+_MAX_PASTED_LINES = 300
+"""Messages without a header or an end are looked up only in this many lines at the top of a file."""
+_FINAL_LINES = 100
+"""How many lines from other programs are searched for errors before each boot, and at the end of a file."""
+_FLOOD_LINES = 200
+_FLOOD_INTERVAL_NS = 60 * SECOND
+"""After a host has logged a message `_FLOOD_LINES` times, repeats within this time are only counted."""
+
+_CORE_PROGRAMS = (COROSYNC, PMXCFS, "pve-ha", "watchdog-mux", "kernel")
+"""The prefixes of the programs whose unknown errors are kept wherever they appear."""
+_BOOT_MARKERS = ("-- Boot ", "-- Reboot ")
+_REPEATED = re.compile(r"message repeated (\d{1,9}) times: \[ ?(.*?)\]?")
+_NO_VALUES: Mapping[str, str] = MappingProxyType({})
+
+
+class LogLine(msgspec.Struct, gc=False):
+    """A line of a log.
+
+    Attributes:
+        number: The line number in the file, starting from 1.
+        time_ns: The local wall-clock time since 1970, read as if it were UTC, or `NO_TIME`.
+        utc_offset_ns: The UTC offset that the timestamp states, or None.
+        host: The host name, or "" if it is unknown.
+        program: The name of the program, such as `corosync`, or "" if it is unknown.
+        header: The parts of the line as they were written.
+        message: The catalog's row, or None if the line is unknown.
+        values: The text that matched each named placeholder of the row.
+        is_cut: Whether the line is only the start of its message, so that it has no values and states nothing.
+        is_unknown_error: Whether the line isn't in the catalog, but looks like an error.
+        count: The number of similar lines that this line stands for.
+    """
+
+    number: int
+    time_ns: int
+    utc_offset_ns: int | None
+    host: str
+    program: str
+    header: SplitLogLine
+    message: Message | None = None
+    values: Mapping[str, str] = _NO_VALUES
+    is_cut: bool = False
+    is_unknown_error: bool = False
+    count: int = 1
+
+    @property
+    def text(self) -> str:
+        """The message without its header."""
+        return self.header.text.strip()
+
+    @property
+    def event(self) -> LogEvent | None:
+        """What the line states, if anything."""
+        return None if self.message is None or self.is_cut else self.message.event
+
+    @property
+    def is_informative(self) -> bool:
+        """Whether the line shows more than that its host was running."""
+        return self.message is not None or self.is_unknown_error
+
+    @property
+    def is_boot_marker(self) -> bool:
+        """Whether this is the line that `journalctl` prints between two boots."""
+        return self.header.text.startswith(_BOOT_MARKERS)
+
+
+def parse_log(source: InputSource) -> list[LogLine]:
+    """Return the lines of a log that matter, in file order. Damage is added to `source.warnings`.
+
+    Raises:
+        OSError: The file can't be read.
+    """
+    return _LogParser(source).parse()
+
+
+class _LogParser:
+    def __init__(self, source: InputSource) -> None:
+        self._source = source
+        self._timestamps = TimestampParser(source.mtime_s)
+        self._lines: list[LogLine] = []
+        self._skipped: deque[tuple[int, str | SplitLogLine]] = deque(maxlen=_FINAL_LINES)
+        self._needs_first_time = True
+        self._counts: Counter[tuple[str, Message | None]] = Counter()
+        self._latest: dict[tuple[str, Message | None], LogLine] = {}
+        self._latest_statement: dict[str, LogLine] = {}
+
+    def parse(self) -> list[LogLine]:
+        for number, header in self._split_lines():
+            line = self._recognize(number, header)
+            if line is None and self._needs_first_time and header.stamp:
+                line = self._make_unknown_line(number, header)
+            if line is None:
+                self._skipped.append((number, header))
+            else:
+                self._keep(line)
+        self._keep_final_lines()
+        return sorted(self._lines, key=lambda line: line.number)
+
+    def _split_lines(self) -> Iterator[tuple[int, SplitLogLine]]:
+        lines = read_numbered_lines(self._source)
+        first = next((line for line in lines if line[1].strip()), (0, ""))
+        read_records = find_structured_reader(first[1])
+        if read_records is None:
+            return self._split_text_lines(chain([first], lines))
+        return ((number, record) for number, record in read_records(chain([first], lines)) if record is not None)
+
+    def _split_text_lines(self, lines: Iterator[tuple[int, str]]) -> Iterator[tuple[int, SplitLogLine]]:
+        """Split each line, unless it is from an unrelated program. Most lines of a journal take that shortcut."""
+        unrelated_programs: set[str] = set()
+        for number, text in lines:
+            program = _peek_at_program(text)
+            can_skip = program in unrelated_programs and not self._needs_first_time
+            if can_skip and not matcher.might_be_library_message(text):
+                self._skipped.append((number, text))
+                continue
+            header = _split(text)
+            if program and header.process == UNRELATED_PROCESS and header.tag:
+                unrelated_programs.add(program)
+            yield number, header
+
+    def _recognize(self, number: int, header: SplitLogLine) -> LogLine | None:
+        """Return the line if the catalog knows it, or if it is an error from the cluster stack or the kernel."""
+        if _is_noise(header):
+            return None
+        header, count = _unwrap_repeats(header)
+        is_pasted = number <= _MAX_PASTED_LINES
+        line = None
+        if match := _look_up(header, is_pasted=is_pasted):
+            line = self._make_line(number, header)
+            line.message = match.message
+            line.values = match.values
+            line.program = line.program or match.message.programs[0]
+            line.count = count
+        elif is_pasted and _might_be_cut(header) and (message := matcher.find_message_by_start(header.text)):
+            line = self._make_line(number, header)
+            line.message = message
+            line.is_cut = True
+        elif header.process.startswith(_CORE_PROGRAMS) and is_notable_error(header):
+            line = self._make_unknown_line(number, header)
+        return line
+
+    def _make_line(self, number: int, header: SplitLogLine) -> LogLine:
+        time_ns, utc_offset_ns = self._timestamps.parse(header.stamp_format, header.stamp)
+        return LogLine(number, time_ns, utc_offset_ns, header.node, header.process or header.tag, header)
+
+    def _make_unknown_line(self, number: int, header: SplitLogLine) -> LogLine:
+        line = self._make_line(number, header)
+        line.is_unknown_error = is_notable_error(header)
+        return line
+
+    def _keep(self, line: LogLine) -> None:
+        if line.event is LogEvent.BOOTED:
+            self._keep_final_lines()
+            self._needs_first_time = True
+        if line.time_ns != NO_TIME:
+            self._needs_first_time = False
+        key = line.host, line.message
+        self._counts[key] += 1
+        if self._counts[key] > _FLOOD_LINES and self._only_repeats(line, self._latest[key]):
+            self._latest[key].count += line.count
+            return
+        self._latest[key] = line
+        if _is_statement(line):
+            self._latest_statement[line.host] = line
+        self._lines.append(line)
+
+    def _only_repeats(self, line: LogLine, earlier: LogLine) -> bool:
+        """Return whether a line adds nothing to a recent line with the same message."""
+        if not line.is_informative or abs(line.time_ns - earlier.time_ns) >= _FLOOD_INTERVAL_NS:
+            return False
+        if not _is_statement(line):
+            return True
+        return self._latest_statement[line.host] is earlier and line.values == earlier.values
+
+    def _keep_final_lines(self) -> None:
+        """Keep the errors among the latest skipped lines, and the last of these lines that has a time."""
+        lines = [
+            self._make_unknown_line(number, _split(text) if isinstance(text, str) else text)
+            for number, text in self._skipped
+        ]
+        last = next((line for line in reversed(lines) if line.time_ns != NO_TIME), None)
+        self._lines += (line for line in lines if line.is_unknown_error or line is last)
+        self._skipped.clear()
+
+
+def _split(raw_text: str) -> SplitLogLine:
+    text = clean_line(raw_text)
+    if text.startswith(_BOOT_MARKERS):
+        return SplitLogLine(process="journalctl", text=text)
+    return split_log_line(text) or SplitLogLine(text=text)
+
+
+def _peek_at_program(line: str) -> str:
+    """Return the program name of a syslog line without parsing the line."""
+    end = line.find(": ", 16)
+    if end < 0:
+        return ""
+    start = line.rfind(" ", 0, end) + 1
+    return line[start:end].partition("[")[0]
+
+
+def _is_noise(header: SplitLogLine) -> bool:
+    is_user_session = header.process == "systemd" and header.pid > 1  # It logs a shutdown at each logout.
+    is_verbose = header.level == "trace" or (header.level == "debug" and header.process == PMXCFS)
+    return is_user_session or is_verbose
+
+
+def _might_be_cut(header: SplitLogLine) -> bool:
+    return not header.tag or header.process in (COROSYNC, PMXCFS)
+
+
+def _is_statement(line: LogLine) -> bool:
+    return line.message is not None and bool(line.message.event or line.message.statuses)
+
+
+def _unwrap_repeats(header: SplitLogLine) -> tuple[SplitLogLine, int]:
+    """Return the message inside rsyslog's `message repeated 3 times: [...]` and its count, or else the line and 1."""
+    repeated = _REPEATED.fullmatch(header.text)
+    if repeated is None:
+        return header, 1
+    inner = _split(repeated[2])
+    return header._replace(tag=inner.tag or header.tag, text=inner.text), int(repeated[1])
+
+
+def _look_up(header: SplitLogLine, *, is_pasted: bool) -> LineMatch | None:
+    text = header.text.strip()
+    if header.process == UNRELATED_PROCESS:
+        return matcher.match_bare_message(text) if is_pasted and not header.tag else None
+    match = matcher.match_line(header.process, text)
+    if match is None and header.process == COROSYNC:
+        return matcher.match_line(COROSYNC, strip_function_name(text))
+    return match

@@ -1,0 +1,59 @@
+"""Rule L5: the resets by the watchdog that a log can't record, because the host dies before it saves the line."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S, DEVICE_TIMEOUT_S
+from totemviz.logcatalog.rows import LogEvent
+from totemviz.recording.logs.parser import LogLine
+from totemviz.units import SECOND
+
+_AFTER_EXPIRY_S = 1 + DEVICE_TIMEOUT_S
+"""watchdog-mux exits a second after the expiry, and closing the device updates the watchdog once more."""
+
+_RESET_DELAYS_NS: dict[LogEvent | None, int] = {
+    LogEvent.WATCHDOG_ABANDONED: _AFTER_EXPIRY_S * SECOND,
+    LogEvent.WATCHDOG_WARNED: (CLIENT_TIMEOUT_S - CLIENT_WARNING_S + _AFTER_EXPIRY_S) * SECOND,
+}
+_TOLERANCE_NS = 2 * SECOND
+_EARLY_BOOT_NS = 10 * SECOND
+"""How long before the first sign of a boot other lines of that boot can appear."""
+_MAX_EARLY_BOOT_LINES = 200
+
+
+def find_unlogged_resets(lines: list[LogLine]) -> Iterator[int]:
+    """Yield the time of each reset that the lines of one host imply, but don't state."""
+    alarm: LogLine | None = None
+    for index, line in enumerate(lines):
+        if alarm is not None and line.time_ns > _get_due_ns(alarm) + _TOLERANCE_NS:
+            if _starts_with_boot(lines[index : index + _MAX_EARLY_BOOT_LINES], alarm):
+                yield _get_due_ns(alarm)
+            alarm = None
+        alarm = _update_alarm(alarm, line)
+    if alarm is not None and alarm.event is LogEvent.WATCHDOG_ABANDONED:
+        yield _get_due_ns(alarm)
+
+
+def _get_due_ns(alarm: LogLine) -> int:
+    return alarm.time_ns + _RESET_DELAYS_NS[alarm.event]
+
+
+def _update_alarm(alarm: LogLine | None, line: LogLine) -> LogLine | None:
+    """Return the line that announces the next reset, after `line` has been read."""
+    if line.event in (LogEvent.RESET, LogEvent.POWERED_OFF, LogEvent.BOOTED):
+        return None
+    if alarm is not None and alarm.event is LogEvent.WATCHDOG_ABANDONED:
+        return alarm  # Nothing can postpone the reset anymore.
+    if line.event is LogEvent.WATCHDOG_UPDATED:
+        return None
+    return line if line.event in _RESET_DELAYS_NS else alarm
+
+
+def _starts_with_boot(lines: list[LogLine], alarm: LogLine) -> bool:
+    """Return whether the lines after an alarm are from a new boot. After an expiry, a starting daemon is enough."""
+    signs = {LogEvent.BOOTED}
+    if alarm.event is LogEvent.WATCHDOG_ABANDONED:
+        signs.add(LogEvent.DAEMON_STARTED)
+    until_ns = lines[0].time_ns + _EARLY_BOOT_NS
+    return any(line.event in signs and line.time_ns <= until_ns for line in lines)

@@ -1,0 +1,205 @@
+"""Readers for structured logs, which have named fields.
+
+The supported formats are those of `journalctl -o json`, `-o export`, and `-o verbose`, Docker's JSON logs, and the JSON
+(at any depth) or CSV exports of Graylog, Loki, Elastic, and Splunk.
+"""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections.abc import Callable, Iterator, Mapping
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import msgspec
+
+from totemviz.recording.logs.line_reader import clean_line
+from totemviz.recording.logs.syslog_header import SplitLogLine, build_split_log_line, split_log_line
+from totemviz.recording.logs.timestamps import TIMESTAMP_PATTERN
+
+_EXPORT_PREFIXES = ("__CURSOR=", "__REALTIME_TIMESTAMP=")
+_VERBOSE_HEADER = re.compile(r"[^\[]{0,60}\[s=[0-9a-f]+;.{0,200};t=([0-9a-f]{1,16});")
+"""The line before the fields of a verbose entry. Its `t` value is the time in microseconds."""
+
+_TIME_FIELDS = ("__REALTIME_TIMESTAMP", "@timestamp", "timestamp", "_time", "time", "date")
+_NODE_FIELDS = ("_HOSTNAME", "host.name", "hostname", "host", "source")
+_PROGRAM_FIELDS = ("SYSLOG_IDENTIFIER", "_COMM", "syslog_identifier", "process.name", "application_name", "program")
+_PID_FIELDS = ("_PID", "SYSLOG_PID", "process.pid", "process_id", "pid")
+_MESSAGE_FIELDS = ("MESSAGE", "message", "_raw", "messages", "line", "log", "msg")
+"""The field names that can hold each part of a log line, most reliable first."""
+_UNIX_TIME = re.compile(r"(\d{10})(\d{0,9})(?:\.(\d+))?")
+"""A Unix time in seconds, milliseconds, microseconds, or nanoseconds."""
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_MAX_FIELD_LENGTH = 64
+_MAX_OBJECT_LINES = 400
+"""Maximum number of lines in one pretty-printed JSON object."""
+
+NumberedLines = Iterator[tuple[int, str]]
+RecordReader = Callable[[NumberedLines], Iterator[tuple[int, SplitLogLine | None]]]
+
+
+def is_journal_export(line: str) -> bool:
+    """Return whether a file with this first line has the journal's export or verbose format."""
+    return line.startswith(_EXPORT_PREFIXES) or _VERBOSE_HEADER.match(line) is not None
+
+
+def is_json(line: str) -> bool:
+    """Return whether a file with this first line contains JSON objects."""
+    return re.match(r"\x1e?(?:data: )?\s*(?:\{|\[\s*(?:\{|$))", line) is not None
+
+
+def is_csv_header(line: str) -> bool:
+    """Return whether the line is a CSV header with a time column and a message column, such as `timestamp,message`."""
+    columns = _parse_column_names(line)
+    return not {*_TIME_FIELDS}.isdisjoint(columns) and not {*_MESSAGE_FIELDS}.isdisjoint(columns)
+
+
+def _split_csv_line(line: str) -> list[str]:
+    separator = max(",;\t", key=line.count)
+    return next(
+        csv.reader([line.replace("\0", "").replace("\r", "")[: csv.field_size_limit()]], delimiter=separator), []
+    )
+
+
+def _parse_column_names(line: str) -> list[str]:
+    return [cell.lower().replace(" ", "") for cell in _split_csv_line(line)]
+
+
+def read_csv(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
+    """Parse a CSV log, given as (line number, text) pairs of which the first is the header.
+
+    Yields:
+        A tuple of (line number, parsed log line) for each row. The parsed line is None if the row has no message.
+    """
+    columns = _parse_column_names(next(lines)[1])
+    yield from (
+        (number, _convert_record(dict(zip(columns, _split_csv_line(line), strict=False))))
+        for number, line in lines
+        if line
+    )
+
+
+def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
+    """Parse the output of `journalctl -o export` or `-o verbose`, given as (line number, text) pairs.
+
+    Yields:
+        A tuple of (number of the entry's last line, parsed log line) for each journal entry. The parsed line is None if
+        the entry has no message.
+    """
+    fields: dict[str, str] = {}
+    number = 0
+    binary = ""
+    for number, line in lines:
+        if (match := _VERBOSE_HEADER.match(line)) is not None:
+            if fields:
+                yield number - 1, _convert_record(fields)
+            fields, binary = {"__REALTIME_TIMESTAMP": str(int(match[1][:_MAX_FIELD_LENGTH], 16))}, ""
+            continue
+        if not line:
+            yield number, _convert_record(fields)
+            fields, binary = {}, ""
+            continue
+        name, equals, value = line.removeprefix("    ").partition("=")
+        if binary:  # The previous line was the name of a binary field, whose value starts with an 8-byte length.
+            fields.setdefault(binary, value if not equals else line[8:])
+            binary = ""
+        elif equals:
+            fields.setdefault(name, value)
+        else:
+            binary = name if name in _MESSAGE_FIELDS else ""
+    if fields:
+        yield number, _convert_record(fields)
+
+
+def read_json(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
+    """Parse a JSON log, given as (line number, text) pairs. Records can span lines, and can be in an array.
+
+    Yields:
+        A tuple of (number of the record's last line, parsed log line) for each record. The parsed line is None if the
+        record is invalid or has no message.
+    """
+    pending: list[str] = []
+    for number, line in lines:
+        text = line.lstrip("\x1e").removeprefix("data: ")
+        pending = [] if text.startswith("{") else pending
+        if not pending and text.strip() in ("", "[", "]"):
+            continue
+        pending.append(text)
+        if text.rstrip(", \t\r").endswith(("}", "]")) or len(pending) > _MAX_OBJECT_LINES:
+            records = _decode_records("".join(pending).strip().rstrip(","))
+            if records is None and text[:1].isspace() and len(pending) <= _MAX_OBJECT_LINES:
+                continue  # This line only closes a nested object.
+            yield from ((number, _convert_record(record)) for record in records or [{}])
+            pending = []
+
+
+def _decode_records(text: str) -> list[Mapping[str, Any]] | None:
+    """Return the objects that have a message field, or None if the JSON is invalid or incomplete."""
+    try:
+        return list(_find_records(msgspec.json.decode(text)))
+    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+        return None
+
+
+def _find_records(value: object) -> Iterator[Mapping[str, Any]]:
+    if isinstance(value, dict) and any(isinstance(value.get(name), str | list) for name in _MESSAGE_FIELDS):
+        yield _flatten(value)
+    elif isinstance(value, dict | list):
+        for inner in value.values() if isinstance(value, dict) else value:
+            yield from _find_records(inner)
+
+
+def _flatten(record: dict[str, Any]) -> dict[str, Any]:
+    """Add the fields of nested objects, both by their own names and by dotted names like `host.name`."""
+    inner = {name: _flatten(value) for name, value in record.items() if isinstance(value, dict)}
+    if not inner:
+        return record
+    flattened = {f"{name}.{key}": value for name, fields in inner.items() for key, value in fields.items()}
+    for fields in inner.values():
+        flattened = fields | flattened
+    return flattened | {name: value for name, value in record.items() if name not in inner}
+
+
+def _convert_record(fields: Mapping[str, Any]) -> SplitLogLine | None:
+    time, node, program, pid, message = (
+        _format_field(next((fields[name] for name in names if fields.get(name)), ""))
+        for names in (_TIME_FIELDS, _NODE_FIELDS, _PROGRAM_FIELDS, _PID_FIELDS, _MESSAGE_FIELDS)
+    )
+    if not message:
+        return None
+    kind, stamp = _normalize_timestamp(time[:_MAX_FIELD_LENGTH])
+    header = None if program else split_log_line(clean_line(message.strip()))
+    if header is None:
+        return build_split_log_line(kind, stamp, node, program, pid[:_MAX_FIELD_LENGTH], clean_line(message))
+    return header if header.stamp_format else header._replace(stamp_format=kind, stamp=stamp, node=header.node or node)
+
+
+def _format_field(value: object) -> str:
+    """Convert a field to text. The journal stores binary data and repeated fields as lists."""
+    if isinstance(value, list):
+        if all(isinstance(item, int) and 0 <= item < 256 for item in value):
+            return bytes(value).decode(errors="replace")
+        return str(value[0])
+    return str(value)
+
+
+def _normalize_timestamp(time: str) -> tuple[str, str]:
+    """Return the (format name, timestamp) of a time field, or two empty strings if it is invalid.
+
+    This also accepts Unix times and Kibana's `Feb 10, 2026 @ 02:13:31.402`.
+    """
+    if (count := _UNIX_TIME.fullmatch(time)) is not None:
+        micros = int("".join(filter(None, count.groups())).ljust(16, "0")[:16])
+        return "iso", (_EPOCH + timedelta(microseconds=micros)).isoformat()
+    match = re.match(TIMESTAMP_PATTERN, time.replace(",", "", 1).replace(" @", "", 1))
+    return (match.lastgroup or "", match.group()) if match is not None else ("", "")
+
+
+def find_structured_reader(first_line: str) -> RecordReader | None:
+    """Return the function that reads a file with this first line, or None if the file is plain text."""
+    if is_journal_export(first_line):
+        return read_journal_export
+    if is_json(first_line):
+        return read_json
+    return read_csv if is_csv_header(first_line) else None

@@ -1,0 +1,252 @@
+"""Splitting of a log line into its header (time, node, daemon, process ID, and tag) and its text.
+
+`split_log_line` accepts all of these formats:
+
+    Oct 14 08:53:18 pve1 corosync[2815]:   [KNET  ] rx: host: 2 link: 1 is up           journal, syslog
+    2026-10-14T23:45:01-04:00 pve2 corosync[1866]:   [QUORUM] Members[1]: 2             short-iso, rsyslog
+    <30>1 2026-10-14T23:45:01.003Z pve2 corosync 1866 - - [QUORUM] Members[1]: 2        RFC 5424
+    Mar 28 11:27:45.922 [2274] pve1 corosync debug   [KNET  ] udp: detected kernel …    corosync's log file
+    [434] pve1 corosyncnotice  [QUORUM] Members[2]: 2 1                                 the same, without times
+    Feb 01 15:09:28 debug   [TOTEM ] The consensus timeout expired.                     corosync -f
+    May 04 01:28:29 node1 pacemaker-controld  [12] (notify) notice: Peer node2 was …    Pacemaker's log file
+    Feb 01 15:09:28 corosync [TOTEM ] A processor failed, forming new configuration.    corosync 1
+    [Mon Dec  8 06:14:52 2025] nfs: server nas not responding, still trying             dmesg, with or without -T
+    08:53:18 watchdog-mux: client watchdog is about to expire                           a note without a date
+    1795384369.645248 [dcdb] notice: members: 1/812 (dfsm.c:1182:dfsm_cpg_confchg)      pmxcfs -f -d
+    corosync-1  | May 04 10:11:12 notice  [TOTEM ] Initializing transport (Kronosnet).  containers
+    2026-05-04T10:11:12.123Z stderr F May 04 10:11:12 notice  [TOTEM ] Initializing …   Kubernetes log file
+    syslog.1:120:Oct 14 08:53:18 pve1 corosync[2815]:   [QUORUM] Members[1]: 2          grep
+    [KNET  ] nsscrypto: Digest does not match                                           a fragment
+    corosync[1316]: [TOTEM ] Configuring link 0                                         a fragment
+"""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+from typing import NamedTuple
+
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, PROGRAMS, might_be_library_message
+from totemviz.recording.logs.timestamps import TIMESTAMP_PATTERN
+
+UNRELATED_PROCESS = ""
+"""The `process` of a line from a program that is irrelevant to the cluster."""
+
+
+class SplitLogLine(NamedTuple):
+    """A log line, split into its header fields and its text. Missing fields are empty or 0.
+
+    Attributes:
+        stamp_format: The name of the timestamp format, for `TimestampParser.parse`.
+        stamp: The timestamp as it was written.
+        node: The host name.
+        process: The daemon, or `UNRELATED_PROCESS`.
+        level: The log level, such as `notice`.
+        tag: The corosync subsystem, the pmxcfs domain, or the name of another program.
+        text: The message without its header.
+        channel: How the line reached the log: `syslog`, `file`, or `stderr`. A daemon can log to several at once.
+    """
+
+    stamp_format: str = ""
+    stamp: str = ""
+    node: str = ""
+    process: str = UNRELATED_PROCESS
+    pid: int = 0
+    level: str = ""
+    tag: str = ""
+    text: str = ""
+    channel: str = ""
+
+
+_LEVELS = "emerg|alert|crit|critical|error|err|warning|warn|notice|info|debug|trace"
+_LEADING_TIMESTAMP = re.compile(
+    rf"(?:<\d{{1,3}}>(?:1 )?)?(?:\d{{1,7}}[:|]?[ \t]+(?=\D))?(?:{TIMESTAMP_PATTERN})\]?[ \t]+"
+)
+_FACILITY = rf"(?:(?i:kern|kernel|user|daemon|auth|authpriv|syslog|local\d)\.(?i:{_LEVELS}) )?"
+_SYSLOG = re.compile(
+    rf"{_FACILITY}(?P<node>[\w.:-]+) {_FACILITY}" r"(?P<program>[\w@./-]+(?:\([^)\s]*\))?)(?:\[(?P<pid>\d+)\])?: ?"
+)
+_RFC5424 = re.compile(r"(?P<node>\S+) (?P<program>[\w@./-]+) (?P<pid>\d+|-) \S+ (?:-|\[.*?\]) (?:\ufeff)?")
+_COROSYNC_FILE_HEADER = re.compile(rf"\[(?P<pid>\d+)\] (?P<node>\S+) corosync ?(?P<level>{_LEVELS})? *(?=\[)")
+_LEVEL_BEFORE_TAG = re.compile(rf"(?P<level>{_LEVELS})? *(?=\[[A-Z]+ *\])")
+_DAEMON = (
+    rf"(?P<program>{'|'.join(sorted(PROGRAMS, reverse=True))})(?:\[(?P<pid>[\d.…]+)\])?"
+    r"(?:: ?| (?=\[[A-Z]+ *\]))"
+)
+_PACEMAKER_PROGRAMS = ("pacemaker", "crmd", "sbd")
+_OLD_PACEMAKER = re.compile(r"\[(?P<pid>\d+)\] (?P<node>\S+) +(?P<program>[\w-]+): +")
+_PACEMAKER = re.compile(r"(?P<node>\S+) (?P<program>pacemaker[\w-]*) *\[(?P<pid>\d+)\] \(\w+(?:@[\w.:]+)?\)\s+")
+_KNOWN_DAEMON_HEADER = re.compile(rf"(?:(?P<node>[\w.-]+) )?{_DAEMON}")
+_REDACTED_NODE_HEADER = re.compile(rf"(?P<node>\S.{{0,40}}?) +{_DAEMON}")
+"""A header whose node name was replaced by text such as `<host>`, `[node 1]`, or `***`."""
+_ANY_PROGRAM_HEADER = re.compile(r"(?!TASK )(?:(?P<node>[\w.-]+) )?(?P<program>[\w./@-]+)(?:\[(?P<pid>\d+)\])?: ")
+_COROSYNC_MESSAGE = re.compile(r"\s*\[(?P<tag>[A-Z]{2,6}) *\] ?(?P<text>.*)", re.DOTALL)
+_PMXCFS_MESSAGE = re.compile(r"\s*\[(?P<tag>[a-z]+)\] (?P<level>\w+): (?P<text>.*?)(?: \(\w+\.c:\d+:\w+\))?", re.DOTALL)
+_PACEMAKER_MESSAGE = re.compile(
+    rf"\s*(?:(?:\w+:\s+)?(?P<level>{_LEVELS}):\s+)?(?:[a-z]+_\w+:\s+)?(?P<text>.*?)(?: \| .*)?", re.DOTALL
+)
+"""A message of Pacemaker or sbd. The level, the function name, and the details after `|` depend on the version."""
+_NESTED_HEADER = re.compile(
+    rf"\s*(?:std(?:out|err) [FP] )?(?:{TIMESTAMP_PATTERN})\s+(?:\[\d+\] \S+ corosync ?)?(?P<level>{_LEVELS}) *(?=\[)"
+)
+_CONTAINER_PREFIX = re.compile(r"(?:(?P<service>[a-zA-Z][\w.-]*) +\||\[pod/(?P<pod>[\w.-]+)/[\w.-]+\]) (?=\S)")
+"""The service or pod name that `docker compose` and `kubectl` put before each line."""
+_EMBEDDED_COROSYNC_LINE = re.compile(
+    rf"(?:{TIMESTAMP_PATTERN})\s+(?:{_LEVELS}) *\[(?:MAIN|TOTEM|KNET|QUORUM|VOTEQ|CPG|CFG|SERV) *\]"
+)
+"""A line from `corosync -f` that follows a prefix from the program that runs corosync."""
+_PREFIX_BEFORE_TIMESTAMP = re.compile(rf"(?:[\"\[]|[\w./-]{{1,200}}?[:-](?:\d{{1,9}}[:-])?)(?={TIMESTAMP_PATTERN})")
+"""The file name that grep puts before a line, or an opening quote or bracket before the timestamp."""
+_FUNCTION_PREFIX = re.compile(r"(?:[a-z]+_[a-z0-9_]+(?:\.c:\d+)?|[a-z]+\.c:\d+) (?=\S)")
+_COLUMN_SEPARATORS = " |-–—→.…"
+"""Characters that people put between the columns of a handwritten table, or in place of a host name."""
+_KERNEL_UPTIME = re.compile(r"\s*\[ *\d{1,9}\.\d{1,9}\] ")
+_PMXCFS_DOMAINS = {"main", "database", "dcdb", "status", "quorum", "confdb", "ipcs", "libqb"}
+_COROSYNC_SUBSYSTEMS = {
+    "MAIN",
+    "TOTEM",
+    "KNET",
+    "QUORUM",
+    "VOTEQ",
+    "SYNC",
+    "CPG",
+    "CFG",
+    "CMAP",
+    "SERV",
+    "QB",
+    "WD",
+    "MON",
+}
+
+
+def split_log_line(line: str) -> SplitLogLine | None:
+    """Split a log line into its header fields and text.
+
+    Returns None if the line has no known header.
+    """
+    start = _LEADING_TIMESTAMP.match(line)
+    if start is None:
+        if (file_header := _COROSYNC_FILE_HEADER.match(line)) is not None:
+            return _split_corosync_file_line(file_header, line[file_header.end() :], "file")
+        if (container := _CONTAINER_PREFIX.match(line)) is not None:
+            parsed = split_log_line(line[container.end() :])
+            return parsed and parsed._replace(node=parsed.node or container["service"] or container["pod"])
+        if (prefix := _PREFIX_BEFORE_TIMESTAMP.match(line)) is not None:
+            return split_log_line(line[prefix.end() :].rstrip('",'))
+        if (
+            (parsed := _split_fragment(line)) is None
+            and " [" in line
+            and (inner := _EMBEDDED_COROSYNC_LINE.search(line, 0, 160)) is not None
+        ):
+            return split_log_line(line[inner.start() :])
+        return parsed
+    stamp_format = start.lastgroup or ""
+    parsed = SplitLogLine(stamp_format, start[stamp_format], *_split_after_timestamp(line[start.end() :])[2:])
+    if stamp_format in ("boot", "ctime") and not parsed.pid and parsed.process not in PROGRAMS:
+        return SplitLogLine(
+            stamp_format, start[stamp_format], "", "kernel", 0, "", "kernel", line[start.end() :], "syslog"
+        )
+    return parsed
+
+
+@lru_cache(maxsize=4096)
+def _split_after_timestamp(line: str) -> SplitLogLine:
+    """Split the part of a line after its timestamp. This is cached, because long logs are repetitive."""
+    if (match := _SYSLOG.match(line)) is not None and not match["node"].endswith(":"):
+        return _split_program_line(match, line[match.end() :])
+    if (file_header := _COROSYNC_FILE_HEADER.match(line)) is not None:
+        return _split_corosync_file_line(file_header, line[file_header.end() :], "file")
+    if (match := _RFC5424.match(line)) is not None:
+        return _split_program_line(match, line[match.end() :])
+    pacemaker = _PACEMAKER.match(line) or _OLD_PACEMAKER.match(line)
+    if (named := pacemaker or _KNOWN_DAEMON_HEADER.match(line) or _REDACTED_NODE_HEADER.match(line)) is not None:
+        return _split_program_line(named, line[named.end() :])
+    direct = _NESTED_HEADER.match(line) or _LEVEL_BEFORE_TAG.match(line)
+    if direct is not None and (tag := _COROSYNC_MESSAGE.fullmatch(line, direct.end())) is not None:
+        return SplitLogLine("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "stderr")
+    if (domain := _PMXCFS_MESSAGE.fullmatch(line)) is not None and domain["tag"] in _PMXCFS_DOMAINS:
+        return SplitLogLine("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "stderr")
+    return SplitLogLine(text=line)
+
+
+def build_split_log_line(
+    stamp_format: str, stamp: str, node: str, program: str, pid: str, message: str
+) -> SplitLogLine:
+    """Build a `SplitLogLine` from the fields of a structured log record. Missing fields are passed as "".
+
+    Args:
+        stamp_format: The name of the timestamp's format, such as `iso`, which is a group in `TIMESTAMP_PATTERN`.
+        stamp: The timestamp as text.
+        node: The host name.
+        program: The name of the program that wrote the record.
+        pid: Its process ID. Anything other than a number becomes 0.
+        message: The message, from which a leading tag such as `[TOTEM ]` is split off.
+    """
+    return _split_message(stamp_format, stamp, node, program, int(pid) if pid.isdecimal() else 0, message)
+
+
+def _split_program_line(match: re.Match[str], text: str) -> SplitLogLine:
+    pid = match["pid"]
+    number = int(pid) if pid and pid.isdecimal() else 0
+    return _split_message("", "", (match["node"] or "").strip(_COLUMN_SEPARATORS), match["program"], number, text)
+
+
+def _split_message(stamp_format: str, stamp: str, node: str, program: str, pid: int, text: str) -> SplitLogLine:
+    program = program.removesuffix(".service").rsplit("/", 1)[-1]
+    if program == COROSYNC:
+        inner = _NESTED_HEADER.match(text)
+        level, channel = (inner["level"], "stderr") if inner is not None else ("", "syslog")
+        tag = _COROSYNC_MESSAGE.fullmatch(text, inner.end() if inner is not None else 0)
+        if tag is not None:
+            return SplitLogLine(stamp_format, stamp, node, COROSYNC, pid, level, tag["tag"], tag["text"], channel)
+    elif program == PMXCFS:
+        domain = _PMXCFS_MESSAGE.fullmatch(text)
+        if domain is not None:
+            return SplitLogLine(
+                stamp_format, stamp, node, PMXCFS, pid, domain["level"], domain["tag"], domain["text"], "syslog"
+            )
+    elif program.startswith(_PACEMAKER_PROGRAMS) and (message := _PACEMAKER_MESSAGE.fullmatch(text)) is not None:
+        level = message["level"] or ""
+        return SplitLogLine(stamp_format, stamp, node, program, pid, level, program, message["text"], "syslog")
+    elif program == "kernel" and (uptime := _KERNEL_UPTIME.match(text)) is not None:
+        text = text[uptime.end() :]
+    elif program not in PROGRAMS and not might_be_library_message(text):
+        return SplitLogLine(stamp_format, stamp, node, UNRELATED_PROCESS, pid, "", program, text, "syslog")
+    return SplitLogLine(stamp_format, stamp, node, program, pid, "", program, text, "syslog")
+
+
+def _split_corosync_file_line(header: re.Match[str], text: str, channel: str) -> SplitLogLine:
+    tag = _COROSYNC_MESSAGE.fullmatch(text)
+    name, message = (tag["tag"], tag["text"]) if tag is not None else ("", text)
+    return SplitLogLine(
+        "", "", header["node"], COROSYNC, int(header["pid"]), header["level"] or "", name, message, channel
+    )
+
+
+def _split_fragment(line: str) -> SplitLogLine | None:
+    """Split a line that has no timestamp, or return None if its program or tag is unknown.
+
+    The tag must be a known one, because ordinary text also contains brackets.
+    """
+    if (named := _KNOWN_DAEMON_HEADER.match(line)) is not None:
+        return _split_program_line(named, line[named.end() :])
+    if (other := _ANY_PROGRAM_HEADER.match(line)) is not None and (
+        other["pid"] or might_be_library_message(line[other.end() :])
+    ):
+        return _split_program_line(other, line[other.end() :])
+    direct = _LEVEL_BEFORE_TAG.match(line)
+    if (
+        direct is not None
+        and (tag := _COROSYNC_MESSAGE.fullmatch(line, direct.end())) is not None
+        and tag["tag"] in _COROSYNC_SUBSYSTEMS
+    ):
+        return SplitLogLine("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "")
+    if (domain := _PMXCFS_MESSAGE.fullmatch(line)) is not None and domain["tag"] in _PMXCFS_DOMAINS:
+        return SplitLogLine("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "")
+    return None
+
+
+def strip_function_name(text: str) -> str:
+    """Remove the prefix that corosync's `function_name: on` option adds to a message."""
+    match = _FUNCTION_PREFIX.match(text)
+    return text[match.end() :] if match is not None else text

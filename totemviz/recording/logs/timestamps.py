@@ -1,0 +1,180 @@
+"""Parsing of log timestamps, with or without a year, in many languages and formats.
+
+All times become nanoseconds of local wall-clock time since 1970, as if the local time zone were UTC, so computed times
+match what the user reads in the log. A timestamp without a year gets the latest year that doesn't put it after the
+file was written. Times since boot aren't used, because they can't be compared with any other time.
+"""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+from totemviz.units import SECOND
+
+NO_TIME = -1
+"""The time of a line whose timestamp is missing or invalid."""
+
+DAY_NS = 86400 * SECOND
+
+_ZONE = r"(?:Z|[+-]\d\d:?\d\d)"
+TIMESTAMP_PATTERN = (
+    rf"(?P<iso>\d{{4}}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d+)?(?: ?{_ZONE})?)"
+    r"|(?P<full>[^\W\d_]{2,4}\.? \d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)? [A-Z0-9+-]{2,6})"
+    r"|(?P<month>(?:[^\W\d_]+\.?|\d{1,2}[月월]|Thg \d{1,2})\s{1,2}\d{1,2}\.?(?: (?:19|20)\d\d)?"
+    r" \d\d:\d\d:\d\d(?:[.,]\d+)?)"
+    r"|(?P<day>\d{1,2}\.? [^\W\d_]+\.?(?: (?:19|20)\d\d)? \d\d:\d\d:\d\d(?:[.,]\d+)?)"
+    r"|(?P<ctime>[^\W\d_]{2,4}\.? [^\W\d_]+\.? {1,2}\d{1,2} \d\d:\d\d:\d\d (?:19|20)\d\d)"
+    r"|(?P<epoch>\d{9,10}\.\d{3,9})"
+    r"|(?P<boot>\[ *\d+\.\d+(?: *<[^>]*>)?\])"
+    r"|(?P<clock>\d\d:\d\d:\d\d(?:[.,]\d+)?Z?)"
+)
+"""A regular expression that has one named group for each timestamp format."""
+
+_MONTH_NAMES = tomllib.loads(Path(__file__).with_name("months.toml").read_text(encoding="utf-8"))["names"]
+MONTH_NUMBERS = {name: number for number, names in enumerate(_MONTH_NAMES, 1) for name in names.split()}
+"""The month numbers by lowercase name. If languages conflict, the more common one on servers wins."""
+
+_TIME_OF_DAY = re.compile(r"(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?")
+_NUMBERS = re.compile(r"\d+")
+_WORD = re.compile(r"[^\W\d_]+")
+_MAX_TIME_NS = 1 << 62  # The year 2116.
+_EPOCH, _MICROSECOND = datetime(1970, 1, 1, tzinfo=UTC), timedelta(microseconds=1)
+_ZONE_ABBREVIATIONS = {
+    "+00:00": "UTC GMT WET",
+    "+01:00": "CET WEST BST",
+    "+02:00": "CEST EET SAST",
+    "+03:00": "EEST MSK",
+    "+08:00": "HKT AWST",
+    "+09:00": "JST KST",
+    "+10:00": "AEST",
+    "+11:00": "AEDT",
+    "+12:00": "NZST",
+    "+13:00": "NZDT",
+    "-04:00": "EDT",
+    "-05:00": "EST",
+    "-06:00": "MDT",
+    "-07:00": "MST PDT",
+    "-08:00": "PST",
+}
+_OFFSETS_BY_ZONE = {zone: offset for offset, zones in _ZONE_ABBREVIATIONS.items() for zone in zones.split()}
+"""The UTC offset of each time zone abbreviation. Widely ambiguous ones, such as CST and IST, are left out."""
+
+
+class TimestampParser:
+    """A parser for the timestamps of one log file. Pass the timestamps to `parse` in file order.
+
+    Args:
+        latest_s: The Unix time at which the file was written, which determines the year of timestamps that have none.
+            If it is 0, those timestamps get the year 2000.
+    """
+
+    def __init__(self, latest_s: float = 0.0) -> None:
+        self._latest = datetime.fromtimestamp(latest_s, UTC) + timedelta(days=1) if latest_s > 0 else None
+        self._offset_ns: int | None = None
+        self._days: dict[str, int] = {}
+        self._last_clock_ns = 0
+
+    def parse(self, stamp_format: str, stamp: str) -> tuple[int, int | None]:
+        """Return (local time in nanoseconds since 1970, stated UTC offset or None). An invalid time is `NO_TIME`.
+
+        Args:
+            stamp_format: The name of the group in `TIMESTAMP_PATTERN` that matched, such as `iso`, or "".
+            stamp: The text that matched, such as `Oct 14 08:53:18`.
+        """
+        if stamp_format in ("", "boot"):
+            return NO_TIME, None
+        self._offset_ns = None
+        try:
+            time_ns = getattr(self, f"_parse_{stamp_format}")(stamp)
+        except (ValueError, OverflowError, LookupError):
+            return NO_TIME, None
+        return (time_ns, self._offset_ns) if 0 <= time_ns < _MAX_TIME_NS else (NO_TIME, None)
+
+    def _parse_iso(self, stamp: str) -> int:
+        parsed = _parse_iso_datetime(stamp)
+        if (offset := parsed.utcoffset()) is not None:
+            self._offset_ns = offset // _MICROSECOND * 1000
+        return (parsed.replace(tzinfo=UTC) - _EPOCH) // _MICROSECOND * 1000
+
+    def _parse_full(self, stamp: str) -> int:
+        """Parse a timestamp such as `Wed 2026-09-09 03:24:15 CEST`, which `journalctl -o short-full` prints."""
+        local_time, zone = stamp.split(" ", 1)[1].rsplit(" ", 1)
+        return self._parse_iso(local_time + (zone if zone[0] in "+-" else _OFFSETS_BY_ZONE.get(zone, "")))
+
+    def _parse_month(self, stamp: str) -> int:
+        match = _TIME_OF_DAY.search(stamp)
+        if match is None:
+            return NO_TIME
+        day = stamp[: match.start()]
+        base = self._days.get(day)
+        if base is None:
+            base = self._days[day] = self._parse_date(day)
+        return base + _to_time_of_day_ns(match)
+
+    _parse_day = _parse_month
+
+    def _parse_ctime(self, stamp: str) -> int:
+        """Parse a timestamp such as `Mon Dec  8 06:14:52 2025`, which `dmesg -T` prints."""
+        _, month, day, clock, year = stamp.split()
+        return self._parse_month(f"{month} {day} {year} {clock}")
+
+    def _parse_date(self, text: str) -> int:
+        """Return the start of a day such as `Oct 14`, `14. Okt`, `5月 17`, or `Oct 14 2026`."""
+        numbers = [int(number) for number in _NUMBERS.findall(text)]
+        years = [number for number in numbers if number > 31]
+        numbers = [number for number in numbers if number <= 31]
+        if len(numbers) == 2:
+            month, day = numbers
+        else:
+            name = _WORD.search(text)
+            month, day = MONTH_NUMBERS[name.group().lower() if name is not None else ""], numbers[0]
+        year = years[0] if years else self._infer_year(month, day)
+        return int(datetime(year, month, day, tzinfo=UTC).timestamp()) * SECOND
+
+    def _infer_year(self, month: int, day: int) -> int:
+        if self._latest is None:
+            return 2000  # A leap year that is obviously a placeholder.
+        year = self._latest.year
+        if (month, day) > (self._latest.month, self._latest.day):
+            year -= 1
+        while (month, day) == (2, 29) and year % 4:
+            year -= 1
+        return year
+
+    def _parse_epoch(self, stamp: str) -> int:
+        self._offset_ns = 0
+        return _parse_seconds_ns(stamp)
+
+    def _parse_clock(self, stamp: str) -> int:
+        """Parse a time of day, starting on day 0 and advancing a day when the time falls by over 12 hours."""
+        match = _TIME_OF_DAY.match(stamp)
+        assert match is not None
+        days = self._last_clock_ns // DAY_NS
+        time_ns = days * DAY_NS + _to_time_of_day_ns(match)
+        if time_ns < self._last_clock_ns - DAY_NS // 2:
+            time_ns += DAY_NS
+        self._last_clock_ns = time_ns
+        return time_ns
+
+
+def _parse_seconds_ns(text: str) -> int:
+    seconds, _, fraction = text.partition(".")
+    return int(seconds) * SECOND + int(fraction[:9].ljust(9, "0"))
+
+
+def _parse_iso_datetime(stamp: str) -> datetime:
+    return datetime.fromisoformat(stamp.replace(",", ".").replace(" +", "+").replace(" -", "-"))
+
+
+def _to_time_of_day_ns(match: re.Match[str]) -> int:
+    hour, minute, second, fraction = match.groups()
+    seconds_ns = (int(hour) * 3600 + int(minute) * 60 + int(second)) * SECOND
+    return seconds_ns + int(fraction[:9].ljust(9, "0")) if fraction else seconds_ns
+
+
+def has_date(time_ns: int) -> bool:
+    """Return whether a time comes from a timestamp with a date. The other times fall in the year 1970."""
+    return time_ns > 366 * DAY_NS

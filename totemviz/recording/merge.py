@@ -1,0 +1,263 @@
+"""Merging of the logs of several nodes, and of their packet captures, into one timeline.
+
+The timeline uses the clock and the time zone of the logs, so that its times match the lines that the user reads.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections import defaultdict, deque
+from collections.abc import Hashable, Iterable
+from contextlib import suppress
+
+import msgspec
+from msgspec.structs import replace
+
+from totemviz.corosync.conf import CorosyncConf
+from totemviz.corosync.effects import QuorumChanged
+from totemviz.fileio.input_streams import InputWarning
+from totemviz.recording.capture_loader import Recording
+from totemviz.recording.clocks import align_logs, find_capture_shift_ns
+from totemviz.recording.logs.guests import find_guest_outages
+from totemviz.recording.logs.host_events import read_host_events, to_log_event
+from totemviz.recording.logs.hosts import Logs
+from totemviz.recording.logs.logged_event import LoggedEvent
+from totemviz.recording.logs.node_ids import identify_nodes
+from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.statuses import StatusWriter, is_derived
+from totemviz.totem.config import TotemConfig
+from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
+from totemviz.totem.states import OPERATIONAL, GatherReason
+from totemviz.trace import events as ev
+from totemviz.trace.compact_token_runs import CompactTokenRun
+from totemviz.trace.status import Part, Status
+from totemviz.trace.timeline import CompressedTimeline, Timeline
+from totemviz.units import SECOND
+
+_SAME_EVENT_NS = 5 * SECOND
+"""The time by which a log and a capture can disagree about the same event."""
+_UNRELATED_NS = 600 * SECOND
+"""Logs whose lines are all further from a capture than this are about something else."""
+
+
+class MergedRecording(msgspec.Struct, frozen=True):
+    """The logs and captures of a cluster in one timeline.
+
+    Attributes:
+        timeline: All events.
+        notable_events: The `RunStarted` event, the status reports, and the events that led to them.
+        warnings: The damage, gaps, and clock problems that were found.
+        lines: The log line that shows a notable event, by event ID.
+        utc_offset_ns: The UTC offset of the timeline's times, or None if the logs don't state one.
+        capture_shift_ns: What was added to the Unix times of the captures.
+    """
+
+    timeline: Timeline
+    notable_events: list[ev.Event]
+    warnings: list[InputWarning]
+    lines: dict[ev.EventId, LogLine] = {}
+    utc_offset_ns: int | None = 0
+    capture_shift_ns: int = 0
+
+
+def merge_sources(logs: Logs, capture: Recording | None, conf: CorosyncConf | None, title: str) -> MergedRecording:
+    """Build one timeline from logs, which must not be empty, and any captures. This corrects the times in `logs`.
+
+    `title` names the log files.
+
+    Raises:
+        LogError: The logs mention too many nodes.
+    """
+    warnings = list(align_logs(logs))
+    nodes = identify_nodes(logs, conf, _list_captured_nodes(capture) if capture else set())
+    events = _read_events(logs, nodes)
+    timeouts_ms = dict(conf.totem.timeouts_ms) if conf else _find_logged_timeouts_ms(logs)
+    shift_ns = 0
+    if capture is None:
+        has_pmxcfs = any(line.program.startswith(("pmxcfs", "pve", "watchdog-mux")) for line in logs.iter_lines())
+        started = ev.RunStarted("recorded", title, tuple(nodes), timeouts_ms, has_pmxcfs=has_pmxcfs)
+        merger = _Merger(started, events, events[0].time_ns, are_timeouts_known=bool(timeouts_ms))
+    else:
+        shift_ns = find_capture_shift_ns(capture, logs)
+        started = _describe_cluster(capture.timeline[0].body, nodes, timeouts_ms)
+        begin_ns = started.epoch_ns + shift_ns
+        events = events if logs.by_host else []
+        warnings += [*capture.warnings, *_check_overlap(events, begin_ns, capture, title)]
+        epoch_ns = min(begin_ns, events[0].time_ns) if events else begin_ns
+        merger = _Merger(started, events, epoch_ns, are_timeouts_known=bool(timeouts_ms))
+        merger.add_capture(capture, begin_ns)
+    merger.add_remaining_logs()
+    notable_events = merger.writer.notable_events
+    return MergedRecording(merger.timeline, notable_events, warnings, merger.lines, logs.utc_offset_ns, shift_ns)
+
+
+def _list_captured_nodes(capture: Recording) -> set[int]:
+    return {info.nodeid for info in capture.timeline[0].body.nodes}
+
+
+def _read_events(logs: Logs, nodes: list[ev.NodeInfo]) -> list[LoggedEvent]:
+    """Return the events of all logs, in time order. If no line has a time, these are only the lines themselves."""
+    ids = {node.name: node.nodeid for node in nodes}
+    if not logs.by_host:
+        return [LoggedEvent(0, ids[line.host], to_log_event(line)) for line in logs.untimed]
+    events = [event for lines in logs.by_host.values() for event in read_host_events(lines, ids)]
+    events.sort(key=lambda event: event.time_ns)
+    events += list(find_guest_outages(events, ids))
+    events.sort(key=lambda event: event.time_ns)
+    return events
+
+
+def _find_logged_timeouts_ms(logs: Logs) -> dict[str, int]:
+    """Return the timeouts that follow from the first line about a token timeout, or {} if there is no such line."""
+    for line in logs.iter_lines():
+        if "consensus_ms" in line.values:
+            with suppress(ValueError):  # The line is damaged.
+                settings = {"token": int(line.values["ms"]), "consensus": int(line.values["consensus_ms"])}
+                return dict(TotemConfig.derive(2, settings).timeouts_ms)  # The coefficient adds nothing for two nodes.
+    return {}
+
+
+def _describe_cluster(captured: ev.RunStarted, nodes: list[ev.NodeInfo], timeouts_ms: dict[str, int]) -> ev.RunStarted:
+    title = f"{captured.title} and logs"
+    return replace(captured, title=title, nodes=tuple(nodes), timeouts_ms=timeouts_ms or captured.timeouts_ms)
+
+
+def _check_overlap(events: list[LoggedEvent], begin_ns: int, capture: Recording, title: str) -> list[InputWarning]:
+    end_ns = begin_ns + capture.timeline[-1].time_ns
+    if events and max(events[0].time_ns - end_ns, begin_ns - events[-1].time_ns) > _UNRELATED_NS:
+        fix = "Export the logs for the same period, with `-o short-iso-precise`."
+        return [InputWarning(title, f"The logs are from another time or time zone than the capture. {fix}")]
+    return []
+
+
+def _identify(node: int, body: ev.Body) -> Hashable | None:
+    """Return a key that is the same for a log's and a capture's version of an event, or None if there is none."""
+    match body:
+        case MembershipInstalled():
+            detail: Hashable = body.ring_id
+        case StateEntered() if body.state == OPERATIONAL:
+            detail = body.ring_id
+        case StateEntered(reason=GatherReason.TOKEN_LOST_OPERATIONAL):
+            detail = body.state
+        case QuorumChanged():
+            detail = body.quorate
+        case ev.HostLinkChanged():
+            detail = (body.host, body.link, body.change)
+        case ev.ProcessStarted():
+            detail = body.process
+        case Status(part=Part.REPLICATION):
+            detail = body.part
+        case _:
+            return None
+    return node, type(body), detail
+
+
+class _Merger:
+    """Appends logged and captured events to a timeline that starts at the local time `epoch_ns`."""
+
+    def __init__(
+        self, started: ev.RunStarted, logged: list[LoggedEvent], epoch_ns: int, *, are_timeouts_known: bool
+    ) -> None:
+        self.timeline = CompressedTimeline()
+        self.writer = StatusWriter(self.timeline)
+        self.lines: dict[ev.EventId, LogLine] = {}
+        self._epoch_ns = epoch_ns
+        self._pending = deque(logged)
+        self._twins: dict[ev.EventId, LoggedEvent] = {}
+        """The log's version of each captured event that a log shows too."""
+        self._new_ids = array("q")
+        self.writer.append(0, ev.WORLD, ev.NO_CAUSE, replace(started, epoch_ns=epoch_ns), not are_timeouts_known)
+
+    def add_capture(self, capture: Recording, begin_ns: int) -> None:
+        """Append all events up to the end of a capture that begins at the local time `begin_ns`."""
+        self._pair_events(capture.notable_events, begin_ns)
+        lead_ns = begin_ns - self._epoch_ns
+        for item in capture.timeline.iter_stored():
+            self._add_logs_before(begin_ns + item.time_ns)
+            if isinstance(item, ev.Event):
+                self._add_captured(item, lead_ns)
+            elif self._has_logs_before(begin_ns + item.times_ns[-1]):
+                for event in item.expand():
+                    self._add_logs_before(begin_ns + event.time_ns)
+                    self._add_captured(event, lead_ns)
+            else:
+                self._add_token_run(item, lead_ns)
+        if any(isinstance(event.body, Log) for event in self._pending):
+            end_ns = self.timeline[-1].time_ns
+            self.writer.append(end_ns, ev.WORLD, ev.NO_CAUSE, ev.CaptureGap(ev.UNKNOWN), inferred=True)
+
+    def add_remaining_logs(self) -> None:
+        while self._pending:
+            self._add_logged(self._pending.popleft())
+
+    def _pair_events(self, captured: Iterable[ev.Event], begin_ns: int) -> None:
+        """Find the events that both sources show, so that each of them is appended only once."""
+        by_key = defaultdict(list)
+        for event in captured:
+            by_key[_identify(event.node, event.body)].append(event)
+        by_key.pop(None)
+        unpaired: deque[LoggedEvent] = deque()
+        for logged in self._pending:
+            time_ns = logged.time_ns - begin_ns
+            candidates = by_key.get(_identify(logged.node, logged.body), [])
+            twin = min(candidates, key=lambda event: abs(event.time_ns - time_ns), default=None)
+            is_paired = twin is not None and abs(twin.time_ns - time_ns) <= _SAME_EVENT_NS
+            if twin is not None and is_paired:
+                self._twins.setdefault(twin.id, logged)
+            if not is_paired or _is_captured_late(logged.body):
+                unpaired.append(logged)
+        self._pending = unpaired
+
+    def _has_logs_before(self, time_ns: int) -> bool:
+        return bool(self._pending) and self._pending[0].time_ns < time_ns
+
+    def _add_logs_before(self, time_ns: int) -> None:
+        while self._has_logs_before(time_ns):
+            self._add_logged(self._pending.popleft())
+
+    def _add_logged(self, event: LoggedEvent, cause: int = ev.NO_CAUSE) -> ev.EventId:
+        body = event.body
+        if isinstance(body, Status):
+            current = self.writer.get_state(event.node, body.part, body.name)
+            if event.ends and current not in event.ends:
+                return cause
+        notable_count = len(self.writer.notable_events)
+        time_ns = event.time_ns - self._epoch_ns
+        event_id = self.writer.append(time_ns, event.node, cause, body, event.rule is not None, event.rule)
+        if event.line is not None:
+            for notable in self.writer.notable_events[notable_count:]:
+                self.lines[notable.id] = event.line
+        return event_id
+
+    def _add_token_run(self, run: CompactTokenRun, lead_ns: int) -> None:
+        first_id = len(self.timeline)
+        self.timeline.append_token_run(replace(run, times_ns=tuple(time_ns + lead_ns for time_ns in run.times_ns)))
+        self._new_ids.extend(range(first_id, len(self.timeline)))
+
+    def _add_captured(self, event: ev.Event, lead_ns: int) -> None:
+        cause = ev.NO_CAUSE if event.cause == ev.NO_CAUSE else self._new_ids[event.cause]
+        time_ns = event.time_ns + lead_ns
+        body = self._adapt(event.body, lead_ns)
+        twin = self._twins.get(event.id)
+        is_logged_earlier = twin is not None and _is_captured_late(body)
+        if isinstance(body, ev.RunStarted) or is_derived(event) or is_logged_earlier:
+            new_id = cause
+        elif twin is None:
+            new_id = self.writer.append(time_ns, event.node, cause, body, event.inferred)
+        else:
+            new_id = self._add_logged(twin._replace(time_ns=self._epoch_ns + time_ns, body=body), cause)
+            self.writer.confirm(time_ns, event.node, new_id, body)
+        self._new_ids.append(new_id)
+
+    def _adapt(self, body: ev.Body, lead_ns: int) -> ev.Body:
+        """Return a captured body with the event IDs and the times of the merged timeline."""
+        if isinstance(body, ev.DatagramReceived) and body.sent != ev.UNKNOWN:
+            return replace(body, sent=self._new_ids[body.sent])
+        if isinstance(body, Status) and body.since_ns is not None:
+            return replace(body, since_ns=body.since_ns + lead_ns)
+        return body
+
+
+def _is_captured_late(body: ev.Body) -> bool:
+    """Return whether only a later packet reveals such an event, so that the log's version has the better time."""
+    return isinstance(body, ev.HostLinkChanged | ev.ProcessStarted)

@@ -1,1 +1,0 @@
-"""Conversion of logs from real clusters into timelines."""

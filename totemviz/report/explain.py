@@ -1,0 +1,131 @@
+"""The report of `totemviz explain`.
+
+A recording can be incomplete, so the report never says that something didn't happen, or that a cluster is healthy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import msgspec
+
+from totemviz.analysis.outcome import build_outcome
+from totemviz.fileio.filetypes import FileType
+from totemviz.narration.formatting import format_count, join_with_and
+from totemviz.recording.inputs import Inputs
+from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
+from totemviz.recording.logs.timestamps import has_date
+from totemviz.report.clock import format_day, format_time, to_datetime
+from totemviz.report.document import Report, ReportSection, make_bullet_section
+from totemviz.report.incidents import RecordedIncidents
+from totemviz.report.messages import build_errors_section, build_meanings_section, group_by_message
+
+_MAX_LOOKUP_LINES = 15
+"""If the input has at most this many lines and none is notable, the user wants to know what they mean."""
+
+_NO_INCIDENT = "totemviz can't reconstruct an incident from this input."
+
+
+def build_explain_report(inputs: Inputs) -> Report:
+    """Read logs and packet captures, and return the report on their worst incident.
+
+    Raises:
+        UserError: The inputs aren't a recording, or can't be understood.
+        OSError: A file can't be read.
+    """
+    incidents = RecordedIncidents(inputs.merged)
+    headline, sections = _describe_incidents(inputs, incidents) if incidents.ranked else _describe_lines(inputs)
+    return Report(
+        headline=headline,
+        sections=(*sections, make_bullet_section("About the input", _describe_input(inputs), "notes")),
+        json_fields=_build_json_fields(inputs, incidents, headline),
+        host_names=tuple(inputs.logs.by_host),
+        warnings=tuple(str(warning) for warning in inputs.warnings if warning.is_damage),
+    )
+
+
+def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[str, list[ReportSection]]:
+    worst = incidents.ranked[0]
+    focus_ns = incidents.get_time_ns(worst)
+    explained = group_by_message(incidents.list_explained_lines(worst))
+    explained_events = {message.event for message in explained} - {None}
+    notable = [
+        lines
+        for message, lines in group_by_message(inputs.logs.iter_lines()).items()
+        if not (message.is_routine or message in explained or message.event in explained_events)
+    ]
+    return incidents.summarize(worst), [
+        incidents.build_hints_section(worst),
+        incidents.build_steps_section(worst),
+        incidents.build_guests_section(worst),
+        incidents.build_others_section(),
+        build_meanings_section(notable, focus_ns),
+        build_errors_section(inputs.logs.iter_lines(), focus_ns),
+    ]
+
+
+def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
+    """Return the headline and the sections for an input that shows no incident."""
+    lines = list(inputs.logs.iter_lines())
+    end_ns = max((line.time_ns for line in lines), default=0)
+    groups = group_by_message(lines)
+    notable = [group for message, group in groups.items() if not message.is_routine]
+    errors = build_errors_section(lines, end_ns)
+
+    if len(lines) == 1 and lines[0].message is not None:
+        return lines[0].message.meaning, []
+    if notable or errors.table:
+        headline = f"{_NO_INCIDENT} The following messages might point to a problem."
+        return headline, [build_meanings_section(notable, end_ns), errors]
+    routine = list(groups.values()) if len(lines) <= _MAX_LOOKUP_LINES else []
+    hint = (
+        "A crash, a power loss, or a reset can end a log without any message. If a node went down, export its log "
+        f"again so that it includes the next boot, and add the logs of the other nodes: `{JOURNALCTL_COMMAND}`"
+    )
+    headline = "Everything that totemviz recognizes in this input is routine. That doesn't rule out a problem."
+    return headline, [
+        make_bullet_section("What to check next", [hint], "hints"),
+        build_meanings_section(routine, end_ns),
+    ]
+
+
+def _describe_input(inputs: Inputs) -> Iterator[str]:
+    """Yield sentences about what was read, and about what is missing."""
+    logs = inputs.logs
+    nodes = inputs.timeline[0].body.nodes
+    if logs.by_host or inputs.capture is not None:
+        yield _describe_coverage(inputs)
+    if unmatched := [node.name for node in nodes if node.might_be]:
+        yield f"The input doesn't show which node ID belongs to {join_with_and(unmatched)}. Also pass corosync.conf."
+    elif missing := [node.name for node in nodes if logs.by_host and node.name not in logs.by_host]:
+        yield f"There is no log from {join_with_and(missing)}."
+    if len(logs.untimed) > 1:
+        yield f"Lines without a timestamp are only looked up. To export a full log, run `{JOURNALCTL_COMMAND}`."
+    yield from (str(warning) for warning in inputs.warnings if not warning.is_damage)
+
+
+def _describe_coverage(inputs: Inputs) -> str:
+    parts = []
+    bounds_ns = [lines[index].time_ns for lines in inputs.logs.by_host.values() for index in (0, -1)]
+    if inputs.capture is not None:
+        parts.append(format_count(len(inputs.sources[FileType.CAPTURE]), "packet capture"))
+        start_ns = inputs.capture.timeline[0].body.epoch_ns + inputs.merged.capture_shift_ns
+        bounds_ns += [start_ns, start_ns + inputs.capture.timeline[-1].time_ns]
+    if inputs.logs.by_host:
+        parts.append(f"log lines from {join_with_and(inputs.logs.by_host)}")
+    first_ns = min(bounds_ns)
+    zone = to_datetime(first_ns, inputs.merged.utc_offset_ns).tzname() or ""
+    period = f"{format_time(first_ns)} to {format_time(max(bounds_ns), format_day(first_ns))} {zone}"
+    return f"It has {join_with_and(parts)}, and covers {period.strip()}."
+
+
+def _build_json_fields(inputs: Inputs, incidents: RecordedIncidents, summary: str) -> dict[str, Any]:
+    epoch_ns = inputs.timeline[0].body.epoch_ns
+    began = to_datetime(epoch_ns, inputs.merged.utc_offset_ns)
+    return {
+        "summary": summary,
+        "outcome": msgspec.to_builtins(build_outcome(incidents.state, incidents.end_ns, inputs.timeline)),
+        "began": began.isoformat() if has_date(epoch_ns) else None,
+        **dict.fromkeys(("hints", "other_incidents", "messages", "unrecognized_errors"), ()),
+    }

@@ -1,0 +1,114 @@
+"""Rendering of a report as text, Markdown, or JSON."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from enum import StrEnum
+from itertools import pairwise
+from textwrap import TextWrapper
+from typing import Any
+
+from totemviz.narration.formatting import wrap_around
+from totemviz.report.document import Report, ReportSection
+
+DEFAULT_WIDTH = 80
+_COMMAND = re.compile("`[^`]+`")
+_STEP_NUMBER = re.compile(r"\d+\. ")
+
+
+class ReportLineType(StrEnum):
+    """The role of a line in a rendered report, which determines its style.
+
+    `HEADLINE` is the opening summary, `TITLE` is a section heading or the blank line before one, `EVIDENCE` is a line
+    that is quoted from the input, and `BODY` is everything else.
+    """
+
+    HEADLINE = "headline"
+    TITLE = "title"
+    BODY = "body"
+    EVIDENCE = "evidence"
+
+
+def render_text(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[str]:
+    """Yield the lines of a report as plain text, wrapped to `width` columns except for quoted lines and tables."""
+    return (line for _, line in render_lines_with_roles(report, width))
+
+
+def render_lines_with_roles(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[tuple[ReportLineType, str]]:
+    """Yield (role, text) for each line of a report, wrapped to `width` columns, so that the caller can style it."""
+    yield from ((ReportLineType.HEADLINE, line) for line in _wrap_text(report.headline, width))
+    for section in report.iter_sections():
+        yield from ((ReportLineType.TITLE, line) for line in (["", section.title] if section.title else [""]))
+        for item in section.items:
+            prefix = "" if section.is_prose else f"  {item.prefix} " if item.prefix else "  "
+            yield from ((ReportLineType.BODY, line) for line in _wrap_item(item.text, width, prefix))
+            yield from ((ReportLineType.EVIDENCE, f"      {line}") for line in item.lines)
+        yield from (
+            (ReportLineType.EVIDENCE if section.is_evidence else ReportLineType.BODY, f"  {line}")
+            for line in section.table
+        )
+
+
+def _wrap_item(text: str, width: int, prefix: str) -> Iterator[str]:
+    """Wrap each paragraph and numbered step of an item, with a hanging indent for steps."""
+    indent = " " * len(prefix)
+    for index, block in enumerate(text.split("\n")):
+        number = _STEP_NUMBER.match(block)
+        yield from _wrap_text(block, width, indent if index else prefix, indent + " " * (number.end() if number else 0))
+
+
+def _wrap_text(text: str, width: int, prefix: str = "", indent: str = "") -> list[str]:
+    """Wrap text without breaking host names or commands in backticks, so that they can be copied."""
+    wrapper = TextWrapper(width, prefix, indent, break_long_words=False, break_on_hyphens=False)
+    return wrap_around(_COMMAND, text, wrapper)
+
+
+def render_markdown(report: Report) -> Iterator[str]:
+    """Yield the lines of a report as Markdown, with quoted lines in code blocks.
+
+    If the report has an abridged form (`short_sections`), that form is used.
+    """
+    yield report.headline if report.short_sections else f"**{report.headline}**"
+    for section in report.iter_sections(short=True):
+        yield from ("", f"**{section.title}**", "") if section.title else ("",)
+        follows_block = False
+        for item in section.items:
+            if follows_block:
+                yield ""
+            bullet = "" if section.is_prose else f"- {item.prefix} " if item.prefix.strip("-") else "- "
+            yield from _render_markdown_item(item.text, bullet)
+            if follows_block := bool(item.lines):
+                yield ""
+                yield from _render_code_block(item.lines, "  ")
+        if section.table:
+            yield from _render_code_block(section.table, "")
+
+
+def _render_markdown_item(text: str, bullet: str) -> Iterator[str]:
+    """Yield the paragraphs and steps of an item, with a blank line between any two that aren't both steps."""
+    blocks = text.split("\n")
+    yield f"{bullet}{blocks[0]}"
+    for previous, block in pairwise(blocks):
+        if not (_STEP_NUMBER.match(previous) and _STEP_NUMBER.match(block)):
+            yield ""
+        yield f"{'  ' if bullet else ''}{block}"
+
+
+def _render_code_block(lines: Iterable[str], indent: str) -> Iterator[str]:
+    yield f"{indent}```"
+    yield from (f"{indent}{line.replace('```', '` ` `')}" for line in lines)
+    yield f"{indent}```"
+
+
+def render_json(report: Report) -> dict[str, Any]:
+    """Return a report as a JSON-compatible dict.
+
+    The dict has the report's `json_fields`, its `warnings`, and a list of texts for each section that has a `key`.
+    """
+    texts = {section.key: _list_texts(section) for section in report.sections if section.key}
+    return {**report.json_fields, "warnings": report.warnings, **texts}
+
+
+def _list_texts(section: ReportSection) -> list[str]:
+    return [*("\n".join((item.text, *item.lines)) for item in section.items), *section.table]
