@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
-from itertools import chain
+from itertools import chain, filterfalse
 from typing import Any
 
 from totemviz.narration.status_text import NodeFormatter, fill_wording
@@ -35,7 +35,7 @@ SPREAD_NS = 15 * SECOND
 _OUTCOME_PARTS = (Part.MEMBERSHIP, Part.CLIENT)
 """The parts whose problems belong to the outcome even if something worse has happened."""
 
-_MAX_NAMED_GUESTS = 1
+_MAX_WORST_OUTCOMES = 3
 _NODE_PLACEHOLDERS = re.compile(r"\$node\d+(?: \$node\d+)*")
 
 
@@ -126,7 +126,7 @@ class Card:
             return [_NODE_PLACEHOLDERS.sub(name_nodes, line) for line in self.wording]
         lines = list(self.wording)
         guests = {span.status.name for span in self.spans if span.status.part is Part.GUEST}
-        if len(guests) > _MAX_NAMED_GUESTS:
+        if len(guests) > 1:
             lines = [line.replace("{name}", f"{len(guests)} guests") for line in lines]
         subject, verb = (fill_wording(line, self.spans, format_nodes, now_ns) for line in lines)
         return [subject or _get_part_title(self.span), verb or self.span.row.labels[-1]]
@@ -182,14 +182,17 @@ class Incident:
         ancestors = [card for outcome in outcomes for card in self.list_ancestors(outcome)]
         roots = [card for card in ancestors if not card.causes]
         actions = [card for card in self.cards if card.is_action]
+        writes = [card for card in self.cards if card.span.status.part is Part.CLIENT]
         tiers = (
             outcomes[:1],
             roots[:1],
-            outcomes,
+            [card for card in outcomes if card not in writes],
             roots,
             actions[-1:],
             self._list_recoveries(outcomes[:1]),
             sorted([*ancestors, *self._list_motives(roots)], key=_prefer_early_faults),
+            outcomes,
+            writes,
             self._list_recoveries(outcomes),
             actions,
             sorted(self.cards, key=lambda card: (card.edge is Edge.END, card.span.rank)),
@@ -215,10 +218,10 @@ def _prefer_early_faults(card: Card) -> tuple[bool, int]:
 
 
 def list_outcomes(cards: Iterable[Card]) -> list[Card]:
-    """Return the worst problem among some cards, followed by the worst ones of the membership and of the writes."""
+    """Return the worst problems among some cards, followed by the worst ones of the membership and of the writes."""
     problems = [card for card in cards if card.is_problem and card.span.row.past]
     problems.sort(key=lambda card: (card.span.rank, card.spans[-1].has_recovered))
-    outcomes = problems[:1]
+    outcomes = [card for card in problems[:_MAX_WORST_OUTCOMES] if card.span.rank == problems[0].span.rank]
     for part in _OUTCOME_PARTS:
         outcomes += [card for card in problems if card.span.status.part is part][:1]
     return list(dict.fromkeys(outcomes))
@@ -243,13 +246,17 @@ def locate(span: Span, edge: Edge) -> tuple[int, EventId]:
 
 def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[tuple[int, EventId, Edge, EventId]]:
     """Yield (time, event ID, edge, span ID) for the moments at which a span became notable or its part recovered."""
-    for span in spans:
-        if not span.is_notable(now_ns):
-            continue
+    notable = [span for span in spans if span.is_notable(now_ns)]
+    for span in list(filterfalse(_is_ordinary_use, notable)) or notable:
         remaining_ns = max(0, span.row.after - span.get_duration_ns(span.start_ns))
         yield span.start_ns + remaining_ns, span.id, Edge.START, span.id
         if span.has_recovered:
             yield *locate(span, Edge.END), Edge.END, span.id
+
+
+def _is_ordinary_use(span: Span) -> bool:
+    """Return whether a span, such as a successful write, is worth a card only if nothing else has happened."""
+    return span.status.part is Part.CLIENT and span.row.severity is Severity.INFO and not span.causes
 
 
 class _CardBuilder:

@@ -45,7 +45,8 @@ class HostReporter(Reporter):
             case ev.ProcessKilled(process="corosync") | DaemonExited(reason="signal"):
                 self._exits[node, COROSYNC] = Status(Part.COROSYNC, State.COROSYNC_DOWN)
             case DaemonExited():
-                self._exits[node, COROSYNC] = Status(Part.COROSYNC, State.COROSYNC_EXITED, detail=body.reason)
+                reason = "corosync.conf is outdated" if body.old_conf else body.reason
+                self._exits[node, COROSYNC] = Status(Part.COROSYNC, State.COROSYNC_EXITED, detail=reason)
             case ev.ProcessKilled(process="pmxcfs") | PmxcfsExited():
                 self._exits[node, PMXCFS] = Status(Part.PMXCFS, State.PMXCFS_DOWN)
             case ev.ProcessKilled():

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from itertools import combinations
 
-from totemviz.corosync.effects import QuorumChanged, SyncCompleted, VotesChanged
+from totemviz.corosync.effects import DaemonExited, QuorumChanged, SyncCompleted, VotesChanged
 from totemviz.sim.host.host import Host
 from totemviz.sim.host.threads import COROSYNC
 from totemviz.sim.status.board import Reporter, StatusBoard
@@ -31,6 +31,7 @@ class _Corosync:
         token_sender: The ID of the node whose token was lost on its way here, or 0.
         quorum: The latest announcement of the quorum status.
         has_had_quorum: Whether the process has ever been quorate.
+        has_exited: Whether the process has exited by itself. No node misses the token that was on its way to it.
     """
 
     timeout_peers: tuple[int, ...] = ()
@@ -38,6 +39,7 @@ class _Corosync:
     token_sender: int = 0
     quorum: QuorumChanged | None = None
     has_had_quorum: bool = False
+    has_exited: bool = False
 
 
 class RingReporter(Reporter):
@@ -51,6 +53,7 @@ class RingReporter(Reporter):
         board.watch_nodes(self._report_quorum, QuorumChanged, VotesChanged, *LIFECYCLE_EVENTS)
         board.watch_cluster(self._report_split_brain, QuorumChanged, *LIFECYCLE_EVENTS)
         board.listen(self._on_start, ev.NodeAdded, ev.ProcessStarted)
+        board.listen(self._on_exit, DaemonExited)
         board.listen(self._on_state_entered, totem.StateEntered)
         board.listen(self._on_timer, ev.TimerExpired)
         board.listen(self._on_retransmit_check, totem.RetransmitChecked)
@@ -61,6 +64,9 @@ class RingReporter(Reporter):
     def _on_start(self, node: int, body: ev.NodeAdded | ev.ProcessStarted) -> None:
         if isinstance(body, ev.NodeAdded) or body.process == COROSYNC:
             self._observed[node] = _Corosync()
+
+    def _on_exit(self, node: int, body: DaemonExited) -> None:
+        self._observed[node].has_exited = True
 
     # The token
 
@@ -98,7 +104,7 @@ class RingReporter(Reporter):
         is_single_loss = body.reason in (ev.MANUAL_DROP_REASON, ev.RANDOM_LOSS_REASON)
         if body.kind == "mcast" and is_single_loss:
             state = State.MESSAGE_LOST
-        elif body.kind == "orf_token" and not body.is_spare and not observed.token_sender:
+        elif body.kind == "orf_token" and not (body.is_spare or observed.token_sender or observed.has_exited):
             state = State.TOKEN_LOST
             observed.token_sender = body.source
         else:

@@ -38,6 +38,8 @@ class WriteReporter(Reporter):
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
         self._pending: dict[int, _Write] = {}
+        self._slow_returned_ns: dict[int, int] = {}
+        """When a slow write last returned on each node. This ends its span, even if younger writes still wait."""
         self._successful: dict[TreeEntry, _Write] = {}
         """The user's writes that haven't been changed since, by the entry that they produced."""
         self._trees: dict[int, dict[int, TreeEntry]] = {}
@@ -66,7 +68,7 @@ class WriteReporter(Reporter):
         oldest_ns = min((write.started_ns for write in self._pending.values() if write.node == node), default=now_ns)
         if not self._world.hosts[node].processes.powered:
             status = Status(Part.CLIENT, State.INACTIVE)
-        elif now_ns - oldest_ns >= SLOW_WRITE_NS:
+        elif now_ns - max(oldest_ns, self._slow_returned_ns.get(node, 0)) >= SLOW_WRITE_NS:
             status = Status(Part.CLIENT, State.WRITE_SLOW, since_ns=oldest_ns)
         else:
             status = Status(Part.CLIENT, State.OK)
@@ -81,6 +83,9 @@ class WriteReporter(Reporter):
         write = self._pending.pop(body.write, None)
         if write is None:
             return
+        if self._board.get_state(node, Part.CLIENT) is State.WRITE_SLOW and body.took_ns >= SLOW_WRITE_NS:
+            self._slow_returned_ns[node] = self._world.now_ns
+            self._board.refresh_after(SLOW_WRITE_NS, self._report_client, node)
         self._board.refresh(self._report_client, node)
         pmxcfs = self._world.hosts[node].pmxcfs
         if body.result is None or body.result < 0:

@@ -53,10 +53,10 @@ def choose_card_tone(card: Card) -> Tone:
 
 def format_card_time(surface: RunCanvas, card: Card) -> str:
     """Return the time of the fault, such as `at 5.0 s`, or of any other card relative to it, such as `+60.0 s`."""
-    mark = "≈" if surface.history.timeline[card.event_id].inferred else ""
+    mark = "≈ " if surface.history.timeline[card.event_id].inferred else ""
     if card.number > 1 or surface.run.fault is not None:
         return mark + surface.format_delay(card.time_ns)
-    return f"at {mark}{surface.format_time(card.time_ns)}"
+    return (mark or "at ") + surface.format_time(card.time_ns)
 
 
 def format_repeats(card: Card) -> str:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from itertools import zip_longest
-
 from msgspec.structs import replace
 from textual.geometry import Region
 
@@ -68,26 +66,37 @@ def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
 
 def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
     """Name the states of a lane where there is room. Labels avoid other text, so draw the cards' numbers first."""
-    for segment, following in zip_longest(lane.problems, lane.problems[1:]):
-        labels = _list_labels(surface, lane, segment.span)
-        if time_left := _format_time_left(surface, segment.span):
+    unnamed = []
+    named: set[State] = set()
+    for segment in lane.problems:
+        if _format_time_left(surface, segment.span):
             _extend_to_deadline(surface, y, segment)
-            labels = [f"{label}: {time_left} left" for label in labels]
         color = Tone.DIM if segment.columns.start > surface.cursor_column else Tone.HEAD
-        if not _label_inside(surface, y, segment, labels, color):
-            end = surface.axis.width if following is None else following.columns.start
-            _label_from_right(surface, y, range(segment.columns.stop, end), labels)
+        if _label_inside(surface, y, segment, _list_labels(surface, lane, segment.span), color):
+            named.add(segment.span.state)
+        else:
+            unnamed.append(segment)
+
+    pointer_columns = set()
+    for segment in unnamed:
+        if segment.span.state not in named and _label_from_right(surface, y, lane, segment):
+            named.add(segment.span.state)
+            pointer_columns.add(segment.columns.stop)
+
     for segment in lane.segments:
-        if segment.span.state is State.OK:
+        if segment.span.state is State.OK and segment.columns.start not in pointer_columns:
             healthy_color = surface.shade(Tone.SUCCESS, 0.8, segment.columns.start)
             _label_inside(surface, y, segment, _list_labels(surface, lane, segment.span), healthy_color)
 
 
 def _list_labels(surface: RunCanvas, lane: Lane, span: Span) -> list[str]:
-    if len(lane.keys) > 1:  # The other owners of the row have other peers, and can have other details.
-        span = replace(span, status=replace(span.status, peers=(), detail=""))
+    if len(lane.keys) > 1:  # The other owners of the row have other peers.
+        span = replace(span, status=replace(span.status, peers=()))
     mark = "≈ " if span.is_inferred and not span.is_neutral else ""
-    return [mark + label for label in list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns)]
+    labels = [mark + label for label in list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns)]
+    if time_left := _format_time_left(surface, span):
+        return [*(f"{label}: {time_left} left" for label in labels), *labels]
+    return labels
 
 
 def _label_inside(surface: RunCanvas, y: int, segment: Segment, labels: list[str], color: Paint) -> bool:
@@ -99,11 +108,16 @@ def _label_inside(surface: RunCanvas, y: int, segment: Segment, labels: list[str
     return False
 
 
-def _label_from_right(surface: RunCanvas, y: int, columns: range, labels: list[str]) -> None:
-    for room in surface.list_rooms(y, columns)[:1]:
-        if room.start - columns.start <= _MAX_POINTER_GAP:
-            text = choose_label((f" ◂ {label} " for label in labels[-1:]), len(room))
-            surface.put(room.start, y, text, Tone.DIM)
+def _label_from_right(surface: RunCanvas, y: int, lane: Lane, segment: Segment) -> bool:
+    """Draw a label that points to a short bar, and return whether there was room before the next bar."""
+    start = segment.columns.stop
+    following = (other.columns.start for other in lane.problems if other.columns.start >= start)
+    rooms = surface.list_rooms(y, range(start, min(following, default=surface.axis.width)))
+    if not rooms or rooms[0].start - start > _MAX_POINTER_GAP:
+        return False
+    text = choose_label((f" ◂ {label} " for label in _list_labels(surface, lane, segment.span)), len(rooms[0]))
+    surface.put(rooms[0].start, y, text, Tone.DIM)
+    return bool(text)
 
 
 def _format_time_left(surface: RunCanvas, span: Span) -> str:

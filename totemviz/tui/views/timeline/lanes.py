@@ -151,4 +151,4 @@ def _look_alike(lane: Lane, other: Lane) -> bool:
 def _match_segments(one: Segment, other: Segment) -> bool:
     shift = max(abs(one.columns.start - other.columns.start), abs(one.columns.stop - other.columns.stop))
     is_same_state = (one.span.state, one.span.next_state) == (other.span.state, other.span.next_state)
-    return is_same_state and shift <= MAX_COLUMN_SHIFT
+    return is_same_state and one.span.status.detail == other.span.status.detail and shift <= MAX_COLUMN_SHIFT

@@ -167,12 +167,15 @@ class TokenPlot:
     def _label_calm_period(self) -> None:
         is_calm = (tone is Tone.SUCCESS and ns > 0 for tone, ns in zip(self._tones, self._waits_ns, strict=True))
         periods = [columns for calm, columns in group_columns(is_calm) if calm]
-        if not periods or self._height < 3:
+        if not periods:
             return
         columns = max(periods, key=len)
+        is_new = Tone.PROBLEM in self._tones[: columns.start]
+        labels = ["a new token circulates" if is_new else "the token keeps circulating", "circulating"]
         y = self._to_y(max(self._waits_ns[columns.start : columns.stop])) - 1
         if y == self._to_y(self._timeouts[columns.start].token_ns):
             y -= 1
-        is_new = Tone.PROBLEM in self._tones[: columns.start]
-        label = "a new token circulates" if is_new else "the token keeps circulating"
-        self._surface.annotate(max(y, self._top), columns, [label], tint(Tone.SUCCESS, 0.8))
+        if y >= self._top:
+            self._surface.annotate(y, columns, labels, tint(Tone.SUCCESS, 0.8))
+        elif not is_new:  # A flat plot has room only on its bars.
+            self._surface.annotate(self._bottom, columns, labels, tint(Tone.SUCCESS, 0.8), over="▁▂▃")

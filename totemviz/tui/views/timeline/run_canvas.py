@@ -121,8 +121,8 @@ class RunCanvas:
         is_free = (self.canvas.get_cell(self.left + column, y)[0] in characters for column in columns)
         return [room for free, room in group_columns(is_free, columns.start) if free]
 
-    def annotate(self, y: int, columns: range, labels: Iterable[str], color: Paint) -> None:
-        """Center the first label that fits in the longest stretch of some columns that has no text and no bars."""
-        room = max(self.list_rooms(y, columns, " ─╌┄"), key=len, default=range(0))
+    def annotate(self, y: int, columns: range, labels: Iterable[str], color: Paint, over: str = " ─╌┄") -> None:
+        """Center the first label that fits in the longest stretch of some columns with only characters in `over`."""
+        room = max(self.list_rooms(y, columns, over), key=len, default=range(0))
         text = choose_label((f" {label} " for label in labels), len(room))
         self.put(room.start + (len(room) - len(text)) // 2, y, text, color)
