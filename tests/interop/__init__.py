@@ -12,5 +12,9 @@ Correctness of the fixes that `totemviz lint` suggests:
     validate_confs     Checks which corosync.conf files the real corosync accepts.
     quorum_probe       Checks whether real clusters are quorate.
 
+Quorum options across reloads:
+    test_quorum_reloads   Compares the simulator with real corosync.
+    reload_probe          Reloads a series of files in real clusters.
+
 `qdevice_recorder` records the behavior of a real QDevice. `namespaces` starts commands in private namespaces.
 """

@@ -106,7 +106,7 @@ class CfgService(ServiceEngine):
         if votes is None:
             self._votequorum.log_missing_from_nodelist()
         else:
-            self._votequorum.refresh_config(votes, self.conf.expected_votes, self.conf.quorum)
+            self._votequorum.refresh_config(votes, self.conf.node_votes, self.conf.quorum)
 
 
 def find_unreloadable_changes(old: CorosyncConf, new: CorosyncConf) -> Iterator[str]:

@@ -105,18 +105,14 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
     has_quorum: bool = True
 
     @property
-    def expected_votes(self) -> int:
-        """The expected votes at startup: `quorum.expected_votes`, or else the sum of the nodes' votes.
+    def node_votes(self) -> int:
+        """The sum of the votes in the nodelist."""
+        return sum(node.votes for node in self.nodes)
 
-        With `allow_downscale`, the sum is always used. The sum includes the QDevice's default votes. If the file sets
-        `quorum.device.votes`, those votes aren't included, because votequorum adds them at run time.
-        """
-        options = self.quorum
-        # allow_downscale implies expected_votes_tracking.
-        if options.expected_votes and not options.allow_downscale:
-            return options.expected_votes
-        votes = sum(node.votes for node in self.nodes)
-        return votes if options.device_votes_explicit else votes + (options.device or 0)
+    @property
+    def expected_votes(self) -> int:
+        """The expected votes at startup."""
+        return self.quorum.get_expected_votes(self.node_votes)
 
     @property
     def qdevice_fixes(self) -> dict[str, str]:

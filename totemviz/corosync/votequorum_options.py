@@ -25,7 +25,10 @@ class QuorumOptions(msgspec.Struct, frozen=True):
         expected_votes: The configured value, or None if it isn't set.
         wait_for_all_implied: Whether the file doesn't set `wait_for_all`. It then follows `two_node`, even after a
             reload.
+        two_node_requested: Whether the file sets `two_node`, even if `auto_tie_breaker` disables it.
+        auto_tie_breaker_requested: Whether the file sets `auto_tie_breaker`, even if an odd vote count disables it.
         auto_tie_breaker_node: "lowest", "highest", or space-separated node IDs.
+        tracks_expected_votes: Whether `expected_votes_tracking` is set, or is implied by `allow_downscale`.
         device: The QDevice's votes, or None if no QDevice is configured.
         device_votes_explicit: Whether the file sets the QDevice's votes.
         device_algorithm: The algorithm that the QNetd server uses.
@@ -34,19 +37,55 @@ class QuorumOptions(msgspec.Struct, frozen=True):
 
     expected_votes: int | None = None
     two_node: bool = False
+    two_node_requested: bool = False
     wait_for_all: bool = False
     wait_for_all_implied: bool = False
     auto_tie_breaker: bool = False
+    auto_tie_breaker_requested: bool = False
     auto_tie_breaker_node: str = "lowest"
     last_man_standing: bool = False
     last_man_standing_window_ms: int = 10000
     allow_downscale: bool = False
+    tracks_expected_votes: bool = False
     device: int | None = None
     device_votes_explicit: bool = False
     device_algorithm: str = "ffsplit"
     device_tie_breaker: str = "lowest"
     device_timeout_ms: int = 10000
     device_sync_timeout_ms: int = 30000
+
+    def get_expected_votes(self, node_votes: int) -> int:
+        """Return `expected_votes` if it is in effect, or else `node_votes`, the sum of the votes in the nodelist.
+
+        The QDevice's default votes are added to the sum. If the file sets `quorum.device.votes`, those votes aren't
+        added, because votequorum adds them at run time.
+        """
+        if self.expected_votes and not self.tracks_expected_votes:
+            return self.expected_votes
+        return node_votes if self.device_votes_explicit else node_votes + (self.device or 0)
+
+    def lacks_wait_for_all(self, node_votes: int) -> bool:
+        """Return whether `auto_tie_breaker` is on, but would need `wait_for_all` because `node_votes` is odd."""
+        return self.auto_tie_breaker and node_votes % 2 == 1 and not self.wait_for_all
+
+    def reload(self, new: QuorumOptions, node_votes: int) -> QuorumOptions:
+        """Return the options of a running daemon after it has reloaded a file with the options `new`.
+
+        Only `expected_votes`, `two_node`, and the QDevice's votes are read again. `auto_tie_breaker` returns to the
+        setting that the daemon started with, and is checked against `node_votes`, the new sum of the nodes' votes.
+        """
+        options = msgspec.structs.replace(
+            self,
+            expected_votes=new.expected_votes,
+            two_node=new.two_node_requested and not self.auto_tie_breaker_requested,
+            wait_for_all=new.two_node_requested if self.wait_for_all_implied else self.wait_for_all,
+            auto_tie_breaker=self.auto_tie_breaker_requested,
+            device=new.device,
+            device_votes_explicit=new.device_votes_explicit,
+        )
+        if options.lacks_wait_for_all(node_votes) and not options.last_man_standing:
+            return msgspec.structs.replace(options, auto_tie_breaker=False)
+        return options
 
 
 def read_quorum_options(section: ConfSection, votes: list[int], errors: ErrorCollector) -> QuorumOptions:
@@ -74,6 +113,7 @@ def read_quorum_options(section: ConfSection, votes: list[int], errors: ErrorCol
 
     reject_with_qdevice("two_node")
     tie_breaker_node = _read_tie_breaker_node(section, flags, errors)
+    requested = flags.copy()
     implied = section.get("wait_for_all") is None
     if implied:  # wait_for_all follows two_node, even if two_node is disabled below.
         flags["wait_for_all"] = flags["two_node"]
@@ -83,7 +123,10 @@ def read_quorum_options(section: ConfSection, votes: list[int], errors: ErrorCol
     reject_with_qdevice("last_man_standing", "auto_tie_breaker", "allow_downscale")
     return QuorumOptions(
         expected_votes=section.get_int("expected_votes") or None,
+        two_node_requested=requested["two_node"],
+        auto_tie_breaker_requested=requested["auto_tie_breaker"],
         wait_for_all_implied=implied,
+        tracks_expected_votes=flags["allow_downscale"] or bool(section.get_int("expected_votes_tracking")),
         auto_tie_breaker_node=tie_breaker_node,
         last_man_standing_window_ms=section.get_int("last_man_standing_window", 10000),
         device=_read_device_votes(section, device, votes, errors) if has_device else None,
