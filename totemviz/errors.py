@@ -18,6 +18,10 @@ MAX_LISTED_NAMES = 16
 """Maximum number of valid names that an error message lists in full."""
 
 
+class SimulationLimitError(UserError):
+    """A simulation has stopped early because it produced too many events. Its results until then are valid."""
+
+
 def suggest_names(names: Iterable[str], unknown_name: str = "") -> str:
     """Return a hint, such as "use one of a, b", for an error message about an unknown name.
 

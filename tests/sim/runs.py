@@ -6,6 +6,7 @@ from functools import cache
 from pathlib import Path
 from typing import TypeVar
 
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf, load_scenario
@@ -44,6 +45,13 @@ def run_cluster(until_s: float, *interventions: AnyIntervention, **scenario: obj
     """Simulate a cluster with the given interventions and scenario fields until `until_s`."""
     full_scenario = Scenario(interventions=interventions, **scenario)  # type: ignore[arg-type]
     world = World(full_scenario, build_cluster_conf(full_scenario))
+    world.run_until(int(seconds(until_s)))
+    return world
+
+
+def run_faults(until_s: float, *faults: str, ha: bool | None = False, **options: object) -> World:
+    """Simulate until `until_s`, with faults and other options as `totemviz run` takes them."""
+    world = World(*build_scenario(ClusterOptions(ha=ha, fault=faults, **options)))  # type: ignore[arg-type]
     world.run_until(int(seconds(until_s)))
     return world
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim.runs import find_events, run_cluster
+from tests.sim.runs import find_events, run_cluster, run_faults
+from tests.tiers import mark_all_but
 from totemviz.corosync.effects import CpgDelivered
 from totemviz.export.summary import summarize_run
 from totemviz.pmxcfs.clusterlog import RING_BYTES
@@ -21,6 +22,14 @@ def test_every_node_has_its_own_label(count: int, last_label: str) -> None:
     labels = [info.letter or info.name for info in infos]
     assert len(set(labels)) == count
     assert labels[-1] == last_label
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("nodes", mark_all_but((10, 20), (*range(1, 21), 24, 28, 32, 48, 64), pytest.mark.nightly))
+def test_cluster_starts_without_a_timeout(nodes: int) -> None:
+    world = run_faults(3, nodes=nodes)
+    assert all(len(host.ring.members) == nodes and host.processes.is_quorate for host in world.hosts.values())
+    assert {host.pmxcfs.dcdb.mode.name for host in world.hosts.values()} == {"SYNCED"}
 
 
 def test_receivers_of_a_multicast_share_one_copy() -> None:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from pathlib import Path
+import json
+import signal
 
 import msgspec
 import pytest
@@ -10,10 +11,11 @@ from click.testing import CliRunner
 
 from tests.invariants import check
 from totemviz.cli import cli
-from totemviz.errors import UserError
 from totemviz.sim import world as world_module
 from totemviz.sim.host.disk_io import get_ring_id_filename
-from totemviz.sim.scenario import ClusterSpec, NetworkSpec, Scenario, StartSpec, build_cluster_conf, dump_scenario
+from totemviz.sim.interventions import StartNode
+from totemviz.sim.scenario import ClusterSpec, NetworkSpec, Scenario, StartSpec, build_cluster_conf
+from totemviz.sim.scenario_limits import MAX_EVENTS
 from totemviz.sim.world import World
 from totemviz.totem.effects import MembershipInstalled, MessageOrdered, TokenPassed
 from totemviz.units import Duration
@@ -59,14 +61,21 @@ def test_event_storm_ends_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     network = NetworkSpec(delay=Duration(0))
     scenario = Scenario(cluster=ClusterSpec(nodes=8), start=StartSpec(stagger=Duration(0)), network=network)
     world = run_scenario(scenario, 5)
-    assert world.storm_message.startswith("2000 events within one millisecond, at 0.10")
+    assert world.storm_message
+    assert world.now_ns < S
     assert not world.step()
 
 
-def test_event_storm_gives_one_line_error(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(world_module, "STORM_EVENTS", 20)
-    file = tmp_path / "boot.toml"
-    file.write_text(dump_scenario(Scenario()))
-    result = CliRunner().invoke(cli, ["run", str(file), "--headless"])
-    assert isinstance(result.exception, UserError)
-    assert "\n" not in str(result.exception)
+@pytest.mark.parametrize(("reason", "exit_code"), [("storm", 2), ("event limit", 2), ("interrupt", 130)])
+def test_aborted_run_prints_its_outcome(monkeypatch: pytest.MonkeyPatch, reason: str, exit_code: int) -> None:
+    aborts = {
+        "storm": lambda *_: monkeypatch.setattr(world_module, "STORM_EVENTS", 1),
+        "event limit": lambda _, world, __: setattr(world, "event_count", MAX_EVENTS),
+        "interrupt": lambda *_: signal.raise_signal(signal.SIGINT),
+    }
+    monkeypatch.setattr(StartNode, "apply", aborts[reason])
+    faults = ["--fault", "partition nodes=3 at=2s", "--fault", "restart node=1 at=12s"]
+    result = CliRunner().invoke(cli, ["run", "--no-ha", *faults, "--headless", "--json"], standalone_mode=False)
+    assert (result.return_value or result.exit_code) == exit_code
+    assert len(result.stderr.splitlines()) == 1
+    assert "pve3" in json.loads(result.stdout)["summary"]

@@ -16,15 +16,13 @@ from totemviz.debugger.step_sizes import StepSize
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.session.jobs import Job
 from totemviz.session.session import Session
-from totemviz.session.simulation import Simulation
-from totemviz.sim.interventions import CutPower, StallDisk, StartNode
-from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, resolve_scenario
+from totemviz.sim.interventions import CutPower
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.controllers.playback_clock import PlaybackClock
 from totemviz.tui.screens import dialogs
 from totemviz.tui.screens.dialogs import PROGRESS_DELAY_S, ProgressDialog
 from totemviz.tui.views.names import DETAILS_PAGES, Page
-from totemviz.units import MS, SECOND, Duration
+from totemviz.units import MS, SECOND
 
 
 async def test_arrow_keys_step_by_the_chosen_size() -> None:
@@ -51,25 +49,6 @@ async def test_going_to_a_distant_time_stops_at_the_event_limit(monkeypatch: pyt
         assert "membership protocol" not in user.workspace.notice
         assert 3000 < len(session.timeline) - before < 5000
         assert session.cursor.at_end
-
-
-@pytest.mark.slow
-async def test_the_event_limit_names_a_membership_storm(monkeypatch: pytest.MonkeyPatch) -> None:
-    """After 66 s, two rings of a connected cluster try to merge about once in a millisecond, and never succeed."""
-    for module in ("workspace_state", "controllers.playback"):
-        monkeypatch.setattr(f"totemviz.tui.{module}.MAX_EVENTS_PER_PLAY", 70_000)
-    faults = (
-        CutPower(at=Duration(20 * SECOND), node=4),
-        StallDisk(at=Duration(25 * SECOND), node=2, duration=Duration(30 * SECOND)),
-        StartNode(at=Duration(60 * SECOND), node=4),
-    )
-    scenario = Scenario(cluster=ClusterSpec(nodes=5), ha=HaSpec((1, 2, 3, 4, 5)), interventions=faults)
-    async with drive(TotemvizApp(Simulation(*resolve_scenario(scenario, "storm"))), size=(80, 24)) as user:
-        await user.press("g")
-        await user.submit("100s")
-        await user.wait_until(lambda: "Paused" in user.workspace.notice)
-        assert "The nodes keep restarting the membership protocol." in user.workspace.notice
-        assert "to continue." in user.text
 
 
 async def test_next_and_previous_problem_leave_the_current_problem() -> None:

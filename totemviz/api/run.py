@@ -20,7 +20,7 @@ from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.debugger.breakpoints import PauseReason
 from totemviz.debugger.conditions import Condition, compile_condition
-from totemviz.errors import UserError
+from totemviz.errors import SimulationLimitError, UserError
 from totemviz.fileio.atomic import write_atomic
 from totemviz.pmxcfs.linux_errno import get_errno_name, strerror
 from totemviz.session.jobs import Job
@@ -305,10 +305,11 @@ class Run(Recording):
     def _running(self, job: Job[bool]) -> Iterator[None]:
         """Run a job of the session. After the block, the cursor moves from where the job left it to the end."""
         try:
+            self._on_progress()  # A short job never yields.
             for _ in job:
                 self._on_progress()
             if self._session.world.storm_message:
-                raise UserError(self._session.world.storm_message)
+                raise SimulationLimitError(self._session.world.storm_message)
             yield
         finally:
             job.close()

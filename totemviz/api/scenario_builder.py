@@ -151,6 +151,7 @@ def _load_base_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf
     if options.conf is not None:
         conf = load(options.conf)
         validate_scenario(scenario, conf, name, read_small_text(path))
+        return switch_off(scenario, conf, ())  # This applies the quirks and rules of the scenario.
     return scenario, conf
 
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from totemviz.cli.errors import EXIT_BAD_INPUT, EXIT_CHECK_FAILED, EXIT_INTERRUPTED
 from totemviz.cli.output import print_json, print_line, show_progress_bar, warn
 from totemviz.cli.svg_export import SvgOptions, write_svg_images
-from totemviz.errors import UserError, suggest_names
+from totemviz.errors import SimulationLimitError, UserError, suggest_names
 from totemviz.fileio.atomic import check_directory_writable, check_output_path, write_atomic
 
 if TYPE_CHECKING:
@@ -66,10 +66,6 @@ class HeadlessOptions(NamedTuple):
     force: bool
 
 
-class _EventLimitError(Exception):
-    """The run has reached the maximum number of events."""
-
-
 def run_headless(cluster_options: ClusterOptions, options: HeadlessOptions) -> int:
     """Run a scenario without the terminal UI, and write the requested results.
 
@@ -81,13 +77,12 @@ def run_headless(cluster_options: ClusterOptions, options: HeadlessOptions) -> i
         user interrupted the run.
 
     Raises:
-        UserError: An option is invalid, or the simulation generates events without making progress.
+        UserError: An option is invalid.
         OSError: An output file can't be written.
     """
     from totemviz.api.run import Run, create_simulation
     from totemviz.api.scenario_builder import build_scenario
     from totemviz.debugger.conditions import ConditionError
-    from totemviz.narration.event_text import describe_membership_storm
     from totemviz.session.serialize import REPLAYED_BY_TIME_WARNING
 
     scenario, conf = build_scenario(cluster_options)
@@ -103,13 +98,8 @@ def run_headless(cluster_options: ClusterOptions, options: HeadlessOptions) -> i
     except KeyboardInterrupt:
         warn(f"The simulation was interrupted at {simulation.world.now_ns / 1e9:.3f} s, so the results are partial.")
         exit_code = EXIT_INTERRUPTED
-    except _EventLimitError:
-        storm = describe_membership_storm(simulation.timeline)
-        warn(
-            f"The simulation stopped at {simulation.world.now_ns / 1e9:.3f} s because it reached "
-            f"{simulation.world.event_count} events, so the results are partial. "
-            f"{storm or 'Reduce --for, or use a scenario with less activity.'}"
-        )
+    except SimulationLimitError as error:
+        warn(f"{error} The results are partial.")
         exit_code = EXIT_BAD_INPUT
     if simulation.world.has_diverged:
         warn(REPLAYED_BY_TIME_WARNING)
@@ -170,7 +160,7 @@ def _check_output_paths(options: HeadlessOptions) -> None:
 def _watch_progress(simulation: Simulation) -> Iterator[Callable[[], None]]:
     """Return a context manager that shows a progress bar, and provides the callback for the `Run` that updates it.
 
-    The callback raises `_EventLimitError`, and also `KeyboardInterrupt`. Ctrl+C is delayed until then, because the
+    The callback raises `SimulationLimitError`, and also `KeyboardInterrupt`. Ctrl+C is delayed until then, because the
     results can't be written if it strikes in the middle of an event.
     """
     from totemviz.sim.scenario_limits import MAX_EVENTS
@@ -181,7 +171,10 @@ def _watch_progress(simulation: Simulation) -> Iterator[Callable[[], None]]:
         if interrupts:
             raise KeyboardInterrupt
         if world.event_count > MAX_EVENTS:
-            raise _EventLimitError
+            raise SimulationLimitError(
+                f"The simulation stopped at {world.now_ns / 1e9:.3f} s because it reached {MAX_EVENTS:,} events. "
+                "Reduce --for, or use a scenario with less activity."
+            )
         if next(updates) % CHUNKS_PER_UPDATE == 0:
             bar.label = f"Simulating ({world.now_ns / 1e9:.1f} s, {world.event_count:,} events)"
             bar.render_progress()

@@ -202,7 +202,7 @@ def check_answer_job(assignment: Assignment, answer: Scenario, conf: CorosyncCon
         if chunks.is_chunk_complete():
             yield world.now_ns / max(1, end)
     if world.run_until(end):
-        return f"The run doesn't finish ({world.storm_message})."
+        return f"The run doesn't finish. {world.storm_message}"
     if world.script_index < len(world.script):
         return f"The checked run ends at {end}, before the last intervention. Move that intervention earlier."
     session.seek_to_simulated_end()

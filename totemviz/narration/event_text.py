@@ -43,9 +43,6 @@ from totemviz.trace.timeline import Timeline
 
 MILESTONE_TIMERS = ("token loss", "consensus", "token warning", "token retransmit")
 
-STORM_WINDOW_EVENTS = 10_000
-STORM_GATHERS = 100
-"""The number of recent events that `describe_membership_storm` reads, and how many of them must restart GATHER."""
 
 ToneName: TypeAlias = Literal["text", "dim", "head", "problem", "data", "membership"]
 
@@ -151,13 +148,6 @@ def describe_intervention(event: ev.Event, state: ClusterState) -> str:
         if isinstance(event.body, ev.Intervened)
         else describe_event(event, state)
     )
-
-
-def describe_membership_storm(timeline: Timeline) -> str:
-    """Return a sentence if the nodes have entered GATHER very often in the latest events, and otherwise ""."""
-    events = timeline[-STORM_WINDOW_EVENTS:]
-    count = sum(isinstance(event.body, totem.StateEntered) and event.body.state == "GATHER" for event in events)
-    return "The nodes keep restarting the membership protocol." if count >= STORM_GATHERS else ""
 
 
 def is_milestone(event: ev.Event) -> bool:

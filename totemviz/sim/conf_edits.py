@@ -10,8 +10,10 @@ import msgspec
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.corosync.conf_parser import ConfEntry, ConfSection, format_tree, parse_tree
 
-EDITABLE_KEY_PATTERN = re.compile(r"(totem|quorum|quorum\.device|logging|system|nodelist)\.[a-z_]+")
-"""Matches the keys that `edit_conf_text` accepts: those of sections that occur only once."""
+EDITABLE_KEY_PATTERN = re.compile(
+    r"(totem(\.interface\.\d)?|quorum(\.device(\.net)?)?|logging|system|nodelist(\.node\.\d\d?)?)\.[a-z][a-z0-9_]*"
+)
+"""Matches the keys that `edit_conf_text` accepts. Nodes and interfaces are numbered by their position, from 0."""
 
 _VERSION_KEY = "config_version"
 
@@ -95,9 +97,12 @@ def edit_conf_text(text: str, key: str, value: str, *, increment_version: bool) 
         increment_version: Whether to increment `config_version`.
 
     Raises:
-        ConfError: The text can't be parsed.
+        ConfError: The text can't be parsed, or doesn't have the node or interface.
     """
-    tree = parse_tree(text, "corosync.conf").with_value(key, value)
+    try:
+        tree = parse_tree(text, "corosync.conf").with_value(key, value)
+    except IndexError:
+        raise ConfError("corosync.conf", 1, f"there is no {key.rpartition('.')[0]}; count from 0") from None
     if increment_version:
         entry = tree.get_effective_entry("totem", _VERSION_KEY)
         version = int(entry.value) if entry is not None and entry.value.isdecimal() else 0

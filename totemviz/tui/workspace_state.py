@@ -12,7 +12,6 @@ from textual.message import Message
 from textual.screen import Screen
 from textual.timer import Timer
 
-from totemviz.narration.event_text import describe_membership_storm
 from totemviz.narration.formatting import format_sentence
 from totemviz.session.jobs import Job
 from totemviz.session.session import Session
@@ -447,7 +446,6 @@ class Workspace:
         """Return the notice that the simulation has paused because it has produced `MAX_EVENTS_PER_PLAY` events."""
         sentences = (
             f"Paused after {MAX_EVENTS_PER_PLAY:,} events to limit memory use.",
-            describe_membership_storm(self.session.timeline),
             f"Press {self.keymap.describe('play')} to continue.",
         )
         return " ".join(filter(None, sentences))

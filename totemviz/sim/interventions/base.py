@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, ClassVar, Final, Literal, Self, TypeAlias
 
 import msgspec
 
-from totemviz.corosync.conf import CorosyncConf
+from totemviz.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.narration.templates import render_template
+from totemviz.sim.not_modeled import iter_address_changes
 from totemviz.sim.scenario_limits import find_limit_violation
 from totemviz.state.cluster import ClusterState
 from totemviz.trace.events import EventId
@@ -41,6 +42,20 @@ def find_unknown_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
 
 def _format_placeholders(*endpoints: Endpoint) -> str:
     return " ".join("QDevice" if endpoint == QNETD else f"$node{endpoint}" for endpoint in endpoints)
+
+
+def find_address_change_error(conf: CorosyncConf, new_text: str) -> str:
+    """Return an error message if `new_text` is a corosync.conf that changes an address in `conf`, and otherwise ""."""
+    try:
+        new = parse(new_text, conf.path)
+    except ConfError:
+        return ""  # The effects of an invalid file are simulated.
+    for change in iter_address_changes(conf, new):
+        return (
+            f"{change} isn't simulated (real corosync refuses to reload it, and a node that restarts with it "
+            "can't reach the others on that link); keep the address, or use partition to isolate the node"
+        )
+    return ""
 
 
 class Intervention(

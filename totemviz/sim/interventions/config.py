@@ -5,13 +5,13 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Literal
 
-from totemviz.corosync.conf import ConfError, CorosyncConf
+from totemviz.corosync.conf import ConfError, CorosyncConf, dump
 from totemviz.corosync.effects import CpgError
 from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HOST_PATH
 from totemviz.sim.conf_edits import EDITABLE_KEY_PATTERN, copy_with_totem_key, edit_conf_text
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.processes import IPC_NS
-from totemviz.sim.interventions.base import FieldError, Intervention
+from totemviz.sim.interventions.base import FieldError, Intervention, find_address_change_error
 from totemviz.totem.config import TOTEM_KEYS
 from totemviz.trace.events import EventId, ToolAnswered
 
@@ -67,6 +67,8 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
     An empty `value` deletes the key. If `file` is `/etc/pve/corosync.conf` (the default), pmxcfs copies it to all nodes
     and corosync reloads it. A change to `/etc/corosync/corosync.conf` affects only this node, at its next start or
     reload. `increment_version` increments `config_version`, so that corosync can detect an outdated file.
+
+    Nodes and interfaces are counted from 0, as in `nodelist.node.0.quorum_votes`. A node's address can't be changed.
     """
 
     needs_power = True
@@ -79,10 +81,15 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if not EDITABLE_KEY_PATTERN.fullmatch(self.key):
-            return "key", f"{self.key!r} isn't a corosync.conf key; use a key such as totem.token or quorum.two_node"
+            return "key", f"can't edit {self.key!r}; use a key such as totem.token or nodelist.node.0.quorum_votes"
         if not self.value.isprintable() or set(self.value) & set("{}"):
             return "value", f"{self.value!r} isn't valid on a single line of corosync.conf"
-        return None
+        try:
+            text = edit_conf_text(dump(conf), self.key, self.value, increment_version=False)
+        except ConfError as error:
+            return "key", error.message
+        message = find_address_change_error(conf, text)
+        return ("key", message) if message else None
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         host, clients, is_local = world.hosts[self.node], world.clients, self.file == HOST_PATH

@@ -4,4 +4,5 @@ A status is read from the part itself, at the end of each scheduler step in whic
 
 - `board` collects the reports of one step, and records those that differ from the previous ones.
 - `hosts`, `network`, `ring`, `ha`, and `writes` each have the reporter for some of the parts.
+- `not_modeled` reports the input that the simulator ignores.
 """

@@ -1,0 +1,43 @@
+"""Tests that the majority wins the race of the consensus timers about as often as real nodes do."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from statistics import mean
+
+import pytest
+
+from tests.sim.runs import find_events, run_faults
+from totemviz.corosync.effects import SyncCompleted
+from totemviz.trace.events import NodeFenced
+
+ONE_WAY_CUT = "partition_one_way source=1 target=2"
+
+# The figures of node 3 in five runs of corosync 3.1.7, in which the cut lasted 100 s.
+REAL_SYNCS = (2, 1, 5, 4, 3)
+REAL_LONGEST_GAPS_S = (55, 78, 30, 30, 56)
+
+
+@pytest.mark.slow
+def test_majority_synchronizes_as_often_as_real_nodes() -> None:
+    syncs = []
+    longest_gaps_s = []
+    for seed in range(1, 7):
+        timeline = run_faults(120, ONE_WAY_CUT, seed=seed).timeline
+        times_s = [event.time_ns / 1e9 for event, _ in find_events(timeline, SyncCompleted, 3, after_s=20)]
+        syncs.append(len(times_s))
+        longest_gaps_s.append(max(end - start for start, end in pairwise([20, *times_s, 120])))
+    assert mean(syncs) == pytest.approx(mean(REAL_SYNCS), abs=1.5)
+    assert mean(longest_gaps_s) == pytest.approx(mean(REAL_LONGEST_GAPS_S), abs=15)
+
+
+@pytest.mark.nightly
+def test_fencing_depends_on_the_seed() -> None:
+    timelines = (run_faults(130, ONE_WAY_CUT, ha=True, seed=seed).timeline for seed in range(1, 9))
+    assert {len(find_events(timeline, NodeFenced)) for timeline in timelines} >= {1, 3}
+
+
+def test_same_seed_gives_the_same_race() -> None:
+    first = run_faults(12, f"{ONE_WAY_CUT} at=2s")
+    second = run_faults(12, f"{ONE_WAY_CUT} at=2s")
+    assert first.timeline.digest() == second.timeline.digest()
