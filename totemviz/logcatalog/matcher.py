@@ -20,7 +20,7 @@ MESSAGES = tuple(load_messages())
 PROGRAMS = frozenset(program for message in MESSAGES for program in message.programs) - {ANY_PROGRAM}
 """The programs that the catalog has messages for."""
 
-_MIN_DISTINCTIVE_LENGTH = 13
+_MIN_DISTINCTIVE_LENGTH = 12
 """With less literal text than this, a pattern such as `ERROR: {}` could match a line from any program."""
 
 

@@ -106,6 +106,7 @@ class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False)
         programs: The programs that print the message.
         is_routine: Whether reports leave the message out, because it is part of normal operation or only accompanies
             another message.
+        is_routine_at_startup: Whether the message is routine while the daemons on its host are starting.
         event: What the message states, if anything.
         statuses: The statuses that the message states.
     """
@@ -115,6 +116,7 @@ class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False)
     meaning: str
     programs: tuple[str, ...] = ()
     is_routine: bool = msgspec.field(default=False, name="routine")
+    is_routine_at_startup: bool = msgspec.field(default=False, name="routine_at_startup")
     event: LogEvent | None = None
     statuses: tuple[StatedStatus, ...] = msgspec.field(default=(), name="status")
 

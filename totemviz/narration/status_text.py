@@ -28,6 +28,7 @@ def fill_wording(wording: str, spans: Sequence[Span], format_nodes: NodeFormatte
     values = {
         "who": format_nodes(nodes) if nodes else "",
         "peers": format_nodes(peers) if peers else "",
+        "links": _format_links(spans, format_nodes) if "{links}" in wording else "",
         "name": f"{len(names)} guests" if len(names) > MAX_NAMED_GUESTS and not nodes else join_with_and(names),
         "detail": spans[0].status.detail,
         "left": format_time_left(spans, now_ns),
@@ -63,6 +64,17 @@ def format_time_left(spans: Sequence[Span], now_ns: int) -> str:
         return ""
     left_ns = min(times_left_ns)
     return format_seconds(left_ns) if left_ns >= 5 * SECOND else format_duration(left_ns)
+
+
+def _format_links(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
+    """Return `to C` if the links between the nodes and their peers have only C in common, or else `between A and B`."""
+    links = [{span.node, peer} for span in spans for peer in span.status.peers]
+    if not links:
+        return ""
+    shared = set.intersection(*links)
+    if len(shared) == 1:
+        return f"to {format_nodes(shared)}"
+    return f"between {format_nodes(sorted(set.union(*links)))}"
 
 
 def _format_name(span: Span) -> str:

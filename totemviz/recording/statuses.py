@@ -297,6 +297,8 @@ class StatusWriter:
                 self._lose_sight_of(peer)
 
     def _on_quorum(self, node: int, body: QuorumChanged) -> None:
+        if not body.quorate and self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED:
+            return  # pmxcfs also logs a loss of quorum when corosync stops.
         if body.quorate:
             self._starting.discard(node)
             state = State.OK

@@ -12,6 +12,7 @@ import msgspec
 
 from totemviz.analysis.outcome import build_outcome
 from totemviz.fileio.filetypes import FileType
+from totemviz.logcatalog.rows import Message
 from totemviz.narration.formatting import format_count, join_with_and
 from totemviz.recording.inputs import Inputs
 from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
@@ -20,11 +21,12 @@ from totemviz.report.clock import format_day, format_time, to_datetime
 from totemviz.report.document import Report, ReportSection, make_bullet_section
 from totemviz.report.incidents import RecordedIncidents
 from totemviz.report.messages import build_errors_section, build_meanings_section, group_by_message
+from totemviz.trace.events import UNNAMED_NODE
 
 _MAX_LOOKUP_LINES = 15
 """If the input has at most this many lines and none is notable, the user wants to know what they mean."""
 
-_NO_INCIDENT = "totemviz can't reconstruct an incident from this input."
+_MAX_NAMED_NODES = 4
 
 
 def build_explain_report(inputs: Inputs) -> Report:
@@ -49,12 +51,8 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
     worst = incidents.ranked[0]
     focus_ns = incidents.get_time_ns(worst)
     explained = group_by_message(incidents.list_explained_lines(worst))
-    explained_events = {message.event for message in explained} - {None}
-    notable = [
-        lines
-        for message, lines in group_by_message(inputs.logs.iter_lines()).items()
-        if not (message.is_routine or message in explained or message.event in explained_events)
-    ]
+    groups = group_by_message(line for line in inputs.logs.iter_lines() if not line.is_routine)
+    notable = [lines for message, lines in groups.items() if not any(_is_alike(message, other) for other in explained)]
     return incidents.summarize(worst), [
         incidents.build_hints_section(worst),
         incidents.build_steps_section(worst),
@@ -65,25 +63,30 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
     ]
 
 
+def _is_alike(message: Message, other: Message) -> bool:
+    """Return whether two messages state the same thing, as corosync and pmxcfs both do for a loss of quorum."""
+    return (message.event, message.statuses) == (other.event, other.statuses) and bool(other.event or other.statuses)
+
+
 def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
     """Return the headline and the sections for an input that shows no incident."""
     lines = list(inputs.logs.iter_lines())
     end_ns = max((line.time_ns for line in lines), default=0)
     groups = group_by_message(lines)
-    notable = [group for message, group in groups.items() if not message.is_routine]
+    notable = list(group_by_message(line for line in lines if not line.is_routine).values())
     errors = build_errors_section(lines, end_ns)
 
     if len(lines) == 1 and lines[0].message is not None:
         return lines[0].message.meaning, []
     if notable or errors.table:
-        headline = f"{_NO_INCIDENT} The following messages might point to a problem."
+        headline = "totemviz can't reconstruct an incident from this input, but the following messages stand out."
         return headline, [build_meanings_section(notable, end_ns), errors]
     routine = list(groups.values()) if len(lines) <= _MAX_LOOKUP_LINES else []
     hint = (
         "A crash, a power loss, or a reset can end a log without any message. If a node went down, export its log "
         f"again so that it includes the next boot, and add the logs of the other nodes: `{JOURNALCTL_COMMAND}`"
     )
-    headline = "Everything that totemviz recognizes in this input is routine. That doesn't rule out a problem."
+    headline = "totemviz doesn't recognize an incident in this input. That doesn't rule one out."
     return headline, [
         make_bullet_section("What to check next", [hint], "hints"),
         build_meanings_section(routine, end_ns),
@@ -96,13 +99,17 @@ def _describe_input(inputs: Inputs) -> Iterator[str]:
     nodes = inputs.timeline[0].body.nodes
     if logs.by_host or inputs.capture is not None:
         yield _describe_coverage(inputs)
-    if unmatched := [node.name for node in nodes if node.might_be]:
-        yield f"The input doesn't show which node ID belongs to {join_with_and(unmatched)}. Also pass corosync.conf."
+    if unmatched := [node.name for node in nodes if node.might_be and node.name != UNNAMED_NODE]:
+        yield f"To match {_name_some(unmatched)} to the node IDs in the logs, also pass corosync.conf."
     elif missing := [node.name for node in nodes if logs.by_host and node.name not in logs.by_host]:
-        yield f"There is no log from {join_with_and(missing)}."
+        yield f"There is no log from {_name_some(missing)}."
     if len(logs.untimed) > 1:
         yield f"Lines without a timestamp are only looked up. To export a full log, run `{JOURNALCTL_COMMAND}`."
     yield from (str(warning) for warning in inputs.warnings if not warning.is_damage)
+
+
+def _name_some(names: list[str]) -> str:
+    return join_with_and(names) if len(names) <= _MAX_NAMED_NODES else f"{len(names)} nodes"
 
 
 def _describe_coverage(inputs: Inputs) -> str:
@@ -113,11 +120,11 @@ def _describe_coverage(inputs: Inputs) -> str:
         start_ns = inputs.capture.timeline[0].body.epoch_ns + inputs.merged.capture_shift_ns
         bounds_ns += [start_ns, start_ns + inputs.capture.timeline[-1].time_ns]
     if inputs.logs.by_host:
-        parts.append(f"log lines from {join_with_and(inputs.logs.by_host)}")
+        parts.append(f"log lines from {_name_some(list(inputs.logs.by_host))}")
     first_ns = min(bounds_ns)
     zone = to_datetime(first_ns, inputs.merged.utc_offset_ns).tzname() or ""
     period = f"{format_time(first_ns)} to {format_time(max(bounds_ns), format_day(first_ns))} {zone}"
-    return f"It has {join_with_and(parts)}, and covers {period.strip()}."
+    return f"The input has {join_with_and(parts)}, and covers {period.strip()}."
 
 
 def _build_json_fields(inputs: Inputs, incidents: RecordedIncidents, summary: str) -> dict[str, Any]:

@@ -16,12 +16,16 @@ from totemviz.report.messages import quote_line
 from totemviz.state.cluster import ClusterState
 from totemviz.state.periods import list_periods
 from totemviz.state.spans import Span
+from totemviz.state.state_table import get_rank
 from totemviz.trace.events import NodeAdded, RunStarted
 from totemviz.trace.status import Part, State, Status
+from totemviz.units import SECOND
 
-MAX_STEPS = 14
+MAX_STEPS = 16
 MAX_GUESTS = 10
 MAX_OTHER_INCIDENTS = 5
+_REQUESTS = (State.SHUTTING_DOWN, State.COROSYNC_DOWN)
+_RESULTS_OF_STOPPING = (State.REMOVED, State.OFF)
 _MAX_HINTS = 2
 _MAX_HOST_PROBLEMS = 3
 
@@ -46,7 +50,7 @@ class RecordedIncidents:
         self._phraser = Phraser.with_host_names(self.state, self.end_ns)
         self._periods = list_periods(self.state.spans, self.end_ns)
         incidents = list_incidents(self.state.spans, recording.timeline, self.end_ns)
-        self.ranked = sorted(incidents, key=lambda incident: (_find_worst_card(incident).span.rank, -incident.start_ns))
+        self.ranked = sorted(incidents, key=_rank_incident)
 
     @property
     def first_problem_id(self) -> int:
@@ -60,9 +64,13 @@ class RecordedIncidents:
 
     def summarize(self, incident: Incident) -> str:
         """Return the worst thing that happened, its cause, and any problem that the same host had just logged."""
-        sentences = summarize(self.state.spans, self._list_periods(incident), self._phraser)
-        if not sentences:
-            return self._phraser.to_sentence(self._describe(_find_worst_card(incident)))
+        worst = _find_worst_card(incident)
+        periods = [period for period in self._list_periods(incident) if not self._is_brief_aftermath(period, worst)]
+        sentences = summarize(self.state.spans, periods, self._phraser)
+        if not sentences or worst.span.state is State.HOST_PROBLEM:
+            return self._phraser.to_sentence(self._describe(worst))
+        if {root.span.status.part for root in worst.roots} == {Part.WATCHDOG}:
+            sentences[1:] = ["The watchdog was no longer being updated, but totemviz can't tell why."]
         if problems := _list_earlier_host_problems(incident):
             sentences[2:] = [f"Before that, {self._describe(problems[0])}."]
         return " ".join(sentences)
@@ -122,8 +130,13 @@ class RecordedIncidents:
         span_ids = {span.id for card in incident.cards for span in card.spans}
         return [period for period in self._periods if not span_ids.isdisjoint((period.id, *period.causes))]
 
+    def _is_brief_aftermath(self, period: Span, worst: Card) -> bool:
+        """Return whether a part only passed through a state after the worst step, as nodes do that rejoin in turn."""
+        is_brief = not period.row.is_moment and period.get_duration_ns(self.end_ns) < SECOND
+        return is_brief and period.start_ns > worst.time_ns
+
     def _describe(self, card: Card) -> str:
-        wording = card.span.row.text if card.edge is Edge.START else " ".join(card.wording)
+        wording = card.span.row.text if card.edge is Edge.START else card.span.row.end_text or " ".join(card.wording)
         return self._fill(wording, card.spans) or " ".join(card.describe(self._phraser.name_nodes, self.end_ns))
 
     def _describe_repeats(self, card: Card, day: str) -> str:
@@ -141,6 +154,16 @@ class RecordedIncidents:
 
 def _find_worst_card(incident: Incident) -> Card:
     return (list_outcomes(incident.cards) or incident.cards)[0]
+
+
+def _rank_incident(incident: Incident) -> tuple[int, int]:
+    """Return a sort key. A node that leaves the membership on request counts only as much as that request."""
+    worst = _find_worst_card(incident)
+    is_requested = worst.span.state in _RESULTS_OF_STOPPING and any(
+        root.span.state in _REQUESTS for root in worst.roots
+    )
+    rank = get_rank(State.COROSYNC_DOWN) if is_requested else worst.span.rank
+    return rank, -incident.start_ns
 
 
 def _list_earlier_host_problems(incident: Incident) -> list[Card]:

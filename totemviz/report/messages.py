@@ -11,7 +11,6 @@ from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.logs.timestamps import NO_TIME
 from totemviz.report.clock import format_time
 from totemviz.report.document import ReportItem, ReportSection
-from totemviz.trace.events import UNNAMED_NODE
 
 MAX_MESSAGES = 8
 MAX_ERRORS = 5
@@ -22,7 +21,7 @@ def quote_line(line: LogLine) -> str:
     """Return a log line without its time and process ID."""
     if line.is_boot_marker:
         return line.text
-    host = "" if line.host == UNNAMED_NODE else line.host
+    host = line.host if line.header.node else ""
     writer = f"{host} {line.header.process or line.header.tag}".strip()
     text = line.text if len(line.text) <= _MAX_QUOTE_LENGTH else f"{line.text[:_MAX_QUOTE_LENGTH]}…"
     return f"{writer}: {text}" if writer else text

@@ -23,7 +23,8 @@ def list_periods(spans: SpanLog, now_ns: int) -> list[Span]:
             continue
         period = span
         if first := continued.pop(span.id, None):
-            period = replace(first, end_ns=span.end_ns, end_id=span.end_id, next_state=span.next_state)
+            status = replace(first.status, peers=tuple(sorted({*first.status.peers, *span.status.peers})))
+            period = replace(first, status=status, end_ns=span.end_ns, end_id=span.end_id, next_state=span.next_state)
         periods[period.id] = period
         if span.next_state is span.state:
             continued[span.end_id] = period

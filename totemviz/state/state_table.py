@@ -17,7 +17,7 @@ from totemviz.units import Duration
 FIELD_PATTERN = re.compile(r"\{([^{}]*)\}")
 """A placeholder, such as `{who}`, or a plural, such as `{is|are}`."""
 
-_PLACEHOLDERS = frozenset({"who", "peers", "name", "detail", "left", "duration"})
+_PLACEHOLDERS = frozenset({"who", "peers", "links", "name", "detail", "left", "duration"})
 
 NEUTRAL_STATES = frozenset({State.OK, State.INACTIVE, State.UNKNOWN})
 """The states that tell nothing about an incident. They have no wordings and no causes."""
@@ -63,6 +63,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         card: The two lines of the card for the start. A state that only restates its cause has none.
         end_card: The two lines of the card for the recovery.
         text: A clause in the present tense, for the headline.
+        end_text: A clause for the recovery, if the two lines of `end_card` don't form one.
         past: A clause in the past tense. Only states that have one appear in an outcome.
         timer: A sentence about the reported deadline.
         hint: What to check on a real cluster if nothing explains the state.
@@ -81,6 +82,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     card: tuple[str, str] | None = None
     end_card: tuple[str, str] | None = None
     text: str = ""
+    end_text: str = ""
     past: str = ""
     timer: str = ""
     hint: str = ""
@@ -92,7 +94,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def __post_init__(self) -> None:
         cards = (*(self.card or ()), *(self.end_card or ()))
-        for wording in (*self.labels, *cards, self.text, self.past, self.timer):
+        for wording in (*self.labels, *cards, self.text, self.end_text, self.past, self.timer):
             _check_wording(wording)
 
 

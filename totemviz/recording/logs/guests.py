@@ -33,7 +33,7 @@ def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Ite
             continue
         guest = line.values.get("guest", "")
         if guest in recoveries and event.time_ns - recoveries[guest].time_ns > _RECOVERY_NS:
-            yield _lose_track(guest, recoveries.pop(guest))
+            yield from _lose_track(guest, recoveries.pop(guest))
         match line.event:
             case LogEvent.HOST_MISSED:
                 missed[ids[line.values["host"]]] = event
@@ -44,7 +44,7 @@ def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Ite
             case LogEvent.GUEST_STARTED:
                 recoveries.pop(guest, None)
     for guest, recovery in recoveries.items():
-        yield _lose_track(guest, recovery)
+        yield from _lose_track(guest, recovery)
 
 
 def _begin_outage(
@@ -57,5 +57,7 @@ def _begin_outage(
             return
 
 
-def _lose_track(guest: str, recovery: LoggedEvent) -> LoggedEvent:
-    return LoggedEvent(recovery.time_ns, WORLD, Status(Part.GUEST, State.UNKNOWN, guest))
+def _lose_track(guest: str, recovery: LoggedEvent) -> Iterator[LoggedEvent]:
+    """End a guest's wait for HA at its recovery. How much longer the guest was down is unknown."""
+    yield LoggedEvent(recovery.time_ns, WORLD, Status(Part.GUEST, State.INACTIVE, guest), ends=(State.GUEST_STRANDED,))
+    yield LoggedEvent(recovery.time_ns, WORLD, Status(Part.GUEST, State.UNKNOWN, guest))

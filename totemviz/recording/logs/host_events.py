@@ -26,6 +26,7 @@ _SAME_BOOT_NS = 10 * SECOND
 """The signs of one boot, such as the journal's marker and the kernel's first line, lie within this time."""
 _LAST_LINE_VALIDITY_NS = 2 * SECOND
 """How long the states at the end of a log still count. Without this, the last state would have no duration at all."""
+_SAME_PROBLEM_NS = 60 * SECOND
 _MAX_KNET_LINES = 64
 
 _LEVELS = {level.value: level for level in LogLevel}
@@ -58,6 +59,7 @@ class _HostReader:
         self._resets_ns = list(find_unlogged_resets(lines))[::-1]
         self._host_state = State.OK
         self._booted_ns = lines[0].time_ns
+        self._problems_until_ns: dict[str, int] = {}
         self._replicas: set[int] = set()
         self._earlier_replicas: set[int] = set()
         self._leader: set[int] = set()
@@ -110,6 +112,8 @@ class _HostReader:
         self._events.append(LoggedEvent(self._line.time_ns, self._node, body, self._line, rule))
 
     def _add_stated(self, stated: StatedStatus) -> None:
+        if stated.state is State.HOST_PROBLEM and not self._note_problem(stated.detail):
+            return
         values = self._line.values
         node = self._node
         status = Status(stated.part, stated.state, stated.name, detail=stated.detail)
@@ -126,6 +130,14 @@ class _HostReader:
         self._events.append(LoggedEvent(self._line.time_ns, node, status, self._line, ends=stated.ends))
 
     # The host
+
+    def _note_problem(self, detail: str) -> bool:
+        """Return whether the current line shows a new problem. The kernel often logs many lines about one."""
+        line = self._line
+        if line.is_routine or line.time_ns < self._problems_until_ns.get(detail, 0):
+            return False
+        self._problems_until_ns[detail] = line.time_ns + _SAME_PROBLEM_NS
+        return True
 
     def _on_boot(self) -> None:
         if self._host_state is State.OK:

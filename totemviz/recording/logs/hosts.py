@@ -12,6 +12,7 @@ from statistics import median_low
 from typing import NamedTuple
 
 from totemviz.fileio.input_streams import InputSource, InputWarning
+from totemviz.logcatalog.rows import LogEvent
 from totemviz.recording.logs.line_reader import LogError
 from totemviz.recording.logs.parser import LogLine, parse_log
 from totemviz.recording.logs.timestamps import DAY_NS, NO_TIME, has_date
@@ -22,6 +23,7 @@ MAX_NODES = 128
 """The most nodes that the logs of one cluster can mention."""
 
 _QUALIFIED_NAME = re.compile(r"[A-Za-z][\w-]*(?:\.[\w-]+)+")
+_STARTUP_NS = 20 * SECOND
 _SUNDAY = 7
 _CLOCK_CHANGE_MONTHS = (3, 4, 10, 11)
 
@@ -67,7 +69,10 @@ def read_logs(sources: Sequence[InputSource]) -> Logs:
     for line in _select_timed(_remove_copies(files)):
         by_host[line.host].append(line)
     untimed = [line for line in lines if line.time_ns == NO_TIME and line.is_informative]
-    return Logs({host: _sort_by_time(by_host[host]) for host in sorted(by_host)}, untimed, utc_offset_ns)
+    for own_lines in by_host.values():
+        _sort_by_time(own_lines)
+        _mark_startups(own_lines)
+    return Logs(dict(sorted(by_host.items())), untimed, utc_offset_ns)
 
 
 def _select_timed(lines: list[LogLine]) -> list[LogLine]:
@@ -182,7 +187,7 @@ def _remove_copies(files: list[list[LogLine]]) -> list[LogLine]:
     return originals
 
 
-def _sort_by_time(lines: list[LogLine]) -> list[LogLine]:
+def _sort_by_time(lines: list[LogLine]) -> None:
     """Sort the lines of a host. Within a second, the lines that have no fraction of a second come last.
 
     Only corosync's own log file has fractions by default, and the other daemons react to corosync.
@@ -192,4 +197,12 @@ def _sort_by_time(lines: list[LogLine]) -> list[LogLine]:
         is_rounded = line.time_ns % SECOND == 0 and ".0" not in line.header.stamp
         if is_rounded and line.time_ns // SECOND in precise_seconds and line.program != "kernel":
             line.time_ns += SECOND - US
-    return sorted(lines, key=lambda line: line.time_ns)
+    lines.sort(key=lambda line: line.time_ns)
+
+
+def _mark_startups(lines: list[LogLine]) -> None:
+    until_ns = NO_TIME
+    for line in lines:
+        if line.event in (LogEvent.BOOTED, LogEvent.DAEMON_STARTED):
+            until_ns = line.time_ns + _STARTUP_NS
+        line.is_at_startup = line.time_ns <= until_ns

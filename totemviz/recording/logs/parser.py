@@ -54,6 +54,7 @@ class LogLine(msgspec.Struct, gc=False):
         values: The text that matched each named placeholder of the row.
         is_cut: Whether the line is only the start of its message, so that it has no values and states nothing.
         is_unknown_error: Whether the line isn't in the catalog, but looks like an error.
+        is_at_startup: Whether the host or one of its daemons had just started.
         count: The number of similar lines that this line stands for.
     """
 
@@ -67,6 +68,7 @@ class LogLine(msgspec.Struct, gc=False):
     values: Mapping[str, str] = _NO_VALUES
     is_cut: bool = False
     is_unknown_error: bool = False
+    is_at_startup: bool = False
     count: int = 1
 
     @property
@@ -83,6 +85,13 @@ class LogLine(msgspec.Struct, gc=False):
     def is_informative(self) -> bool:
         """Whether the line shows more than that its host was running."""
         return self.message is not None or self.is_unknown_error
+
+    @property
+    def is_routine(self) -> bool:
+        """Whether the catalog knows the line as part of normal operation."""
+        if self.message is None:
+            return False
+        return self.message.is_routine or (self.message.is_routine_at_startup and self.is_at_startup)
 
     @property
     def is_boot_marker(self) -> bool:
