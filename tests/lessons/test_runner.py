@@ -11,12 +11,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from totemviz.corosync.effects import QuorumChanged
-from totemviz.lessons.catalog import load_all_lessons
+from totemviz.lessons.catalog import find_lesson, load_all_lessons
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.learner_actions import UndoAction
 from totemviz.lessons.quiz import Question, QuizChoice, parse_typed_duration
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import AnticipatedMistake, Lesson, LessonStep, TaskCheck, parse_lesson
+from totemviz.lessons.step_explanation import format_step_explanation
 from totemviz.session.session import Session
 from totemviz.sim.interventions import CutLinks
 from totemviz.totem.effects import MembershipInstalled
@@ -236,3 +237,14 @@ def test_progress_is_monotonic_and_uses_only_seen_events(rows: list[tuple[int, A
     straight = make_run(timeline, *STEPS)
     seek_and_update(straight, len(timeline))
     assert run.index == straight.index
+
+
+def test_rebuttal_follows_the_wrong_choice_and_not_the_correct_one() -> None:
+    step = find_lesson("system-disk").steps[-1]
+    right = next(choice for choice in step.predict.choices if choice.right)
+    wrong = next(choice for choice in step.predict.choices if not choice.right)
+    rebuttal, answer = format_step_explanation(step, step.predict.choices.index(wrong), {}).split("\n\n")
+    assert wrong.text in rebuttal
+    assert wrong.because in rebuttal
+    assert right.text not in rebuttal
+    assert right.text in answer

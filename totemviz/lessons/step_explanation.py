@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from totemviz.lessons.quiz import Question, QuizAnswer
+from totemviz.lessons.quiz import QuizAnswer
 from totemviz.lessons.schema import LessonStep
 from totemviz.trace.events import Event
 
@@ -19,27 +19,24 @@ def format_step_explanation(step: LessonStep, prediction: QuizAnswer | None, nam
         prediction: The learner's answer to `step.predict`, or None if there was no prediction.
         named_events: The event that met each named check, by check name.
     """
-    why, question = step.why.strip(), step.predict
+    why = step.why.strip()
+    question = step.predict
     if question is None or prediction is None:
         return f"Correct. {why}" if why and step.saw is not None else why
+
     reason = question.get_feedback(prediction).strip()
-    comparison = _describe_prediction(question, prediction, named_events)
+    correct = question.get_correct_answer(named_events)
+    is_right = question.grade(prediction, named_events)
+    if is_right and step.saw is None and not question.span:
+        return (f"Correct. {reason}\n\n{why}" if reason else f"Correct. {why}").strip()
+
+    feedback = f"You predicted “{question.format_answer(prediction)}.”"
     if step.saw is not None:
-        feedback = f"Correct. The earlier question was “{question.question}” {comparison} {reason}"
-    elif question.span or not question.grade(prediction, named_events):
-        feedback = f"{comparison} {reason}"
-    elif reason:
-        feedback = f"Correct. {reason}"
-    else:
-        return f"Correct. {why}".strip()
-    return f"{feedback.strip()}\n\n{why}".strip()
-
-
-def _describe_prediction(question: Question, prediction: QuizAnswer, named_events: Mapping[str, Event]) -> str:
-    """Return sentences that quote a prediction and, if it is a duration or was wrong, the correct answer."""
-    text, correct = f"You predicted “{question.format_answer(prediction)}.”", question.get_correct_answer(named_events)
+        feedback = f"Correct. The earlier question was “{question.question}” {feedback}"
     if correct is not None and question.span:
-        return f"{text} It took {question.format_answer(correct)}."
-    if correct is not None and not question.grade(prediction, named_events):
-        return f"{text} The correct answer is “{question.format_answer(correct)}.”"
-    return text
+        feedback += f" It took {question.format_answer(correct)}."
+    elif correct is not None and not is_right:
+        # The reason refutes the wrong choice, so it must not seem to be about the correct one.
+        why = f"The correct answer is “{question.format_answer(correct)}.” {why}"
+    feedback = f"{feedback} {reason}".strip()
+    return f"{feedback}\n\n{why}".strip()

@@ -13,7 +13,7 @@ def upgrade_scenario(document: dict[str, Any], *, is_saved: bool = False) -> Any
     """Update a parsed scenario in place, remove its `format` key, and return it.
 
     In version 1.0, a killed daemon was never restarted, so `kill` becomes `kill_permanently` in the runs that it saved.
-    In a handwritten scenario, `kill` does what it does on a real node.
+    Its `write` didn't use a temporary file by default. In a handwritten scenario, both act as on a real node.
 
     Args:
         document: The parsed TOML document.
@@ -28,6 +28,8 @@ def upgrade_scenario(document: dict[str, Any], *, is_saved: bool = False) -> Any
         for table in tables:
             if table.get("action") == "kill":
                 table["action"] = "kill_permanently"
+            elif table.get("action") == "write":
+                table.setdefault("replace", False)
     return document
 
 

@@ -87,7 +87,7 @@ class FuseClients:
         """
         path, read_file = self._resolve_path(nodeid, path), self.hosts[nodeid].read_file
         if replace:
-            program = pve_commands.replace_file(read_file, path, f"{path}.tmp.{self._writes + 1}", content)
+            program = pve_commands.save_file(path, f"{path}.tmp.{self._writes + 1}", content)
         else:
             program = pve_commands.overwrite_file(read_file, path, content)
         self.run(nodeid, path, program, cause, content=content)

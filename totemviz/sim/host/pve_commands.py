@@ -192,7 +192,11 @@ def file_set_contents(process: ClientProcess, path: str, content: bytes) -> Clie
     is a negative errno on failure, in which case the temporary file is deleted. The source is `PVE/File.pm:
     file_set_contents`.
     """
-    temporary = f"{path}.tmp.{process.pid}"
+    return save_file(path, f"{path}.tmp.{process.pid}", content)
+
+
+def save_file(path: str, temporary: str, content: bytes) -> ClientProgram:
+    """Do the work of `file_set_contents`, using the temporary file `temporary`."""
     for _ in range(_OPEN_TRIES):
         result = yield SystemCall("create", temporary)
         if result != -Errno.EEXIST:

@@ -20,7 +20,7 @@ def tell_parts(story: Story) -> None:
     story.do(set_memory(A, 4096))
     story.run_until("happened(fuse_called, A)")
     story.step(
-        "A **client** on node A, such as the web interface, asks pmxcfs to set the VM's memory to 4096.",
+        "A **client** on node A, such as a script, asks pmxcfs to set the VM's memory to 4096.",
         "not write(2).done",
         story.memory == (2048, 2048, 2048),
         focus=[(pmxcfs.CLIENT, A)],

@@ -21,7 +21,7 @@ def tell_write(story: Story) -> None:
     unchanged = (2048, 2048, 2048)
     story.run_until("happened(change_queued, A)")
     story.step(
-        "A **client** on node A, such as pvedaemon, writes to a file in `/etc/pve`. **FUSE** passes the call to "
+        "A **client** on node A writes to a file in `/etc/pve`. **FUSE** passes the call to "
         "pmxcfs, and the client waits.",
         "not write(2).done",
         focus=[(CLIENT, A), (FUSE, A)],
