@@ -19,16 +19,18 @@ def when_quiet(verb: str, node: Node) -> Move:
 
 
 CUT_A_AT_OK = Move(Cue(CueKind.OK, 4096), "A", Verb.CUT_POWER)
+CUT_B_AT_OK = Move(Cue(CueKind.OK, 6144), "B", Verb.CUT_POWER)
+CUT_C_AT_OK = Move(Cue(CueKind.OK, 8192), "C", Verb.CUT_POWER)
 
 SOLUTIONS = {
     "break-order": (tamper("delay", 8192, "B"),),
     "break-resend": (tamper("drop", 4096, "C"),),
     "break-lost-token": (tamper("drop", 8192, "A", kind=CueKind.TOKEN),),
     "break-freeze": (when_quiet("cut_power", "C"), when_quiet("write", "A")),
-    "break-recovery": (tamper("drop", 4096, "B"), CUT_A_AT_OK),
+    "break-recovery": (tamper("drop", 8192, "B"), CUT_C_AT_OK),
     "break-two-laps": (tamper("drop", 4096, "C"), CUT_A_AT_OK),
     "break-catch-up": (when_quiet("cut_power", "C"), when_quiet("write", "A"), when_quiet("boot", "C")),
     "break-quorum": (when_quiet("isolate", "C"), when_quiet("write", "A"), when_quiet("write", "C")),
     "break-fencing": (when_quiet("isolate", "C"),),
-    "break-lost-ok": (tamper("drop", 4096, "B"), tamper("drop", 4096, "C"), CUT_A_AT_OK),
+    "break-lost-ok": (tamper("drop", 6144, "A"), tamper("drop", 6144, "C"), CUT_B_AT_OK),
 }

@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.commands import run_totemviz
-from tests.lessons.solutions import CUT_A_AT_OK, LEVELS, SOLUTIONS, tamper, when_quiet
+from tests.lessons.solutions import CUT_A_AT_OK, CUT_B_AT_OK, CUT_C_AT_OK, LEVELS, SOLUTIONS, tamper, when_quiet
 from totemviz.debugger.cursor import Cursor
 from totemviz.lessons.catalog import find_level
 from totemviz.lessons.lessons_directory import find_lessons_dir
@@ -44,6 +44,7 @@ def win_and_replay(name: str) -> Game:
     game = Game(LEVELS[name], SOLUTIONS[name])
     game.proceed()
     assert game.phase is Phase.WON
+    assert game.review.moment is game.damage is not None
     game.proceed()
     return game
 
@@ -95,10 +96,10 @@ def test_exhaustive_search_finds_no_problem(name: str) -> None:
         ("break-order", [tamper("duplicate", 8192, "B")], MomentKind.DUPLICATE),
         ("break-resend", [tamper("delay", 4096, "C")], MomentKind.LATE),
         ("break-lost-token", [tamper("drop", 8192, "A")], MomentKind.REQUESTED),
-        ("break-recovery", [tamper("drop", 4096, "B")], MomentKind.REQUESTED),
-        ("break-recovery", [CUT_A_AT_OK], None),
+        ("break-recovery", [tamper("drop", 8192, "B")], MomentKind.REQUESTED),
+        ("break-recovery", [CUT_C_AT_OK], None),
         ("break-two-laps", [tamper("drop", 4096, "B"), CUT_A_AT_OK], MomentKind.WARNED),
-        ("break-lost-ok", [tamper("drop", 4096, "C"), CUT_A_AT_OK], MomentKind.RECOVERED),
+        ("break-lost-ok", [tamper("drop", 6144, "C"), CUT_B_AT_OK], MomentKind.RECOVERED),
     ],
 )
 def test_a_failed_attack_names_what_saved_the_cluster(name: str, moves: list[Move], defense: MomentKind | None) -> None:
@@ -147,11 +148,11 @@ def test_four_drops_beat_token_retransmission(monkeypatch: pytest.MonkeyPatch) -
 def test_safe_delivery_still_acknowledges_the_write_of_an_isolated_sender() -> None:
     attack = Attack(LEVELS["break-lost-ok"], has_rule=True)
     attack.start()
-    attack.cluster.world.intervene(do.CutLinks(nodes=(1,)))
-    attack.decide(tamper("drop", 4096, "B"))
-    attack.decide(tamper("drop", 4096, "C"))
-    assert attack.cluster.acknowledged_value == 4096
-    assert attack.cluster.values == {"A": 4096, "B": 2048, "C": 2048}
+    attack.cluster.world.intervene(do.CutLinks(nodes=(2,)))
+    attack.decide(tamper("drop", 6144, "A"))
+    attack.decide(tamper("drop", 6144, "C"))
+    assert attack.cluster.acknowledged_value == 6144
+    assert attack.cluster.values == {"A": 2048, "B": 6144, "C": 2048}
 
 
 # The game
@@ -167,7 +168,7 @@ def test_undo_returns_to_the_same_turn_and_moves_replay_the_same_run(name: str, 
     while game.attack.turn is not None:
         history.append((game.attack.turn, game.review.session.cursor.position))
         game.select(data.draw(st.integers(0, 2)))
-        verb = data.draw(st.sampled_from([None, *game.targets[game.selected].verbs]))
+        verb = data.draw(st.sampled_from([None, *(game.chosen.verbs if game.chosen else ())]))
         game.make_move(verb) if verb else game.proceed()
     assert Attack.play(game.level, game.attack.moves).story.moments == game.attack.story.moments
     for before in reversed(history):
@@ -239,6 +240,13 @@ def test_the_example_in_the_guide_passes_the_check(tmp_path: Path) -> None:
     result = run_totemviz("my-level.toml", "--check", cwd=tmp_path)
     assert result.returncode == 0
     assert "is won after you dropped memory: 6144 to A" in result.stdout
+
+
+@pytest.mark.slow
+def test_the_check_rejects_a_level_that_needs_no_choice() -> None:
+    level = msgspec.structs.replace(LEVELS["break-lost-token"], opening=("A",), moves=AllowedMoves(token=("drop",)))
+    (problem,) = check_level(level).problems
+    assert "Without choosing" in problem
 
 
 def test_the_guide_describes_every_field_goal_and_verb() -> None:

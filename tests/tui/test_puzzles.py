@@ -41,7 +41,10 @@ async def solve(user: User, name: str, start_key: str = "enter") -> None:
             continue
         number = [(target.cue, target.node) for target in game.targets].index((move.cue, move.node)) + 1
         await user.press(str(number) if move.cue.is_packet else move.node.lower(), VERB_KEYS[move.verb][0])
-    assert "You broke it." in user.text, user.text
+    assert game.review.moment is game.damage
+    await user.press("enter")
+    assert game.attack.verdict.text in user.text
+    assert game.damage.text in user.text, "the decisive caption stays on the screen"
 
 
 @pytest.mark.slow
@@ -82,7 +85,7 @@ async def test_pictures(size: tuple[int, int], snapshot: SnapshotAssertion) -> N
 
 async def test_a_level_can_be_won_and_shared_with_the_mouse() -> None:
     async with drive(open_level("break-order"), (80, 24)) as user:
-        for text in ("enter start", "8192 ▸ B", "d delay", "enter deliver", "enter deliver", "s share"):
+        for text in ("enter start", "8192 ▸ B", "d delay", "enter deliver", "enter deliver", "enter see", "s share"):
             await user.click_text(text)
         name, code = split_solution(user.app.clipboard.removeprefix("totemviz lesson "))
         assert code is not None and decode_solution(LEVELS[name], code) == SOLUTIONS["break-order"]
@@ -92,20 +95,22 @@ async def test_a_level_can_be_won_and_shared_with_the_mouse() -> None:
 async def test_a_failed_attack_is_explained_and_can_be_undone() -> None:
     async with drive(open_level("break-recovery"), (80, 24)) as user:
         assert "without recovery and state transfer" in user.lines[0]
-        await user.press("enter", "x", "enter", "enter", "enter")
+        await user.press("enter", "b", "x", "enter", "enter", "enter")
         assert "Saved by   The retransmit list." in user.text
         await user.press("y")
-        assert "B put the missing memory: 4096 on" in user.lines[1]
+        assert "B put the missing memory: 8192 on" in user.app.screen.text.headline
         await user.press("u", "u", "h")
         assert "just got its OK" in user.text and "Hint 1/2" in user.text and "You dropped" in user.text
         await user.press("x")
+        assert len(user.app.screen.game.attack.moves) == 1, "no node is preselected"
+        await user.press("c", "x", "enter")
         assert "Solved in 2 moves" in user.text
 
 
 async def test_a_shared_solution_is_not_the_viewers_progress() -> None:
     async with drive(open_level("break-order", is_shared=True)) as user:
         assert "Someone solved this level in 1 move." in user.text
-        await user.press("enter")
+        await user.press("enter", "enter")
         assert "You broke it." in user.text
         assert not user.workspace.progress.finished_names
         await solve(user, "break-order", "r")
@@ -119,7 +124,7 @@ async def test_playback_hides_the_result_until_a_key_skips_it(monkeypatch: pytes
         user.app.animation_level = "full"
         await user.press("enter")
         assert "The admin on A set memory: 4096." in user.text and "Solved" not in user.text
-        await user.press("enter")
+        await user.press("enter", "enter")
         assert "Solved" in user.text
 
 
@@ -140,6 +145,10 @@ async def test_the_web_page_gets_a_button_for_every_choice() -> None:
         state = render_page_state(user.app)
         assert state["lessonInfo"]["name"] == "break-order"
         assert all(f'data-key="{key}"' in state["lesson"] for key in ("1", "2", "d", "t", "enter", "h"))
+        assert "left" in state["controls"]
+        assert not {"right", "w", "x", "tab.why", "share"} & {*state["controls"]}
+        await user.press("left")
+        assert "right" in render_page_state(user.app)["controls"]
 
 
 @pytest.mark.slow

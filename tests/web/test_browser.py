@@ -193,11 +193,12 @@ def check_puzzle_on_a_phone(user: BrowserUser) -> None:
 
     page.goto("#lesson=break-order")
     tap("start")
-    user.wait_for_text("Two packets are in flight.")
-    user.tap_terminal_text("○  B")  # A phone shows one line for each node, which selects the packet to that node.
+    user.wait_for_text("Your move.")
+    page.wait_for_selector("#toolbar [data-key=right]", state="hidden")
+    user.tap_terminal_text("▸ B")
     page.wait_for_selector("#lesson .selected >> text=8192 to B")
     user.check_accessibility()
-    for caption in ("delay", "deliver", "deliver all", "share"):
+    for caption in ("delay", "deliver", "deliver all", "see the result", "share"):
         tap(caption)
     user.wait_for_text("#lesson=break-order:")
     link = page.evaluate("navigator.clipboard.readText()")

@@ -101,6 +101,8 @@ def _check_level(level: Level) -> int:
     print_line(
         f"Without {level.rule_name}, the level needs a move, and is won after {describe_moves(report.solution)}."
     )
+    if not level.is_tutorial:
+        print_line("The level can't be won without choosing a target.")
     print_line(f"With {level.rule_name}, all {report.attacks_defeated} possible attacks fail.")
     return 0
 

@@ -44,7 +44,7 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
         A dict with the keys `colorScheme` ("dark" or "light"), `headline` (the narration as text, or "" during
             playback), `lessonInfo` (a dict with `name` and `summary`), `lesson` (the HTML of the lesson, the level, or
             the start menu), and `dialog` (HTML). Each key is the name of a handler in `site/app.js`. An empty value
-            hides that part of the page.
+            hides that part of the page. Unless it is empty, `controls` limits the toolbar to those keys and commands.
     """
     if not (app.screen_stack and app.input_queue.is_open):
         return {}
@@ -52,12 +52,14 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     state: dict[str, Any] = {
         "colorScheme": "dark" if app.current_theme.dark else "light",
         "dialog": _render_dialog(screen),
+        "controls": [],
     }
     if puzzle := next((each for each in app.screen_stack if isinstance(each, PuzzleScreen)), None):
         level = puzzle.game.level
         return state | {
             "headline": f"{puzzle.text.headline} {puzzle.text.detail}",
             "lessonInfo": {"name": level.name, "summary": level.task},
+            "controls": _list_controls(puzzle, app.workspace.keymap),
             "lesson": _render_puzzle(puzzle, app.workspace.keymap),
         }
     is_lesson_visible = run is not None and (screen is app.simulator or screen.is_modal)
@@ -69,6 +71,11 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
         "lessonInfo": {"name": run.lesson.name, "summary": run.lesson.summary} if run is not None else {},
         "lesson": _render_lesson(app.simulator) if is_lesson_visible else "",
     }
+
+
+def _list_controls(puzzle: PuzzleScreen, keymap: Keymap) -> list[str]:
+    command_ids = puzzle.list_useful_commands()
+    return [*command_ids, *(key for command_id in command_ids for key in keymap[command_id].key_names)]
 
 
 def _render_start_menu(start: StartScreen) -> str:

@@ -105,6 +105,7 @@ class Attack:
                 yield from self._simulate(level.wait)
                 break
             yield from self._simulate(level.settle)
+        self.story.note_end()
         self.verdict = RUNAWAY if cluster.world.event_count > MAX_EVENTS else level.goal.check(cluster)
 
     def _write(self, nodes: Sequence[Node]) -> _Turns:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from totemviz.lessons.puzzles.attack import Attack
 from totemviz.lessons.puzzles.level import Level
 from totemviz.lessons.puzzles.moves import Move, Target, Verb
-from totemviz.lessons.puzzles.story import Moment
+from totemviz.lessons.puzzles.story import DAMAGE_BY_RULE, Moment
 from totemviz.session.session import Session
 
 
@@ -85,7 +85,7 @@ class Game:
         phase: The part of the level that the learner is in.
         review: The run on the screen, and the position in it.
         outcomes: Both runs once the replay has begun, and otherwise None.
-        selected: The index of the chosen target of the current turn.
+        selected: The index of the chosen target of the current turn, or None if the learner has yet to choose.
         hints_shown: The number of hints that the learner has asked for.
     """
 
@@ -96,13 +96,26 @@ class Game:
         self.review = Review(self.attack)
         self.review.go_to_present()
         self.outcomes: Outcomes | None = None
-        self.selected = self.hints_shown = 0
+        self.selected: int | None = None
+        self.hints_shown = 0
         self._decisions: list[Move | None] = []
 
     @property
     def targets(self) -> tuple[Target, ...]:
         """The packets or nodes that the learner can choose now."""
         return self.attack.turn.targets if self.attack.turn else ()
+
+    @property
+    def chosen(self) -> Target | None:
+        """The selected packet or node, or None if there is none."""
+        return None if self.selected is None else self.targets[self.selected]
+
+    @property
+    def damage(self) -> Moment | None:
+        """The moment at which the missing rule let a winning attack do its damage, or None if there is none."""
+        moments = self.attack.story.moments if self.attack.is_won else []
+        kind = DAMAGE_BY_RULE[self.level.rule].kind
+        return next((moment for moment in reversed(moments) if moment.kind is kind), None)
 
     @property
     def can_undo(self) -> bool:
@@ -146,12 +159,16 @@ class Game:
 
     def select_next(self, step: int) -> None:
         """Choose the next (`step` is 1) or previous (-1) target that has a possible move, wrapping around."""
-        if indexes := [index for index, target in enumerate(self.targets) if target.verbs]:
+        indexes = [index for index, target in enumerate(self.targets) if target.verbs]
+        if self.selected is not None:
             self.selected = indexes[(indexes.index(self.selected) + step) % len(indexes)]
+        elif indexes:
+            self.selected = indexes[0 if step > 0 else -1]
 
     def make_move(self, verb: Verb) -> None:
         """Apply one of its verbs to the chosen target, and run to the next decision."""
-        self._decide(self.targets[self.selected].make_move(verb))
+        assert self.chosen is not None
+        self._decide(self.chosen.make_move(verb))
 
     def undo(self) -> None:
         """Take back the last move or pass, if there is one."""
@@ -198,7 +215,9 @@ class Game:
             self.attack, self.review = attack, Review(attack)
         self.review.go_to_present()
         self.phase = Phase.TURN if attack.turn else Phase.WON if attack.is_won else Phase.FAILED
-        self.selected = next((index for index, target in enumerate(self.targets) if target.verbs), 0)
+        self.selected = self.level.preselect(attack.turn) if attack.turn else None
+        if self.damage is not None:
+            self.review.go_to(attack.story.moments.index(self.damage))
 
     def _replay_with_rule(self) -> None:
         replay = Review(Attack.play(self.level, self.attack.moves, has_rule=True))

@@ -17,7 +17,7 @@ from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.lessons.puzzles.cluster import GUEST_NODE_ID, VMID
 from totemviz.lessons.puzzles.goals import Goal
-from totemviz.lessons.puzzles.moves import CueKind, Node, Verb
+from totemviz.lessons.puzzles.moves import CueKind, Node, Turn, Verb
 from totemviz.lessons.tracks import PUZZLE_TRACK
 from totemviz.narration.formatting import RULE_NAMES
 from totemviz.sanitize import escape_controls
@@ -125,6 +125,16 @@ class Level(_LevelFile, frozen=True, kw_only=True):
         """The position in the track, from 1, or 0 for a user's own file, even if it has the name of a bundled level."""
         is_bundled = self.name in PUZZLE_TRACK.lessons and self.path.parent.resolve() == find_lessons_dir()
         return PUZZLE_TRACK.lessons.index(self.name) + 1 if is_bundled else 0
+
+    @property
+    def is_tutorial(self) -> bool:
+        """Whether this is the first level of the track, which teaches the controls."""
+        return self.number == 1
+
+    def preselect(self, turn: Turn) -> int | None:
+        """Return the index of the target that is selected when a turn begins, or None if the learner must choose."""
+        indexes = [index for index, target in enumerate(turn.targets) if target.verbs]
+        return indexes[0] if len(indexes) == 1 or self.is_tutorial else None
 
     @property
     def rule_name(self) -> str:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import gc
 from collections import deque
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import NamedTuple
 
 from totemviz.lessons.puzzles.attack import RUNAWAY, Attack
 from totemviz.lessons.puzzles.level import MAX_MOVES, Level, LevelError
-from totemviz.lessons.puzzles.moves import Move
+from totemviz.lessons.puzzles.moves import Move, Turn
 from totemviz.narration.formatting import format_count, join_with_and
 
 MAX_SEARCH_EVENTS = 30_000_000
@@ -37,10 +38,27 @@ def describe_moves(moves: tuple[Move, ...]) -> str:
     return f"you {join_with_and((move.describe() for move in moves), if_empty='made no move')}"
 
 
-def iter_attacks(level: Level, *, has_rule: bool) -> Iterator[tuple[Attack, int]]:
+def _list_preselected_moves(level: Level, turn: Turn) -> list[Move]:
+    index = level.preselect(turn)
+    if index is None:
+        return []
+    target = turn.targets[index]
+    return [target.make_move(verb) for verb in target.verbs]
+
+
+def _find_win_without_choosing(level: Level) -> Attack | None:
+    """Return a winning attack in which every move applies to the preselected target, or None if there is none."""
+    attacks = iter_attacks(level, has_rule=False, list_moves=partial(_list_preselected_moves, level))
+    return next((attack for attack, _ in attacks if attack.is_won), None)
+
+
+def iter_attacks(
+    level: Level, *, has_rule: bool, list_moves: Callable[[Turn], list[Move]] = lambda turn: turn.moves
+) -> Iterator[tuple[Attack, int]]:
     """Yield a finished attack for every possible sequence of moves, shortest first, and how many are known to follow.
 
-    Moves at the same turn happen at the same instant, so they are tried in only one order.
+    Moves at the same turn happen at the same instant, so they are tried in only one order. `list_moves` returns the
+    moves to try at a turn.
 
     Raises:
         LevelError: The level has too many sequences, or one of them never settles.
@@ -51,7 +69,7 @@ def iter_attacks(level: Level, *, has_rule: bool) -> Iterator[tuple[Attack, int]
         moves, last_turn = queue.popleft()
         attack = Attack(level, has_rule=has_rule)
         for turn in attack.follow(moves):
-            later = [move for move in turn.moves if turn.number != last_turn or move > moves[-1]]
+            later = [move for move in list_moves(turn) if turn.number != last_turn or move > moves[-1]]
             queue.extend(((*moves, move), turn.number) for move in later)
         event_count += attack.cluster.world.event_count
         if attack.verdict is RUNAWAY:
@@ -65,7 +83,7 @@ def iter_attacks(level: Level, *, has_rule: bool) -> Iterator[tuple[Attack, int]
 
 
 def check_level(level: Level, on_progress: Callable[[float], object] = lambda _: None) -> LevelReport:
-    """Check that a level can be won, but only with a move and only without its rule.
+    """Check that a level can be won, but only by choosing a target and only without its rule.
 
     The search without the rule ends at the first win, which is a shortest one. The search with the rule tries every
     sequence of up to `MAX_MOVES` moves. `on_progress` receives an estimate from 0 to 1 after each attempt.
@@ -91,6 +109,9 @@ def check_level(level: Level, on_progress: Callable[[float], object] = lambda _:
     problems = []
     if len(solution) != level.fewest_moves:
         problems.append(f"The shortest solution has {format_count(len(solution), 'move')}. Correct fewest_moves.")
+    if not level.is_tutorial and (attack := _find_win_without_choosing(level)):
+        moves = describe_moves(tuple(attack.moves))
+        problems.append(f"Without choosing a target, you win if {moves}. Allow moves on other targets too.")
     exploit, failures = find_win(has_rule=True)
     if exploit is not None:
         problems.append(f"Even with {level.rule_name}, you win if {describe_moves(exploit)}. Allow fewer moves.")

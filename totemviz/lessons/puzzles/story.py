@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from enum import Enum
 from typing import NamedTuple
 
@@ -27,6 +27,10 @@ class MomentKind(Enum):
     SENT = "{nodes} multicast memory: {value} as message {detail}.", ""
     APPLIED = "{nodes} applied memory: {value}.", ""
     OK = "The admin on {nodes} got an OK for memory: {value}.", ""
+    OVERWRITTEN = "{nodes} applied the earlier memory: {value} last.", ""
+    OK_WHILE_ISOLATED = "The admin on {nodes} got an OK for memory: {value}, although {nodes} was isolated.", ""
+    NOT_REQUESTED = "{nodes} was missing memory: {value}, but passed the token on without a request.", ""
+    UNANSWERED = "The write of memory: {value} was still waiting on {nodes}.", ""
     LATE = "The delayed packet still reached {nodes}.", ""
     DUPLICATE = "{nodes} ignored the duplicate, because its sequence number wasn't new.", ""
     HELD = "{nodes} held back memory: {value}, because an earlier message was missing.", "total_order"
@@ -53,6 +57,26 @@ class MomentKind(Enum):
     def __init__(self, template: str, rule: str) -> None:
         self.template, self.rule = template, rule
 
+
+class Damage(NamedTuple):
+    """The `kind` of moment at which a missing rule does its damage, and a sentence with the `reason`."""
+
+    kind: MomentKind
+    reason: str
+
+
+DAMAGE_BY_RULE = {
+    "total_order": Damage(MomentKind.OVERWRITTEN, "It overwrote the later write."),
+    "retransmit_list": Damage(MomentKind.NOT_REQUESTED, "No node will resend the message."),
+    "second_aru_reading": Damage(MomentKind.DISCARDED, "Another node still needed that copy."),
+    "token_resend": Damage(MomentKind.TIMED_OUT, "No node resent the lost token."),
+    "token_timeout": Damage(MomentKind.UNANSWERED, "No node will replace the lost token."),
+    "recovery": Damage(MomentKind.MEMBERSHIP, "They didn't exchange their old messages."),
+    "state_transfer": Damage(MomentKind.MEMBERSHIP, "They don't compare their files."),
+    "quorum": Damage(MomentKind.OK_WHILE_ISOLATED, "The other side accepts writes too."),
+    "fencing": Damage(MomentKind.GUEST_STARTED_TWICE, "Both instances use the same disk."),
+    "safe_delivery": Damage(MomentKind.MEMBERSHIP, "No member had a copy of the write."),
+}
 
 _SHARED_KINDS = (MomentKind.APPLIED, MomentKind.HELD_UNTIL_SAFE, MomentKind.NO_QUORUM, MomentKind.FENCED)
 """The kinds whose sentence can name several nodes, so that consecutive moments can become one."""
@@ -103,17 +127,27 @@ class Story:
         self._cluster, self._packets, self._follows_aru = cluster, packets, follows_aru
         self._messages: dict[int, Mcast] = {}
         self._verbs: dict[tuple[int, Node], Verb] = {}
+        self._dropped: set[tuple[int, Node]] = set()
+        self._applied: dict[Node, Mcast] = {}
         self._arrived: set[tuple[int, Node]] = set()
         self._reported: set[tuple[MomentKind, Node, int]] = set()
 
     def note_move(self, move: Move, sent_event: int) -> None:
         """Add a move that has just been made. `sent_event` identifies the packet that it applied to, if any."""
         self._verbs[sent_event, move.node] = move.verb
+        if move.verb is Verb.DROP and move.cue.kind is CueKind.MESSAGE:
+            self._dropped.add((move.cue.value, move.node))
         self._add(Moment(MomentKind.MOVE, self._cluster.world.event_count - 1, (move.node,), detail=move.describe()))
 
     def note_write(self, node: Node) -> None:
         """Add a write that the level has just started."""
         self._add(Moment(MomentKind.WRITE, self._cluster.world.event_count - 1, (node,), VALUES[node]))
+
+    def note_end(self) -> None:
+        """Add the writes that have no answer when the attack ends."""
+        for node, write in self._cluster.writes.items():
+            if write.result == "waiting":
+                self._add(Moment(MomentKind.UNANSWERED, self._cluster.world.event_count - 1, (node,), write.value))
 
     def observe(self, event: ev.Event) -> None:
         """Add the moments that an event marks, if any."""
@@ -128,7 +162,7 @@ class Story:
         if type(body) is ev.DatagramReceived:
             return body.sent in self._packets
         if type(body) is totem.RetransmitChecked:
-            return bool(body.requested)
+            return bool(body.requested or self._dropped)
         return event.id in self._packets or (self._follows_aru and type(body) in _TOKEN_TYPES)
 
     def _add(self, moment: Moment) -> None:
@@ -145,9 +179,7 @@ class Story:
             case ev.DatagramReceived(sent=sent):
                 yield from self._read_arrival(self._packets[sent], node)
             case totem.RetransmitChecked(requested=requested):
-                for value, message in self._list_messages(node):
-                    if message.seq in requested:
-                        yield Moment(MomentKind.REQUESTED, event.id, (node,), value)
+                yield from self._read_requests(event, node, requested)
             case totem.TokenReceived() | totem.TokenPassed():
                 yield from self._read_aru(event, node, event.body.aru)
             case totem.StateEntered(reason=GatherReason.TOKEN_LOST_OPERATIONAL):
@@ -159,10 +191,9 @@ class Story:
         cluster = self._cluster
         match event.body:
             case ChangeApplied(operation="write", entry=entry) if entry and parse_value(entry.data):
-                yield Moment(MomentKind.APPLIED, event.id, (node,), parse_value(entry.data))
+                yield self._read_application(event, node, parse_value(entry.data))
             case ev.WriteFinished(write=number, result=int(result)) if number > 0:
-                kind = MomentKind.REFUSED if result == -Errno.EACCES else MomentKind.FAILED
-                yield Moment(MomentKind.OK if result >= 0 else kind, event.id, (node,), VALUES[node])
+                yield Moment(self._classify_answer(node, result), event.id, (node,), VALUES[node])
             case ChangeCommitted(rows=rows) if rows:
                 yield Moment(MomentKind.TRANSFERRED, event.id, (node,), cluster.values.get(node, 0))
             case QuorumChanged(quorate=False):
@@ -173,6 +204,28 @@ class Story:
                 yield Moment(MomentKind.FENCED, cluster.world.event_count - 1, (node,))
             case ev.GuestStarted(twice=twice):
                 yield Moment(MomentKind.GUEST_STARTED_TWICE if twice else MomentKind.GUEST_STARTED, event.id, (node,))
+
+    def _read_requests(self, event: ev.Event, node: Node, requested: Collection[int]) -> Iterator[Moment]:
+        can_request = self._cluster.world.scenario.rules.retransmit_list
+        for value, message in self._list_messages(node):
+            if message.seq in requested:
+                yield Moment(MomentKind.REQUESTED, event.id, (node,), value)
+            elif not can_request and (value, node) in self._dropped:
+                yield from self._report_once(Moment(MomentKind.NOT_REQUESTED, event.id, (node,), value))
+
+    def _read_application(self, event: ev.Event, node: Node, value: int) -> Moment:
+        kind = MomentKind.APPLIED
+        if message := self._messages.get(value):
+            previous = self._applied.get(node, message)
+            if previous.ring_id == message.ring_id and previous.seq > message.seq:
+                kind = MomentKind.OVERWRITTEN
+            self._applied[node] = message
+        return Moment(kind, event.id, (node,), value)
+
+    def _classify_answer(self, node: Node, result: int) -> MomentKind:
+        if result < 0:
+            return MomentKind.REFUSED if result == -Errno.EACCES else MomentKind.FAILED
+        return MomentKind.OK_WHILE_ISOLATED if node == self._cluster.isolated else MomentKind.OK
 
     def _read_transmission(self, packet: Packet) -> Iterator[Moment]:
         cue, nodes, step_end = packet.cue, (packet.source,), self._cluster.world.event_count - 1

@@ -48,6 +48,30 @@ def _wrap(text: Content, width: int) -> list[Content]:
     return [line.rstrip() for line in text.wrap(max(4, width))] if text else []
 
 
+class PuzzleCaptions(_PuzzleWidget):
+    """The latest captions, above the headline. The style sheet sets the height, so that the picture holds still."""
+
+    def watch_text(self, text: PuzzleText) -> None:
+        self.display = text.captions is not None
+
+    def draw_lines(self, width: int) -> Iterator[Content]:
+        captions = self.text.captions or ()
+        # The caption of the decisive moment stays, however many others follow it.
+        by_priority = sorted(range(len(captions)), key=lambda index: (captions[index].mood == "dim", -index))
+        free_rows = self.size.height
+        shown: dict[int, list[Content]] = {}
+        for index in by_priority:
+            caption = captions[index]
+            lines = _wrap(Content.styled(caption.text, _MOOD_STYLES[caption.mood]), width)
+            if len(lines) > free_rows:
+                break
+            shown[index] = lines
+            free_rows -= len(lines)
+        yield from [Content()] * free_rows
+        for index in sorted(shown):
+            yield from shown[index]
+
+
 class PuzzleHeadline(_PuzzleWidget):
     """The two sentences above the Cluster view."""
 

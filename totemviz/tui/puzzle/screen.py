@@ -24,7 +24,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Palette, create_palette
 from totemviz.tui.drawing.theme import DARK
-from totemviz.tui.puzzle.panel import PuzzleHeadline, PuzzlePanel
+from totemviz.tui.puzzle.panel import PuzzleCaptions, PuzzleHeadline, PuzzlePanel
 from totemviz.tui.puzzle.text import (
     RESTART_KEY,
     SANDBOX_KEY,
@@ -43,7 +43,7 @@ from totemviz.tui.widgets.header import Header
 from totemviz.tui.widgets.messages import CommandRequested, NodeClicked
 from totemviz.tui.workspace_state import Workspace
 
-PLAYBACK_S, MIN_MOMENT_S, MAX_MOMENT_S = 3.0, 0.35, 0.8
+PLAYBACK_S, MIN_MOMENT_S, MAX_MOMENT_S = 4.0, 0.6, 1.0
 """The real time over which the consequences of a move are shown, and the limits for each of their moments."""
 
 MIN_WIDTH_FOR_TRACK_TITLE = 110
@@ -59,12 +59,15 @@ _MECHANISMS = {
 _PAST_TENSE = {Verb.DROP: "dropped", Verb.DELAY: "delayed", Verb.DUPLICATE: "duplicated"}
 
 
-def _choose_layers(level: Level) -> frozenset[Layer]:
+def _choose_layers(game: Game) -> frozenset[Layer]:
     """Return the parts of the Cluster view that a level is about."""
+    level = game.level
     if level.goal is Goal.GUEST_RUNS_TWICE:
-        return resolve_layers(["ha", "quorum", "guarantees"])
-    names = ["client", "guarantees", "order" if level.opening or level.closing else "messages"]
-    names += _MECHANISMS.get(level.rule, ())
+        return resolve_layers(["ha", "quorum"])
+    names = ["client", "order" if level.opening or level.closing else "messages"]
+    shows_result = game.review.attack.verdict is not None and game.review.moment is None
+    if not shows_result:  # By then, the mechanism is busy with unrelated messages.
+        names += _MECHANISMS.get(level.rule, ())
     return resolve_layers([*names, "quorum"] if level.moves.quiet else names)
 
 
@@ -106,12 +109,13 @@ class PuzzleScreen(Screen[None]):
         self._workspace = workspace
         self._header, self._headline, self._cluster = Header(workspace.keymap), PuzzleHeadline(), ClusterView()
         self._panel, self.footer = PuzzlePanel(), KeyFooter(workspace.keymap)
+        self._captions = PuzzleCaptions()
         self._next_level = self._find_next_level()
         self._playback: Timer | None = None
         self._playback_end = 0
 
     def compose(self) -> ComposeResult:
-        yield from (self._header, self._headline, self._cluster, self._panel, self.footer)
+        yield from (self._header, self._captions, self._headline, self._cluster, self._panel, self.footer)
 
     def on_mount(self) -> None:
         self._redraw()
@@ -130,6 +134,19 @@ class PuzzleScreen(Screen[None]):
         level = self.game.level
         return f"Level {level.number}: {level.title}" if level.number else level.title
 
+    def list_useful_commands(self) -> list[str]:
+        """Return the IDs of the commands that would have an effect now, apart from those with a button in the panel."""
+        review = self.game.review
+        has_effect = {
+            "step.back": review.index > 0,
+            "step.next": review.moment is not None,
+            "play": len(review.attack.story.moments) > 1,
+            "share": self.game.attack.is_won,
+            "menu": True,
+            "palette": True,
+        }
+        return [command_id for command_id, is_useful in has_effect.items() if is_useful]
+
     def _find_next_level(self) -> Level | None:
         number, names = self.game.level.number, PUZZLE_TRACK.lessons
         return find_level(names[number]) if 0 < number < len(names) else None
@@ -140,6 +157,7 @@ class PuzzleScreen(Screen[None]):
         self.text = self._headline.text = build_puzzle_text(
             game, self._workspace.keymap, is_playing=self._playback is not None, next_title=next_title
         )
+        self._captions.text = self.text
         self._panel.show(self.text)
         context = RenderContext(session, session.cursor_time_ns, in_lesson=True)
         track = f"{PUZZLE_TRACK.title}  " if self.size.width >= MIN_WIDTH_FOR_TRACK_TITLE else ""
@@ -147,8 +165,9 @@ class PuzzleScreen(Screen[None]):
         addition = "" if game.review.attack is game.attack else variant
         self._header.lesson_title = f"{track}{self.heading}{addition}"
         self._header.palette, self._header.render_context = self.palette, context
-        cluster, chosen = self._cluster, game.targets[game.selected] if self.text.targets else None
-        cluster.palette, cluster.revealed = self.palette, _choose_layers(game.level)
+        cluster = self._cluster
+        chosen = game.chosen if self.text.targets else None
+        cluster.palette, cluster.revealed = self.palette, _choose_layers(game)
         cluster.selected_node = NODE_IDS[chosen.node] if chosen and not chosen.cue.is_packet else 0
         cluster.marked_packets = (
             self._list_marked_packets() if game.level.moves.message or game.level.moves.token else None
@@ -212,7 +231,7 @@ class PuzzleScreen(Screen[None]):
             for index, target in enumerate(game.targets):
                 actions[str(index + 1)] = partial(game.select, index)
                 actions.setdefault(target.node.lower(), partial(game.select, index))
-            for verb in game.targets[game.selected].verbs:
+            for verb in game.chosen.verbs if game.chosen else ():
                 actions[VERB_KEYS[verb][0]] = partial(self._advance, partial(game.make_move, verb))
         elif game.phase is not Phase.TURN:
             actions = {RESTART_KEY: game.restart, SHARE_KEY: self._share, SANDBOX_KEY: self._open_sandbox}
@@ -270,6 +289,8 @@ class PuzzleScreen(Screen[None]):
         game = self.game
         if game.phase is Phase.TURN and game.review.moment is not None:
             game.review.go_to_present()
+        elif game.phase is Phase.WON and game.review.moment is not None:
+            self._play(game.review.index + 1, len(game.attack.story.moments))
         elif game.phase is not Phase.EXPLANATION:
             self._advance(game.proceed)
         elif self._next_level is not None:

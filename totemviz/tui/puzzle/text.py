@@ -10,6 +10,7 @@ from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED
 from totemviz.lessons.puzzles.game import Game, Phase, Review
 from totemviz.lessons.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, SAFE_DELIVERY, Level
 from totemviz.lessons.puzzles.moves import CueKind, Target, Verb
+from totemviz.lessons.puzzles.story import DAMAGE_BY_RULE, Moment
 from totemviz.narration.formatting import format_count, format_sentence, join_with_and
 from totemviz.tui.commands.table import Keymap
 
@@ -29,7 +30,15 @@ VERB_KEYS = {
 
 SHARE_KEY, SANDBOX_KEY, RESTART_KEY = "s", "f", "r"
 
-_COUNTS = {2: "Two", 3: "Three", 4: "Four"}
+_INFINITIVES = {Verb.WRITE: "write on", Verb.CUT_POWER: "turn off"}
+"""The words that follow "Choose a node to," where they differ from the caption of the verb."""
+
+
+class Caption(NamedTuple):
+    """A sentence about an earlier moment. Its `mood` is "dim" unless the moment decided the run."""
+
+    text: str
+    mood: Mood
 
 
 class Row(NamedTuple):
@@ -59,6 +68,7 @@ class PuzzleText(NamedTuple):
         prompt: The sentence above the buttons, or "".
         targets: The packets or nodes to choose from.
         actions: What the learner can do now.
+        captions: What happened before the headline, oldest first, or None if the screen has no such list.
     """
 
     headline: str
@@ -68,6 +78,7 @@ class PuzzleText(NamedTuple):
     prompt: str = ""
     targets: tuple[Button, ...] = ()
     actions: tuple[Button, ...] = ()
+    captions: tuple[Caption, ...] | None = None
 
 
 def build_puzzle_text(game: Game, keymap: Keymap, *, is_playing: bool = False, next_title: str = "") -> PuzzleText:
@@ -79,7 +90,17 @@ def build_puzzle_text(game: Game, keymap: Keymap, *, is_playing: bool = False, n
         is_playing: Whether the screen is stepping through new moments, so that the result must not be shown yet.
         next_title: The title of the next level, or "" if there is none.
     """
-    return _TextBuilder(game, keymap, next_title).build(is_playing=is_playing)
+    text = _TextBuilder(game, keymap, next_title).build(is_playing=is_playing)
+    if game.phase in (Phase.SETUP, Phase.EXPLANATION):
+        return text
+    earlier = game.review.attack.story.moments[: game.review.index]
+    return text._replace(captions=tuple(Caption(moment.text, _choose_mood(game, moment)) for moment in earlier))
+
+
+def _choose_mood(game: Game, moment: Moment) -> Mood:
+    if moment is game.damage:
+        return "damage"
+    return "safe" if moment is game.decisive_moment else "dim"
 
 
 def build_recap(levels: Iterable[Level], solved_names: Collection[str], width: int) -> Iterator[str]:
@@ -118,6 +139,11 @@ class _TextBuilder:
         }[game.phase]()
         if moment is None:
             return text
+        if game.phase is Phase.WON:
+            text = text._replace(prompt="The run is paused.", actions=(self._enter("see the result"),))
+        if moment is game.damage:
+            detail = f"This is where it breaks. {DAMAGE_BY_RULE[self._level.rule].reason}"
+            return text._replace(headline=moment.text, detail=detail, mood="damage")
         if moment is game.decisive_moment:
             detail = f"This is where {self._level.rule_name} defeats your attack."
             return text._replace(headline=moment.text, detail=detail, mood="safe")
@@ -136,7 +162,7 @@ class _TextBuilder:
         return self._button("lesson.next", caption)
 
     def _list_status(self, *, is_won: bool = False) -> tuple[Row, ...]:
-        """Return the rows with the goal, the missing rule, the moves so far, and the latest hint."""
+        """Return the rows with the goal, the moves so far, and the latest hint."""
         game, level = self._game, self._level
         moves = game.attack.moves
         dots = " ".join("●" * (MAX_MOVES - len(moves)) + "○" * len(moves))
@@ -144,8 +170,6 @@ class _TextBuilder:
             f"  You {join_with_and(move.describe() for move in moves)}." if moves else f"  You have {MAX_MOVES} moves."
         )
         rows = [Row("Goal", f"{'✓ ' if is_won else ''}**{level.task}**")]
-        if game.outcomes is None and not is_won:
-            rows.append(Row("Rules" if level.rule == SAFE_DELIVERY else "Flaw", level.effect))
         rows.append(Row("Moves", dots + made))
         if game.hints_shown and game.phase in (Phase.SETUP, Phase.TURN, Phase.FAILED):
             rows.append(Row(f"Hint {game.hints_shown}/{len(level.hints)}", level.hints[game.hints_shown - 1]))
@@ -156,7 +180,7 @@ class _TextBuilder:
         headline = (
             "Every rule is on." if level.rule == SAFE_DELIVERY else f"This cluster runs without {level.rule_name}."
         )
-        goal, _, _, *hint = self._list_status()
+        goal, _, *hint = self._list_status()
         rows = (Row("Setup", level.setup), goal, *hint)
         if not shared:
             return PuzzleText(headline, level.effect, rows=rows, actions=(self._enter("start"),))
@@ -166,25 +190,33 @@ class _TextBuilder:
 
     def _build_turn(self) -> PuzzleText:
         game = self._game
-        chosen, moments = game.targets[game.selected], game.attack.story.moments
-        detail = moments[-1].text if moments else "Choose a node, and then choose what happens to it."
-        if chosen.cue.is_packet:
-            count = sum(bool(target.verbs) for target in game.targets)
-            headline = "A packet is in flight." if count == 1 else f"{_COUNTS.get(count, count)} packets are in flight."
-            prompt, passing = "Choose a packet. Delivering costs no move.", "deliver" if count == 1 else "deliver all"
-        elif chosen.cue.kind is CueKind.OK:
-            headline, detail = f"The write of memory: {chosen.cue.value} just got its OK.", self._describe_values()
-            prompt, passing = "Choose a node. Continuing costs no move.", "continue"
+        cue = game.targets[0].cue
+        detail = self._level.effect
+        if cue.is_packet:
+            prompt = "Delivering costs no move."
+            passing = "deliver" if sum(bool(target.verbs) for target in game.targets) == 1 else "deliver all"
+        elif cue.kind is CueKind.OK:
+            detail = f"The write just got its OK. {self._describe_values()}"
+            prompt = "Continuing costs no move."
+            passing = "continue"
         else:
-            headline, prompt = "What do you do next?", "Choose a node, or wait to end your attack."
+            prompt = "Waiting ends your attack."
             passing = "wait"
         targets = tuple(
             Button(str(index + 1), describe_target(target), index == game.selected)
             for index, target in enumerate(game.targets)
             if target.verbs
         )
-        actions = (*(Button(*VERB_KEYS[verb]) for verb in chosen.verbs), self._enter(passing))
-        return PuzzleText(f"Your move. {headline}", detail, "plain", self._list_status(), prompt, targets, actions)
+        verbs = game.chosen.verbs if game.chosen else ()
+        actions = (*(Button(*VERB_KEYS[verb]) for verb in verbs), self._enter(passing))
+        headline = f"Your move. Choose a {'packet' if cue.is_packet else 'node'} to {self._describe_verbs()}."
+        return PuzzleText(headline, detail, "plain", self._list_status(), prompt, targets, actions)
+
+    def _describe_verbs(self) -> str:
+        """Return what the learner can do at this turn, such as "drop or delay"."""
+        verbs = [verb for verb in Verb if any(verb in target.verbs for target in self._game.targets)]
+        *others, last = (_INFINITIVES.get(verb, VERB_KEYS[verb][1]) for verb in verbs)
+        return f"{', '.join(others)}, or {last}" if len(others) > 1 else " or ".join([*others, last])
 
     def _describe_values(self) -> str:
         cluster = self._game.attack.cluster
@@ -198,18 +230,19 @@ class _TextBuilder:
     def _build_failure(self) -> PuzzleText:
         game, defense = self._game, self._game.defense
         assert game.attack.verdict is not None
-        goal, flaw, *others = self._list_status()
+        goal, *others = self._list_status()
         actions = [self._enter("try again"), self._button("undo", "undo")]
         if defense is not None:
             rule = PUZZLE_RULE_NAMES.get(defense.kind.rule, "")
-            flaw = Row(
+            reason = Row(
                 "Saved by" if rule else "Why",
                 f"**{format_sentence(rule)}** {defense.text}" if rule else defense.text,
                 "safe",
             )
+            others.insert(0, reason)
             actions.append(self._button("tab.why", "show me"))
         headline = "The cluster survived your attack." if game.attack.moves else "You made no move, so nothing broke."
-        return PuzzleText(headline, game.attack.verdict.text, "safe", (goal, flaw, *others), actions=tuple(actions))
+        return PuzzleText(headline, game.attack.verdict.text, "safe", (goal, *others), actions=tuple(actions))
 
     def _build_win(self) -> PuzzleText:
         game, level = self._game, self._level

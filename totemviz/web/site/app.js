@@ -122,6 +122,11 @@ const pageStateHandlers = {
         if (readOpening() !== opening) byId("lesson").scrollTop = 0; // A new text is read from its beginning.
     },
     lessonInfo: info => (lessonInfo = info),
+    controls(names) {
+        for (const button of byId("toolbar").querySelectorAll("[data-key], [data-command]")) {
+            button.hidden = names.length > 0 && !names.includes(button.dataset.key ?? button.dataset.command);
+        }
+    },
     colorScheme(scheme) {
         document.documentElement.style.colorScheme = scheme;
         terminal.options.theme = { background: getComputedStyle(body).backgroundColor };
@@ -225,7 +230,7 @@ function handleKey(event) {
     }
     if (key === FOCUS_KEY) {
         event.preventDefault();
-        if (target.closest("#terminal")) document.querySelector("#menu button, #toolbar button").focus();
+        if (target.closest("#terminal")) document.querySelector("#menu button, #toolbar button:not([hidden], #more)").focus();
         else terminal.focus();
         return;
     }
