@@ -6,16 +6,13 @@ from functools import cache
 from pathlib import Path
 
 import msgspec
-from totemviz.analysis.history.step_graph import find_nearest_causes
 
 from tests.sim.runs import run_cluster
 from totemviz.analysis.history import History
-from totemviz.debugger.cursor import Cursor
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.scenario import load_scenario
 from totemviz.sim.world import World
-from totemviz.state.cluster import ClusterState
 from totemviz.units import SECOND
 
 DEMOS = sorted((Path(__file__).parents[2] / "lessons" / "demos").glob("*.toml"))
@@ -42,19 +39,3 @@ def run_demo(number: int, until_s: int = 0, model: HostModel = HostModel.MEASURE
 
 def simulate(until_s: float, *interventions: AnyIntervention, **scenario: object) -> History:
     return index_world(run_cluster(until_s, *interventions, **{"seed": 7, "host_model": HostModel.MEASURED} | scenario))
-
-
-def list_arrows(history: History) -> list[str]:
-    """Return each step as `effect`, or as `cause > effect` for each of its causes."""
-    arrows = []
-    for step, causes in find_nearest_causes(history.steps).items():
-        effect = " ".join(history.describe(step))
-        arrows += [f"{' '.join(history.describe(cause))} > {effect}" for cause in causes] or [effect]
-    return arrows
-
-
-def read_state(history: History, event_id: int) -> ClusterState:
-    """Return the state of the cluster after an event."""
-    cursor = Cursor(history.timeline)
-    cursor.move_to(event_id)
-    return cursor.state

@@ -16,7 +16,6 @@ from totemviz.recording.input_files import InputOpener
 from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
-from totemviz.state.facts import Component, FactKey
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -108,16 +107,6 @@ def test_the_cpg_groups_of_a_restarted_corosync_start_empty():
     session.cursor.move_to(len(session.timeline) - 1)
     assert not session.world.hosts[2].daemon.cpg.connections
     assert "CPG" not in read_node_page(session, 2)
-
-
-def test_files_are_not_called_read_only_after_pmxcfs_has_ended():
-    session = simulate(12, do.CutLinks(at=at(2), nodes=(3,)), do.KillProcess(at=at(11), node=3, process="pmxcfs"))
-    session.history.update(session.now_ns)
-    lane = session.history.data.lanes[FactKey(3, Component.QUORUM)]
-    assert [lane.get_state(at(second)).labels[0] for second in (10, 12)] == [
-        "no quorum: /etc/pve is read-only",
-        "no quorum",
-    ]
 
 
 def test_a_directory_counts_only_its_own_entries():

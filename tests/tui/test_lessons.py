@@ -195,7 +195,7 @@ async def test_reaching_the_card_that_the_task_names_completes_it() -> None:
         await user.press("enter")
         for _ in range(MAX_PRESSES):
             await user.press("down")
-            if user.simulator.views.timeline.scene.selected_step.kind == "removed":
+            if user.simulator.views.timeline.scene.selected_card.kind == "removed":
                 break
         assert user.workspace.lesson.phase is not Phase.TASK
 

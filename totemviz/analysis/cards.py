@@ -195,7 +195,7 @@ class Incident:
             writes,
             self._list_recoveries(outcomes),
             actions,
-            sorted(self.cards, key=lambda card: (card.edge is Edge.END, card.span.rank)),
+            sorted(self.cards, key=lambda card: (card.span.row.severity is not Severity.FAULT, card.span.rank)),
         )
         return list(dict.fromkeys(chain.from_iterable(tiers)))
 

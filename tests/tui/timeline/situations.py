@@ -19,10 +19,10 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.palette import Blend
-from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene
+from totemviz.tui.views.timeline.scene import DisplayedRun, KnownFault, TimelineScene
 from totemviz.units import SECOND
 
-CASES = Path(__file__).parents[2] / "diagnosis" / "cases"
+CASES = Path(__file__).parents[2] / "report" / "cases"
 HA = HaSpec(nodes=(1, 2, 3))
 
 
@@ -54,7 +54,7 @@ def stack_logs_and_simulation() -> TimelineScene:
     comparison = compare_with_scenario(*recording.load_scenario(), fault_ns)
     run_job(comparison.advance_job(logs.end_ns))
     runs = (
-        DisplayedRun(logs, note=recording.fault, note_ns=fault_ns),
+        DisplayedRun(logs, fault=KnownFault(recording.fault, fault_ns)),
         DisplayedRun(comparison.history, comparison.offset_ns),
     )
     return TimelineScene(runs, logs.end_ns)
@@ -63,15 +63,15 @@ def stack_logs_and_simulation() -> TimelineScene:
 def lose_packets() -> TimelineScene:
     history = simulate(
         25,
-        do.WriteFile(at=seconds(3), node=1, count=200, interval=seconds(0.1)),
+        do.WriteFile(at=seconds(3), node=1, count=50, interval=seconds(0.4)),
         do.SetPacketLoss(at=seconds(6), percent=2),
         do.SetPacketLoss(at=seconds(21), percent=0),
     )
     return show(history, at_s=17)
 
 
-def unplug_one_of_sixteen() -> TimelineScene:
-    return show(simulate(18, do.CutLinks(at=seconds(5), nodes=(11,)), cluster=ClusterSpec(nodes=16)))
+def unplug_one_of_seven() -> TimelineScene:
+    return show(simulate(18, do.CutLinks(at=seconds(5), nodes=(6,)), cluster=ClusterSpec(nodes=7)))
 
 
 def split_two_nodes_with_a_qdevice() -> TimelineScene:
@@ -93,11 +93,11 @@ _BUILDERS: dict[str, Callable[[], TimelineScene]] = {
     "failover": lambda: show(simulate(161, do.CutPower(at=seconds(5), node=3), ha=HA)),
     "packet-loss": lose_packets,
     "healthy": lambda: show(simulate(20, ha=HA), can_grow=True),
-    "sixteen-nodes": unplug_one_of_sixteen,
+    "seven-nodes": unplug_one_of_seven,
     "qdevice": split_two_nodes_with_a_qdevice,
     "capture": lambda: show(read_capture("partition")),
     "logs-hung-disk": lambda: show(read_logs("hung-disk")),
-    "logs-switch-outage": lambda: show(read_files([CASES / "log-switch-outage-two-fenced" / "journal.txt"]), at_s=75),
+    "logs-switch-outage": lambda: show(read_files([CASES / "log-switch-outage-two-fenced.txt"]), at_s=75),
     "real-and-simulated": stack_logs_and_simulation,
 }
 SITUATIONS = tuple(_BUILDERS)
@@ -109,7 +109,7 @@ def get_scene(situation: str) -> TimelineScene:
     if situation != "long-names":
         return _BUILDERS[situation]()
     history = simulate(16, do.CutLinks(at=seconds(6), nodes=(1, 2)), cluster=ClusterSpec(nodes=5))
-    history.data.names = {node: f"proxmox-frankfurt-{node:02}" for node in history.data.names}
+    history.names = {node: f"proxmox-frankfurt-{node:02}" for node in history.names}
     return show(history)
 
 

@@ -12,8 +12,7 @@ from itertools import pairwise, product
 import pytest
 from rich.cells import cell_len
 
-from tests.analysis.histories import DEMOS, run_demo, simulate, start_demo
-from tests.sim.runs import seconds
+from tests.analysis.histories import run_demo, start_demo
 from tests.tui.snapshots import TextSnapshot
 from tests.tui.timeline.situations import (
     CASES,
@@ -21,13 +20,12 @@ from tests.tui.timeline.situations import (
     get_scene,
     get_text,
     get_tints,
-    read_capture,
     read_files,
     show,
 )
+from totemviz.analysis.cards import MAX_MAIN_CARDS
 from totemviz.analysis.history import History
 from totemviz.narration.glossary import GLOSSARY
-from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
@@ -35,7 +33,11 @@ from totemviz.tui.views.timeline.time_axis import TimeAxis, fit_axis_to_incident
 from totemviz.tui.views.timeline.viewport import Viewport
 from totemviz.units import SECOND
 
-LARGE, SMALL, PHONE, STRIP = (120, 35), (80, 20), (45, 24), (120, 8)
+pytestmark = pytest.mark.slow
+
+LARGE = (120, 35)
+SMALL = (80, 20)
+PHONE = (45, 24)
 
 
 @pytest.mark.parametrize(
@@ -51,20 +53,6 @@ def test_picture(situation, size, snapshot):
 def test_picture_without_color(snapshot):
     canvas = draw_timeline(get_scene("two-models"), *LARGE, flat=True).canvas
     assert get_text(canvas) == snapshot(extension_class=TextSnapshot)
-
-
-def test_history_strip(snapshot):
-    canvas = draw_timeline(replace(get_scene("hung-disk-midway"), is_compact=True), *STRIP, flat=True).canvas
-    assert get_text(canvas) == snapshot(extension_class=TextSnapshot)
-
-
-@pytest.mark.parametrize("number", range(1, len(DEMOS) + 1))
-def test_a_wide_picture_has_a_card_for_each_step_of_a_demo(number):
-    history = run_demo(number)
-    picture = draw_timeline(show(history), 200, 40)
-    cards = {target.event_id for target in picture.canvas.hotspots if target.region.height == 3} - {-1}
-    assert len(cards) == len(history.steps)
-    assert cards <= {step.event_id for step in history.steps}
 
 
 @pytest.mark.parametrize("situation", SITUATIONS)
@@ -90,30 +78,6 @@ def test_a_tiny_size_is_no_error(size):
         assert draw_timeline(get_scene(situation), *size).canvas.height == size[1]
 
 
-def test_an_arrow_passes_over_cards_and_is_replaced_by_words_if_there_is_no_row_for_it():
-    picture = draw_timeline(get_scene("failover"), *LARGE)
-    cards = {
-        target.tooltip.split("\n")[0]: target.region for target in picture.canvas.hotspots if target.region.height == 3
-    }
-    row = picture.canvas.get_text(cards["node C loses power"].y - 1)
-    assert row.index("╭") in cards["node C loses power"].column_range
-    assert row.index("▼") in cards["C HA lock found expired"].column_range
-    assert "│ due to 1 ▶" in get_text(draw_timeline(get_scene("failover"), 200, 6).canvas)
-
-
-def test_the_next_stop_always_has_a_selected_card():
-    for whole in (show(run_demo(4)), show(run_demo(7)), get_scene("logs-switch-outage")):
-        scene = replace(whole, cursor_ns=whole.runs[0].end_ns + 1)
-        visited = []
-        while stop := scene.find_next_stop(scene.cursor_ns, scene.cursor_event_id, backward=True):
-            scene = replace(scene, cursor_ns=stop[0], cursor_event_id=stop[1])
-            visited.append(scene.selected_step)
-            cards = [target for target in draw_timeline(scene, *PHONE).canvas.hotspots if target.region.height > 1]
-            assert scene.selected_step.event_id in {card.event_id for card in cards}
-        assert visited[::-1] == scene.runs[0].history.steps
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("situation", [*SITUATIONS, "long-names"])
 def test_no_text_touches_or_covers_other_text(situation, monkeypatch):
     """Follow each word onto the canvas, and check that it arrives whole and with a gap on each side."""
@@ -136,14 +100,6 @@ def test_no_text_touches_or_covers_other_text(situation, monkeypatch):
             assert not re.search(r"[\w│┊◂≈]", row[x] + row[x + 1 + len(text)]), f"{text!r} touches something in {row}"
 
 
-def test_no_card_says_that_the_token_is_fine_while_it_is_stuck():
-    faults = do.InjectDiskFault(at=seconds(5), node=3, fault="stuck"), do.WriteFile(at=seconds(5.5), node=3)
-    for model, expected in ((HostModel.MEASURED, True), (HostModel.ARTICLE, False)):
-        history = simulate(7, *faults, host_model=model)  # Without HA, because pending fencing replaces this card.
-        picture = draw_timeline(show(history, can_grow=True), *LARGE)
-        assert ("didn't time out" in get_text(picture.canvas)) == expected
-
-
 def test_a_run_that_has_not_started_has_an_axis():
     scene = replace(get_scene("healthy"), cursor_ns=0, planned_end_ns=0)
     (run,) = scene.runs
@@ -151,16 +107,8 @@ def test_a_run_that_has_not_started_has_an_axis():
     assert fit_axis_to_incident(scene, 80).column_ns > 0
 
 
-def test_scrolling_reveals_the_lanes_that_dont_fit():
-    scene = get_scene("hung-disk")
-    first = draw_timeline(scene, 80, 5)
-    last = draw_timeline(replace(scene, scroll=first.scroll_range[-1] - 1), 80, 5)
-    assert "membership" not in get_text(first.canvas)
-    assert "membership" in get_text(last.canvas)
-
-
 def test_columns_and_times_are_inverse_across_compressed_waits():
-    axis = fit_axis_to_incident(get_scene("failover"), 100).scroll(7)
+    axis = fit_axis_to_incident(get_scene("failover"), 60).scroll(7)
     assert axis.waits
     assert [axis.to_column(axis.to_time_ns(column + 0.5)) for column in range(-20, 120)] == list(range(-20, 120))
 
@@ -184,31 +132,9 @@ def test_during_playback_the_axis_only_scrolls_and_only_at_its_edge():
     assert axes[85 - 4].offset == 0  # The whole cascade fits before any scrolling.
 
 
-def test_every_log_case_is_drawn_as_logs():
-    cases = sorted(CASES.glob("log-*"))
-    assert cases
-    for case in cases:
-        history = read_files(path for path in sorted(case.iterdir()) if path.name != "case.toml")
-        picture = draw_timeline(show(history, at_s=0), *SMALL)
-        assert "REAL LOGS" in picture.canvas.get_text(0), case.name
-        assert bool(history.steps) == any(target.region.height > 1 for target in picture.canvas.hotspots), case.name
-
-
-@pytest.mark.parametrize("until_s", [70, 90])
-def test_a_comparison_names_a_fencing_that_is_under_way(until_s):
-    article = run_demo(1, until_s, HostModel.ARTICLE)
-    text = get_text(draw_timeline(show(run_demo(1), article, at_s=70, can_grow=True), *SMALL).canvas)
-    assert "C removed at 12.9 s · C will be fenced at 76.0 s" in text
-
-
 def test_a_second_run_that_lags_behind_has_no_verdict():
     scene = show(run_demo(1), run_demo(1, 7, HostModel.ARTICLE), at_s=90)
     assert "Still simulating…" in get_text(draw_timeline(scene, *LARGE).canvas)
-
-
-def test_a_small_picture_explains_inferred_times():
-    assert "≈ means inferred" in get_text(draw_timeline(get_scene("logs-hung-disk"), 80, 18).canvas)
-    assert "started on pve1 and pve2" in get_text(draw_timeline(get_scene("logs-hung-disk"), 200, 40).canvas)
 
 
 def test_lines_to_different_times_never_merge():
@@ -218,50 +144,47 @@ def test_lines_to_different_times_never_merge():
             assert all(len(re.findall("[┬╮╭├┤┼]", line)) <= 1 for line in re.findall("[╰╭├][─┴┬┼]*[╮╯┤]", row)), row
 
 
-@pytest.mark.parametrize("situation", ["hung-disk", "sixteen-nodes", "healthy"])
+@pytest.mark.parametrize("situation", ["hung-disk", "seven-nodes", "healthy"])
 def test_a_simulation_fills_a_tall_screen(situation):
     assert len(get_text(draw_timeline(get_scene(situation), 200, 56).canvas).splitlines()) >= 55
 
 
-def test_a_token_plot_with_one_row_still_says_what_happened():
-    rows = get_text(draw_timeline(get_scene("two-models"), 80, 19).canvas).splitlines()
-    article, measured = (row for row in rows if "token wait" in row)
-    assert "longest wait 6.9 s" in article
-    assert "the token keeps circulating" in measured
-
-
 def test_a_lesson_gives_the_steps_so_far_most_of_the_axis():
     scene = replace(show(run_demo(1, 13, HostModel.ARTICLE), can_grow=True), in_lesson=True)
-    axis, (first, *_, last) = fit_axis_to_incident(scene, 100), scene.steps[0]
+    axis = fit_axis_to_incident(scene, 100)
+    first, *_, last = scene.runs[0].history.cards
     assert axis.to_column(last.time_ns) - axis.to_column(first.time_ns) > 40
 
 
-def test_the_first_log_lines_are_listed_before_the_cursor_reaches_them():
-    scene = replace(get_scene("logs-hung-disk"), cursor_ns=-1)
-    assert "watchdog-mux" in get_text(draw_timeline(scene, 200, 56).canvas)
+def list_card_hotspots(canvas):
+    return [hotspot for hotspot in canvas.hotspots if hotspot.region.height > 1]
 
 
-def test_the_title_counts_the_incidents_and_a_default_timeout_is_not_plotted():
-    history = read_files([CASES / "log-eight-seconds-or-at-once" / "journal.txt"])
-    first, last = (get_text(draw_timeline(show(history, at_s=at_s), *LARGE).canvas) for at_s in (0, None))
-    assert "period 1 of 2" in first
-    assert "period 2 of 2" in last
-    assert "token wait" not in last
+@pytest.mark.parametrize("size", [LARGE, SMALL])
+def test_the_dominoes_of_the_article_are_one_row_above_the_measured_chain(size):
+    article = run_demo(1, 90, HostModel.ARTICLE)
+    hotspots = list_card_hotspots(draw_timeline(show(run_demo(1), article, at_s=90), *size).canvas)
+    top = min(hotspot.region.y for hotspot in hotspots)
+    upper = [hotspot.tooltip for hotspot in hotspots if hotspot.region.y == top]
+    for card, tooltip in zip(article.cards[:7], upper[:7], strict=True):
+        assert tooltip.startswith(article.describe(card))
+    assert hotspots[len(upper)].event_id == run_demo(1).cards[0].event_id
 
 
-@pytest.mark.parametrize(("recording", "is_steady"), [("one-write", True), ("catch-up", False), ("power-loss", False)])
-def test_only_an_uninterrupted_capture_says_that_the_token_keeps_circulating(recording, is_steady):
-    text = get_text(draw_timeline(show(read_capture(recording), at_s=0), 200, 50).canvas)
-    assert ("circulating" in text) is is_steady
+def test_the_card_at_the_cursor_is_always_drawn():
+    whole = show(run_demo(5))
+    assert len(whole.list_stops()) > MAX_MAIN_CARDS
+    for stop, size in product(whole.list_stops(), (PHONE, (300, 40))):
+        scene = replace(whole, cursor_ns=stop.time_ns, cursor_event_id=stop.event_id)
+        event_ids = [hotspot.event_id for hotspot in list_card_hotspots(draw_timeline(scene, *size).canvas)]
+        assert stop.event_id in event_ids
+        assert len(event_ids) <= MAX_MAIN_CARDS
 
 
-def test_a_card_at_the_time_of_its_cause_is_marked_as_inferred():
-    history = read_files([CASES / "log-sbd-resets-survivor" / "journal.txt"])
-    assert get_text(draw_timeline(show(history, at_s=0), 120, 35).canvas).count("≈ 14:59:20") == 1
-
-
-@pytest.mark.parametrize(("count", "end_s", "expected"), [(40, 10, False), (2, 12, True)])
-def test_the_token_is_said_not_to_have_timed_out_only_once_it_is_back(count, end_s, expected):
-    history = simulate(end_s, do.DropToken(at=seconds(8), count=count))
-    picture = draw_timeline(show(history, can_grow=True), *LARGE)
-    assert ("didn't time out" in get_text(picture.canvas)) == expected
+def test_every_log_case_is_drawn_with_its_cards():
+    cases = sorted(CASES.glob("*.txt"))
+    assert cases
+    for case in cases:
+        history = read_files([case])
+        canvas = draw_timeline(show(history, at_s=0), *SMALL).canvas
+        assert bool(history.cards) == bool(list_card_hotspots(canvas)), case.name

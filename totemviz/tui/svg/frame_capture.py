@@ -116,7 +116,7 @@ def capture_keyframes_job(
         redraw()
         screen.query("*").refresh()  # Some widgets would invalidate their rows only after this job has yielded.
 
-    # The timeline and the history strip would otherwise be incomplete in the first frames.
+    # The Timeline view would otherwise be incomplete in the first frames.
     while not session.history.update(session.now_ns, EVENTS_PER_CHUNK):
         yield 0.0
     try:

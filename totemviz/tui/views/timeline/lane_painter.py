@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from textual.geometry import Region
 
 from totemviz.narration.formatting import format_guest
+from totemviz.narration.glossary import GLOSSARY
 from totemviz.narration.status_text import format_time_left, list_labels
 from totemviz.state.spans import Span
 from totemviz.state.state_table import Severity, load_table
@@ -27,7 +28,8 @@ _MAX_POINTER_GAP = 3
 def draw_lane(surface: RunCanvas, y: int, lane: Lane) -> None:
     """Draw the name and the states of a lane in the canvas row `y`, without their labels."""
     surface.put_name(y, _get_title(lane), Tone.TEXT if lane.problems else Tone.DIM)
-    surface.canvas.explain(0, y, surface.left, lane.part)
+    if _get_title(lane) in GLOSSARY:
+        surface.canvas.explain(0, y, surface.left, _get_title(lane))
     for segment in lane.segments:
         if segment.span.state is State.OK:
             for part in _split_at_cursor(surface, segment.columns):
