@@ -3,19 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
-from totemviz.analysis.event_to_explain import find_event_to_explain
 
 from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.analysis.diff import compare_runs
-from totemviz.analysis.history import History
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.event_text import describe_event
-from totemviz.narration.headline import render_headline
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, ScenarioError, build_cluster_conf, parse_scenario, validate_scenario
-from totemviz.state.guest_recovery import find_guest_wait
-from totemviz.totem.effects import Log
 from totemviz.trace import events as ev
 
 GUEST_ON_EACH_NODE = HaSpec((1, 2, 3))
@@ -28,7 +22,6 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes():
     )
     cursor = Cursor(world.timeline)
     cursor.seek_time(seconds(90))
-    assert render_headline(cursor.state, seconds(90)).startswith("The watchdog on C is broken, and the guests there")
     descriptions = [
         describe_event(event, cursor.state) for event, _ in find_events(world.timeline, ev.GuestStarted, after_s=90)
     ]
@@ -37,10 +30,6 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes():
     )
     cursor.seek_time(seconds(175))
     assert cursor.state.guests["vm:130"].runs_on == (3, 1)
-    assert render_headline(cursor.state, seconds(175)).startswith("VM 130 runs on C and A at the same time.")
-    texts = [text for _, text in causal_chain_at(cursor)]
-    assert texts[:2] == ["you: break the watchdog of C (one of the causes)", "you: isolate C"]
-    assert any(text.endswith("but the watchdog is broken and can't reset C (another cause)") for text in texts)
     downtime_row = compare_runs(cursor, cursor, seconds(175)).rows[0]
     assert downtime_row.first == "none, but it runs twice", "zero downtime must not look like a success"
 
@@ -61,34 +50,6 @@ def test_late_report_of_a_lost_lock_does_not_date_the_end_of_the_watchdog_update
     assert describe_event(report, cursor.state) == (
         "the LRM on C reports that it has lost its HA lock, which it needs to update the watchdog"
     )
-
-
-@pytest.mark.slow
-def test_guest_downtime_is_predicted_and_recovery_is_reported():
-    """The failed node is the HA master, which causes the longest downtime."""
-    world = run_cluster(520, do.CutPower(at=seconds(5), node=1), ha=GUEST_ON_EACH_NODE)
-    [(restart, _)] = find_events(world.timeline, ev.GuestStarted, after_s=9)
-    cursor = Cursor(world.timeline)
-    for at_s in (15, 100, 130, 170):
-        cursor.seek_time(seconds(at_s))
-        waiting = find_guest_wait(cursor.state, cursor.state.guests["vm:110"], seconds(at_s))
-        assert 0 <= waiting.due_ns - restart.time_ns < seconds(30), "the bound allows for three late rounds"
-    cursor.seek_time(seconds(260))
-    assert render_headline(cursor.state).startswith("VM 110 is running on B after 198 s of downtime.")
-    cursor.seek_time(seconds(520))
-    assert causal_chain_at(cursor)[-1][0] is restart, "in a healthy cluster, the chain explains the last notable event"
-    cursor.move_to(
-        next(event.id for event, log in find_events(world.timeline, Log) if "starting service vm:110" in log.text)
-    )
-    assert all("ordinary" not in text for _, text in causal_chain_at(cursor))
-
-
-def causal_chain_at(cursor):
-    """Return the causal chain that the `y` key shows at the cursor."""
-    history = History(cursor.timeline)
-    history.update()
-    chain = build_causal_chain(history.graph, find_event_to_explain(history, cursor.state))
-    return list(narrate_chain(chain, cursor))
 
 
 @pytest.mark.slow

@@ -14,6 +14,7 @@ from totemviz.narration.formatting import format_duration, format_guest, format_
 from totemviz.narration.status_text import fill_wording
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import STARTUP_NS, NodeSnapshot
+from totemviz.state.state_table import Severity
 from totemviz.totem import effects as totem
 from totemviz.trace.events import WORLD, Event, Intervened
 from totemviz.trace.status import Part, State
@@ -115,10 +116,12 @@ def _describe_node(cluster: ClusterState, nodeid: int, now_ns: int) -> str:
         return "offline"
     name_nodes = partial(format_nodes, cluster)
     problems = [span for span in cluster.spans.list_problems(now_ns) if span.node == nodeid]
-    texts = [fill_wording(span.row.text, [span], name_nodes, now_ns) for span in problems[:MAX_NODE_PROBLEMS]]
+    faults = [span for span in problems if span.row.severity is Severity.FAULT]
+    texts = [fill_wording(span.row.text, [span], name_nodes, now_ns) for span in faults[:MAX_NODE_PROBLEMS]]
     if texts or not node.ring_members:
         return "; ".join(texts) or format_node_state(node)
-    return f"{format_node_state(node)}, ring {node.ring_id} of {name_nodes(node.ring_members)}"
+    quorum = "quorum" if node.quorate else "no quorum"
+    return f"{format_node_state(node)}, ring {node.ring_id} of {name_nodes(node.ring_members)}, {quorum}"
 
 
 def _format_downtime(state: ClusterState, name: str, now_ns: int) -> str:
@@ -164,7 +167,7 @@ def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -
     done = [write for write in state.writes.values() if write.finished_ns >= 0 and not write.failed]
     failed = sum(write.failed for write in state.writes.values())
     text = f"{len(done)} of {len(state.writes)} done" + (f", {failed} failed" if failed else "")
-    lost = [span for span in state.spans if span.state is State.WRITE_LOST]
+    lost = state.files.lost_writes  # Only the latest ones are remembered, so they can't be counted.
     return f"{text}, but {'writes were' if lost[1:] else 'a write was'} lost" if lost else text
 
 

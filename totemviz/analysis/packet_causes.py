@@ -74,6 +74,10 @@ def _iter_earlier_stages(timeline: Timeline, event: ev.Event) -> Iterator[ev.Eve
             yield from _search(timeline, event, pmxcfs.ChangeQueued, sender, count=count)
         case pmxcfs.FuseReply(call_id=call_id) if _follows_shared_packet(timeline, event):
             yield from _search(timeline, event, ev.SystemCallMade, node, call_id=call_id)
+        case pmxcfs.ChangeQueued(call_id=call_id) if call_id:
+            yield from _search(timeline, event, ev.SystemCallMade, node, call_id=call_id)
+        case ev.SystemCallMade(write=write) if write > 0:
+            yield from _search(timeline, event, ev.WriteStarted, node, write=write)
         case totem.RetransmitChecked(resent=resent, requested=requested, missing=missing):
             seqs = {*resent, *requested, *dict(missing)}
             if seqs:

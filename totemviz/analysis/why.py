@@ -23,12 +23,22 @@ from totemviz.state.spans import Span
 from totemviz.trace import events as ev
 from totemviz.trace.status import Part, State, Status
 from totemviz.trace.timeline import Timeline
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 DIRECT_EFFECT_NS = SECOND
 """For this long after an intervention, even a routine event that it caused is of interest."""
 
+SAME_MOMENT_NS = 10 * MS
+"""A new membership is reported by the first node that installs it, and the other nodes follow within this time."""
+
 UNCOLLAPSED_FINAL_EVENTS = 3
+
+_SYMPTOMS: dict[type, Part] = {
+    ev.WatchdogWarned: Part.WATCHDOG,
+    ev.LrmStateChanged: Part.LOCK,
+    ev.WriteFinished: Part.CLIENT,
+}
+"""The events that can result from a part's state long after that state began."""
 
 
 class Change(NamedTuple):
@@ -80,12 +90,21 @@ def choose_topic(history: History, cursor_id: ev.EventId, now_ns: int, picked_id
 def find_topic(history: History, event: ev.Event) -> Topic:
     """Return the change of a state that an event stands for, such as `fenced` for `NodeFenced`, or else the event."""
     changes = [Change(span, card.edge) for card in history.cards for span in card.spans]
-    simultaneous = [change for change in changes if locate(*change)[0] == event.time_ns]
+    if type(event.body) in _SYMPTOMS:
+        return next((change for change in reversed(changes) if _is_symptom_of(change, event)), event)
+    simultaneous = [change for change in changes if 0 <= event.time_ns - locate(*change)[0] <= SAME_MOMENT_NS]
     for change in simultaneous:
         if locate(*change)[1] == event.id:
             return change
     related = [change for change in simultaneous if _is_report_of(change, event)]
     return min(related, key=lambda change: _measure_distance(change, event), default=event)
+
+
+def _is_symptom_of(change: Change, event: ev.Event) -> bool:
+    span = change.span
+    if change.edge is Edge.END or (span.node, span.status.part) != (event.node, _SYMPTOMS[type(event.body)]):
+        return False
+    return span.start_ns <= event.time_ns <= (span.end_ns or event.time_ns)
 
 
 def _is_report_of(change: Change, event: ev.Event) -> bool:

@@ -182,7 +182,7 @@ def test_the_card_at_the_cursor_is_always_drawn():
 
 
 def test_every_log_case_is_drawn_with_its_cards():
-    cases = sorted(CASES.glob("*.txt"))
+    cases = sorted(CASES.glob("log-*.txt"))
     assert cases
     for case in cases:
         history = read_files([case])

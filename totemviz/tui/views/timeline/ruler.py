@@ -26,13 +26,17 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
     """
     axis = surface.axis
     surface.put(0, y, "─" * axis.width, Tone.LINE)
-    for wait in axis.waits:
-        columns = range(max(0, axis.to_column(wait.start_ns)), min(axis.width, axis.to_column(wait.end_ns)))
+    waits = {
+        wait: range(max(0, axis.to_column(wait.start_ns)), min(axis.width, axis.to_column(wait.end_ns)))
+        for wait in axis.waits
+    }
+    for columns in waits.values():
         surface.put(columns.start, y, "┄" * len(columns), Tone.DIM)
-        surface.annotate(y, columns, [f"({format_round_duration(wait.end_ns - wait.start_ns)})"], Tone.DIM)
         surface.put_name(y, "┄ compressed", Tone.FAINT)
     if 0 <= surface.cursor_column < axis.width:
         _draw_cursor(surface, y, height)
+    for wait, columns in waits.items():
+        surface.annotate(y, columns, [f"({format_round_duration(wait.end_ns - wait.start_ns)})"], Tone.DIM)
     for column, label in _iter_ticks(surface):
         if height == 1:
             _put_if_free(surface, column, y, f"╵{label}")
@@ -45,8 +49,7 @@ def _draw_cursor(surface: RunCanvas, y: int, height: int) -> None:
     if height == 1:
         surface.put(surface.cursor_column, y, "▲", Tone.HEAD)
         return
-    if surface.is_clear(surface.left + surface.cursor_column, y):
-        surface.put(surface.cursor_column, y, "│", Tone.HEAD)
+    surface.put(surface.cursor_column, y, "│", Tone.HEAD)
     time = surface.format_time(surface.cursor_ns)
     column = min(surface.cursor_column - len(time) // 2, surface.axis.width - len(time))
     surface.canvas.put_chip(surface.left + column - 1, y + 1, time, Tone.HEAD)

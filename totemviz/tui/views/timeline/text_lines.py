@@ -90,8 +90,7 @@ def list_log_lines(surface: RunCanvas, count: int) -> list[TextLine]:
     for event_id in history.log_event_ids[start : start + max(0, count)]:
         event = history.timeline[event_id]
         text = f"{history.names.get(event.node, '')} {event.body.subsystem}: {event.body.text}".strip()
-        time = "no time" if event.inferred else surface.format_time(event.time_ns)
-        lines.append(TextLine(text, "", event, time))
+        lines.append(TextLine(text, "", event, surface.format_time(event.time_ns)))
     return lines
 
 
