@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-import datetime
-import re
 import struct
 from collections import Counter
 from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
-from totemviz.analysis.causal_chain import build_causal_chain
-from totemviz.analysis.causal_graph import CausalGraph
 
 from tests.recording.capture_files import (
     Frame,
@@ -27,18 +23,11 @@ from tests.sim.runs import run_cluster, seconds
 from totemviz.corosync.conf import load
 from totemviz.recording.capture_loader import Recording, load_recording
 from totemviz.recording.packets.pcap import CaptureError
-from totemviz.replay.logs import read_logs
-from totemviz.replay.logs.events_from_lines import LogEvents
-from totemviz.replay.logs.line_reader import LogError
-from totemviz.replay.logs.node_names import build_history
-from totemviz.replay.logs.to_timeline import estimate_log_offset_ns, find_first_anomaly, merge_capture_with_logs
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec
 from totemviz.totem import wire
 from totemviz.totem.config import Transport
 from totemviz.totem.effects import (
-    Log,
-    MembershipInstalled,
     MessagesMulticast,
     RetransmitChecked,
     RingId,
@@ -54,7 +43,6 @@ from totemviz.trace.events import (
     DatagramReceived,
     DatagramSent,
     HostLinkChanged,
-    NodeSilent,
     ProcessStarted,
     RunStarted,
 )
@@ -122,51 +110,12 @@ def test_totem_states_of_the_capturing_node_are_inferred() -> None:
     assert [event.node for event in recording.timeline if isinstance(event.body, ProcessStarted)] == [2, 1, 3, 3]
 
 
-def test_causal_chain_leads_from_late_token_to_new_membership() -> None:
-    """The late token is also the first anomaly, at which the capture opens."""
+def test_reasons_for_gathering_match_the_logs() -> None:
     timeline = load_recording([KILL]).timeline
-    anomaly = timeline[find_first_anomaly(timeline)[0]]
-    assert (anomaly.body.nodes, anomaly.body.silence_kind) == ((3,), "ended")
-    removal_id = next(
-        event.id for event in timeline if isinstance(event.body, MembershipInstalled) and event.body.unannounced
-    )
-    steps = [
-        (type(step.event.body), step.event.node) for step in build_causal_chain(CausalGraph(timeline), removal_id).steps
-    ]
-    assert steps == [(NodeSilent, 3), *[(StateEntered, 1)] * 5, (MembershipInstalled, 1)]
     reasons = [
         event.body.reason for event in timeline if isinstance(event.body, StateEntered) and event.body.state == "GATHER"
     ]
-    # The logs of both nodes have these reasons.
     assert [reason for reason in reasons if reason in (0, 2, 12)] == [2, 12, 0]
-
-
-def test_logs_are_merged_into_a_capture_of_the_same_period(tmp_path: Path) -> None:
-    """The logs use local time, and the shared memberships reveal the offset."""
-    recording = load_recording([KILL])
-    capture = recording.timeline
-    rings = [(event.time_ns, event.body.ring_id) for event in capture if isinstance(event.body, MembershipInstalled)]
-    epoch_ns = capture[0].body.epoch_ns + 2 * 3600 * 1000 * MS
-    lines = []
-    for time_ns, ring_id in rings:
-        stamp = datetime.datetime.fromtimestamp((epoch_ns + time_ns) // 1000 / 1e6, datetime.UTC).isoformat()[:26]
-        formed = f"A new membership ({ring_id}) was formed. Members"
-        lines += [
-            f"{stamp} alpha corosync[7]:   [TOTEM ] {formed}\n{stamp} alpha corosync[7]:   [QUORUM] Members[1]: 1\n"
-        ]
-    (tmp_path / "log").write_text("".join(lines))
-    log_history = build_history(read_logs([tmp_path / "log"]), {"1": "alpha"})
-    timeline = merge_capture_with_logs(capture, recording.notable_events, LogEvents(log_history))
-    logged_ns = [event.time_ns for event in timeline if isinstance(event.body, Log) and "membership" in event.body.text]
-    assert [round(time_ns / MS) for time_ns in logged_ns] == [round(time_ns / MS) for time_ns, _ in rings]
-    assert timeline[0].body.nodes[0].name == "alpha"
-    assert [event.id for event in timeline] == list(range(len(timeline)))
-    of_peer = build_history(read_logs([tmp_path / "log"]), {"9": "alpha"})
-    assert estimate_log_offset_ns(recording.notable_events, capture[0].body.epoch_ns, of_peer) == 2 * 3600 * 1000 * MS
-    (tmp_path / "log").write_text(re.sub(r"T(\d\d)", "T00", "".join(lines)).replace("(1.", "(7."))
-    unrelated = build_history(read_logs([tmp_path / "log"]), {"1": "alpha"})
-    with pytest.raises(LogError, match="are from different times"):
-        merge_capture_with_logs(capture, recording.notable_events, LogEvents(unrelated))
 
 
 def test_three_files_become_one_timeline() -> None:

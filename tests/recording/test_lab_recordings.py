@@ -13,7 +13,6 @@ import pytest
 from totemviz.recording.logs.events_from_lines import LogEvents
 from totemviz.recording.logs.node_names import build_history
 from totemviz.recording.logs.to_timeline import build_log_timeline
-from totemviz.replay.logs import read_logs
 
 from tests.recording.recordings import LAB
 from tests.recording.timelines import check_timeline, find_membership_events, list_memberships
@@ -23,6 +22,7 @@ from tests.tiers import mark_all_but
 from totemviz.lessons.recordings import list_recordings
 from totemviz.recording.capture_loader import Recording, load_recording
 from totemviz.recording.packets.crypto import Keyring
+from totemviz.replay.logs import read_logs
 from totemviz.totem.effects import MembershipInstalled, TokenPassed, TokenReceived
 from totemviz.trace.events import CaptureEnded
 from totemviz.trace.timeline import Timeline

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable
 
 from totemviz.recording.capture_loader import Recording
+from totemviz.state.spans import Span, SpanLog
 from totemviz.totem import wire
 from totemviz.totem.effects import (
     MembershipInstalled,
@@ -14,11 +16,17 @@ from totemviz.totem.effects import (
     TokenReceived,
 )
 from totemviz.trace.events import (
-    CaptureEnded,
     DatagramReceived,
     DatagramSent,
     Event,
 )
+
+
+def collect_spans(events: Iterable[Event]) -> list[Span]:
+    log = SpanLog()
+    for event in events:
+        log.apply(event)
+    return list(log)
 
 
 def find_membership_events(recording: Recording, node: int) -> list[Event]:
@@ -46,7 +54,7 @@ def check_timeline(recording: Recording) -> None:
         if isinstance(body, DatagramSent):
             assert wire.decode(body.data).encode() == body.data
             new_by_cause[event.cause] += 1
-        elif not isinstance(body, DatagramReceived | CaptureEnded):
+        elif not isinstance(body, DatagramReceived):
             assert event.inferred
     for event in timeline:
         body = event.body

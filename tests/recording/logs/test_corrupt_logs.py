@@ -11,7 +11,6 @@ from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.recording.logs.events_from_lines import LogEvents
 from totemviz.recording.logs.node_names import build_history
 from totemviz.recording.logs.to_timeline import build_log_timeline
-from totemviz.replay.logs import read_logs
 
 from tests.diagnosis import diagnose_logs
 from tests.sim.runs import run_file
@@ -19,6 +18,7 @@ from totemviz.analysis.history import History
 from totemviz.errors import UserError
 from totemviz.export.logfiles import write_logs
 from totemviz.pmxcfs.process_context import EPOCH_S
+from totemviz.replay.logs import read_logs
 from totemviz.report.renderers import render_text
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace.timeline import Timeline

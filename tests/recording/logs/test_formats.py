@@ -7,9 +7,9 @@ import json
 from pathlib import Path
 
 import pytest
-from totemviz.replay.logs import NO_TIME, LogEntry, LogError, read_logs
 
 from tests.recording.logs.formats import FORMATS
+from totemviz.replay.logs import NO_TIME, LogEntry, LogError, read_logs
 from totemviz.units import SECOND
 
 TEXT = "[QUORUM] Members[3]: 1 2 3"

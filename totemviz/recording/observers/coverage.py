@@ -11,7 +11,7 @@ from totemviz.recording.observers.traffic import Inference, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 from totemviz.totem import wire
-from totemviz.trace.events import WORLD, CaptureGap, SourceEnded
+from totemviz.trace.events import UNKNOWN, WORLD, CaptureGap, SourceEnded
 from totemviz.units import SECOND
 
 MIN_GAP_NS = 2 * SECOND
@@ -67,29 +67,32 @@ class Coverage:
 
     def _iter_recorded_periods(self) -> Iterator[tuple[int, Period]]:
         """Yield the (capture number, period) of each uninterrupted part of a capture."""
-        first_ns: dict[int, int] = {}
-        last_ns: dict[int, int] = {}
-        for index, (time_ns, route, _) in enumerate(self._traffic):
+        times_ns = self._traffic.messages.times_ns
+        first_rows: dict[int, int] = {}
+        last_rows: dict[int, int] = {}
+        for row, route in enumerate(self._traffic.routes):
             point = route.capture_point
-            if point not in last_ns:
-                first_ns[point] = time_ns
-            elif time_ns - last_ns[point] > MIN_GAP_NS and self._check_gap(index, Period(last_ns[point], time_ns)):
-                yield point, Period(first_ns[point], last_ns[point])
-                first_ns[point] = time_ns
-            last_ns[point] = time_ns
-        for point, since_ns in first_ns.items():
-            yield point, Period(since_ns, last_ns[point])
+            last_row = last_rows.get(point)
+            if last_row is None:
+                first_rows[point] = row
+            elif times_ns[row] - times_ns[last_row] > MIN_GAP_NS and self._check_gap(last_row, row):
+                yield point, Period(times_ns[first_rows[point]], times_ns[last_row])
+                first_rows[point] = row
+            last_rows[point] = row
+        for point, first_row in first_rows.items():
+            yield point, Period(times_ns[first_row], times_ns[last_rows[point]])
 
-    def _check_gap(self, index: int, empty: Period) -> bool:
-        """Return whether packets are missing in the period that ends with the row `index`, and note any outage."""
+    def _check_gap(self, last_row: int, next_row: int) -> bool:
+        """Return whether packets are missing between two consecutive rows of one capture, and note any outage."""
         traffic = self._traffic
-        point = traffic.routes[index].capture_point
-        before = self._select_rows(point, range(index - 1, -1, -1))
-        after = self._select_rows(point, range(index, len(traffic.routes)))
+        point = traffic.routes[next_row].capture_point
+        empty = Period(traffic.messages.times_ns[last_row], traffic.messages.times_ns[next_row])
+        before = self._select_rows(point, range(last_row, -1, -1))
+        after = self._select_rows(point, range(next_row, len(traffic.routes)))
         if self._has_skipped_tokens(before, after):
             return True
         # A running node sends pings twice in half of the token timeout, and a join message after the whole timeout.
-        has_pings = traffic.routes[index].link >= 0
+        has_pings = traffic.routes[next_row].link != UNKNOWN
         max_quiet_ns = traffic.token_ns // 2 if has_pings else traffic.token_ns + traffic.hold_ns
         if empty.until_ns - empty.since_ns <= max_quiet_ns:
             return False

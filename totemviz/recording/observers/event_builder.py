@@ -128,6 +128,18 @@ class EventBuilder:
                 on_progress(index / total)
         self._advance(self._traffic.end_ns)
         self._pending.flush(FOREVER_NS)
+        self._extend_to_last_ping()
+
+    def _extend_to_last_ping(self) -> None:
+        """Mark the end of a capture that ends with nothing but pings. Otherwise, the failure would seem brief."""
+        end_ns = self._traffic.end_ns
+        last_event_ns = self._pending.epoch_ns + self._pending.timeline[-1].time_ns
+        if end_ns - last_event_ns <= self._traffic.token_ns // 2:
+            return
+        for node, observer in self._observers.items():
+            if observer.is_captured:
+                self._pending.add(end_ns, node, ev.SourceEnded(), rule=Rule.PACKET_HEADERS)
+        self._pending.flush(FOREVER_NS)
 
     def _flush(self, now_ns: int) -> None:
         """Write the events that can no longer change."""

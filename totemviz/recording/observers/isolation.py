@@ -33,5 +33,7 @@ def find_isolations(traffic: Traffic, coverage: Coverage, until_ns: int) -> Iter
             own_ring = RingId(node, ring_id.seq + RING_SEQ_STEP)
             is_proven = rings.was_operational_alone(own_ring) and alone_ns < rings.named_ns[own_ring]
             if is_proven and first_join_ns == FOREVER_NS and coverage.covers(node, timeout_ns, alone_ns):
+                timed_out = Status(Part.TOKEN, State.TOKEN_TIMEOUT, peers=ring.members)
+                yield Inference(timeout_ns, node, timed_out, Rule.RING)
                 left = tuple(member for member in ring.members if member != node)
                 yield Inference(alone_ns, node, MembershipInstalled(own_ring, (node,), (), left, left), Rule.RING)
