@@ -20,7 +20,7 @@ from totemviz.recording.capture_loader import load_recording
 from totemviz.recording.rules import Rule
 from totemviz.sim.world import World
 from totemviz.state.spans import Span
-from totemviz.trace.status import State
+from totemviz.trace.status import Part, State
 from totemviz.units import SECOND
 
 TOLERANCE_NS = 2 * SECOND
@@ -56,7 +56,7 @@ QUICK = Case("partition nodes=3 at=12s; heal at=26s", {State.SILENT, State.REMOV
 SLOW = [
     Case("power_loss node=1 at=12s", {State.SILENT, State.TOKEN_TIMEOUT, State.REMOVED}),
     Case("pause node=2 duration=12s at=12s", {State.SILENT, State.KNET_DOWN, State.REMOVED}),
-    Case("stop_services node=3 at=12s; start node=3 at=22s", {State.COROSYNC_DOWN, State.REMOVED}),
+    Case("stop_services node=3 at=12s; restart node=3 at=22s", {State.COROSYNC_DOWN, State.REMOVED}),
     Case("partition nodes=1,2 at=12s; heal at=28s", {State.SEPARATED, State.NO_QUORUM}, nodes=4),
     Case("power_loss node=2 at=12s; power_loss node=4 at=18s", {State.REMOVED}, nodes=5),
     Case("qdevice_power at=12s; power_loss node=2 at=30s", {State.NO_QDEVICE_VOTE}, nodes=2, qdevice=True, end_s=55),
@@ -86,14 +86,23 @@ def write_views(world: World, tap: WireTap, directory: Path) -> Iterator[list[Pa
 
 def has_occurred(claim: Span, time_ns: int, truth: list[Span]) -> bool:
     """Return whether the simulated node was in the claimed state at about that time."""
+    lead_ns = 10 * SECOND if claim.state is State.PMXCFS_BLOCKED else TOLERANCE_NS  # Rule C5 states this limit.
     for span in truth:
-        has_begun = span.start_ns - TOLERANCE_NS <= time_ns
+        has_begun = span.start_ns - lead_ns <= time_ns
         has_ended = span.end_ns is not None and span.end_ns + TOLERANCE_NS < time_ns
-        is_same = (span.status.part, span.state) == (claim.status.part, claim.state)
-        is_match = is_same or span.state in IMPLIED_BY.get(claim.state, ())
-        if span.node == claim.node and is_match and has_begun and not has_ended:
+        if has_begun and not has_ended and confirms(span, claim):
             return True
     return False
+
+
+def confirms(actual: Span, claim: Span) -> bool:
+    if actual.node != claim.node:
+        # A capture can't tell whether the nodes on the other side are still running.
+        return (claim.state, actual.state) == (State.SEPARATED, State.REMOVED) and actual.node in claim.status.peers
+    if (claim.status.part, claim.state, actual.state) == (Part.TOKEN, State.OK, State.SERVICES_SYNCING):
+        return True  # The token circulates in that state.
+    is_same = (actual.status.part, actual.state) == (claim.status.part, claim.state)
+    return is_same or actual.state in IMPLIED_BY.get(claim.state, ())
 
 
 def list_claimed_times_ns(claim: Span, end_ns: int) -> range:

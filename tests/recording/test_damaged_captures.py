@@ -9,17 +9,16 @@ import struct
 from pathlib import Path
 
 import pytest
-from totemviz.diagnosis.incident.finding import FINDING_TYPES
 
 from tests.commands import run_totemviz
 from tests.recording.capture_files import KEY, build_udp_packet, read_frames, write_encrypted_capture, write_frames
 from tests.recording.recordings import DATA, KNET
+from tests.recording.timelines import collect_spans
 from totemviz.corosync.conf import load
 from totemviz.errors import UserError
 from totemviz.recording.capture_loader import Recording, load_recording
-from totemviz.recording.input_files import InputOpener
 from totemviz.recording.packets.crypto import Keyring
-from totemviz.trace.events import NodeSilent
+from totemviz.trace.status import Part, State
 from totemviz.units import SECOND
 
 RECORDINGS = Path(__file__).parents[2] / "lessons" / "recordings"
@@ -28,12 +27,12 @@ HEALTHY, HEALTHY_KEY = RECORDINGS / "one-write" / "pve1.pcap.gz", RECORDINGS / "
 PAYLOAD_OFFSET = 42
 
 
-def find_accusations(*paths: Path) -> set[tuple[str, str]]:
-    """Return the (kind, node) of each finding that blames a node. A token timeout affects all nodes alike."""
-    with InputOpener() as opener:
-        events = opener.open_inputs(map(str, paths)).diagnosis.events
-    events = [event for event in events if event.kind != "token_lost" and not FINDING_TYPES[event.kind].is_routine]
-    return {(event.kind, node) for event in events for node in event.nodes}
+def find_accusations(capture: Path, key: Path) -> set[tuple[State, int]]:
+    """Return the (state, node) of each notable problem, except for those of the token, which affect all nodes alike."""
+    recording = load_recording([capture], Keyring.load([key]))
+    end_ns = recording.timeline[-1].time_ns
+    spans = [span for span in collect_spans(recording.notable_events) if span.status.part is not Part.TOKEN]
+    return {(span.state, span.node) for span in spans if span.is_notable(end_ns)}
 
 
 @pytest.mark.parametrize(
@@ -94,19 +93,12 @@ def test_damage_is_reported_in_every_format(kind: str, tmp_path: Path) -> None:
         assert "Warning:" in run_totemviz("explain", *options, path, HEALTHY_KEY).stdout
     for command in "explain", "replay":
         result = json.loads(run_totemviz(command, "--json", path, HEALTHY_KEY).stdout)
-        assert (result["verdict"], len(result["warnings"])) == ("cannot_tell", 1)
+        assert len(result["warnings"]) == 1
     assert "Warning:" in run_totemviz("replay", "--transcript", path, HEALTHY_KEY).stderr
 
 
-def test_intact_capture_passes_the_check() -> None:
-    assert json.loads(run_totemviz("explain", "--json", HEALTHY, HEALTHY_KEY).stdout)["verdict"] == "quiet"
-
-
-def test_restart_in_a_capture_says_nothing_about_a_log_or_the_machine() -> None:
-    report = json.loads(run_totemviz("explain", "--json", DATA / "kill-pve1.pcap.gz").stdout)
-    texts = " ".join([report["headline"], *(finding["text"] for finding in report["findings"])])
-    assert "new corosync process" in texts
-    assert not {"log", "crashed", "power", "reset"} & set(texts.split())
+def test_intact_capture_has_no_warning() -> None:
+    assert json.loads(run_totemviz("explain", "--json", HEALTHY, HEALTHY_KEY).stdout)["warnings"] == []
 
 
 @pytest.mark.parametrize(
@@ -139,13 +131,14 @@ def load_with_extra_capture(example: str, extra: str) -> Recording:
 
 def test_lost_token_is_not_blamed_on_a_node_when_captures_are_combined() -> None:
     events = load_with_extra_capture("packet-loss", "packet-loss-pve1.pcap.gz").notable_events
-    assert {event.body.silence_kind for event in events if isinstance(event.body, NodeSilent)} == {"lost"}
+    states = {span.state for span in collect_spans(events)}
+    assert State.LOSSY in states
+    assert State.SILENT not in states
 
 
 def test_own_capture_of_an_isolated_node_confirms_and_dates_the_isolation() -> None:
     recording = load_with_extra_capture("partition", "partition-pve3.pcap.gz")
-    (silence,) = (event.body for event in recording.notable_events if isinstance(event.body, NodeSilent))
-    assert (silence.nodes, silence.silence_kind) == ((3,), "cut off")
+    assert [span.node for span in collect_spans(recording.notable_events) if span.state is State.SILENT] == [3]
     (alone,) = (entry for entry in recording.summary.memberships if entry.members == (3,))
     assert alone.time_ns / SECOND == pytest.approx(11.6, abs=0.1)  # This is the time in the log of pve3.
 

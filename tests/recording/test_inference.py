@@ -78,12 +78,11 @@ def test_memberships_after_kill_and_restart_match_the_log() -> None:
     )
     assert started.timeouts_ms["token"] == 3650
     assert recording.timeline[0].inferred
-    for event, log_s in zip(find_membership_events(recording, 1), (16.806, 31.834, 44.150), strict=True):
+    changed = [event for event in find_membership_events(recording, 1) if event.body.joined or event.body.left]
+    for event, log_s in zip(changed, (16.806, 31.834, 44.150), strict=True):
         minute_ns = (event.time_ns + started.epoch_ns) % 60_000_000_000
         assert abs(minute_ns - log_s * 1e9) < 10 * MS
-    changes = [
-        (event.body.joined, event.body.left, event.body.unannounced) for event in find_membership_events(recording, 1)
-    ]
+    changes = [(event.body.joined, event.body.left, event.body.unannounced) for event in changed]
     assert changes == [((1, 2, 3), (), ()), ((), (3,), (3,)), ((3,), (), ())]
 
 
@@ -474,7 +473,7 @@ def test_two_node_capture_infers_both_nodes(tmp_path: Path) -> None:
     for turn in range(3):
         capture.send(turn, 1, [2], make_token(1, 10 + 2 * turn))
         capture.send(turn + 0.5, 2, [1], make_token(2, 11 + 2 * turn))
-    capture.send(10, 1, [2], MergeDetect(1, 0, 1, RING))
+        capture.send(turn + 0.7, 1, [2], MergeDetect(1, 0, 1, RING))
     recording = capture.load()
     check_arrivals_are_inferred(recording)
     assert [membership.members for membership in recording.summary.memberships] == [(1, 2), (1, 2)]
@@ -507,8 +506,8 @@ def test_address_reused_by_another_node_is_tracked(tmp_path: Path) -> None:
     """Node 3 dies, and node 4 replaces it at the same address."""
     four = ClusterSpec(nodes=4, transport=Transport.UDPU)
     interventions = [
-        do.KillProcess(node=4, at=seconds(0.05)),
-        do.KillProcess(node=3, at=seconds(2)),
+        do.KillPermanently(node=4, at=seconds(0.05)),
+        do.KillPermanently(node=3, at=seconds(2)),
         do.StartNode(node=4, at=seconds(11)),
     ]
     frames = capture_with_shared_address(run_cluster(13, *interventions, cluster=four).timeline, tmp_path / "one")

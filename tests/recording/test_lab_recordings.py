@@ -10,9 +10,6 @@ from functools import cached_property
 from pathlib import Path
 
 import pytest
-from totemviz.recording.logs.events_from_lines import LogEvents
-from totemviz.recording.logs.node_names import build_history
-from totemviz.recording.logs.to_timeline import build_log_timeline
 
 from tests.recording.recordings import LAB
 from tests.recording.timelines import check_timeline, find_membership_events, list_memberships
@@ -21,10 +18,10 @@ from tests.replica_export.replica import export_database
 from tests.tiers import mark_all_but
 from totemviz.lessons.recordings import list_recordings
 from totemviz.recording.capture_loader import Recording, load_recording
+from totemviz.recording.input_files import InputOpener
 from totemviz.recording.packets.crypto import Keyring
-from totemviz.replay.logs import read_logs
 from totemviz.totem.effects import MembershipInstalled, TokenPassed, TokenReceived
-from totemviz.trace.events import CaptureEnded
+from totemviz.trace.events import SourceEnded
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND
 
@@ -142,17 +139,24 @@ def get_membership_times(timeline: Timeline) -> dict[tuple[int, str, tuple[int, 
     }
 
 
+def read_logged_memberships(lab: LabRecording) -> dict[tuple[int, str, tuple[int, ...]], int]:
+    """Return the same for the logs. They are read with the capture's year, which some of them lack."""
+    with InputOpener() as opener:
+        timeline = opener.open_inputs(map(str, [*lab.find_logs(), *lab.folder.glob("corosync.conf")])).timeline
+    began = datetime.datetime.fromtimestamp(timeline[0].body.epoch_ns // SECOND, datetime.UTC)
+    shift_ns = round((began.replace(year=2026) - began).total_seconds()) * SECOND
+    return {key: time_ns + shift_ns for key, time_ns in get_membership_times(timeline).items()}
+
+
 @pytest.mark.slow
 def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecording) -> None:
     if not lab.find_logs():
         # A healthy cluster logs nothing, so its capture must show only one ring.
         assert len({ring_id for _, ring_id, _ in get_membership_times(lab.merged.timeline)}) == 1
         return
-    logs, timeline = read_logs(lab.find_logs()), lab.merged.timeline
-    logged, captured = (
-        get_membership_times(build_log_timeline(LogEvents(build_history(logs)))),
-        get_membership_times(timeline),
-    )
+    timeline = lab.merged.timeline
+    captured = get_membership_times(timeline)
+    logged = read_logged_memberships(lab)
     if lab.starts_in_a_ring:
         first_ring_id = next(iter(captured))[1]
         captured = {ring: ns for ring, ns in captured.items() if ring[1] != first_ring_id}
@@ -161,15 +165,13 @@ def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecordin
     assert datetime.datetime.fromtimestamp(began_ns / SECOND, datetime.UTC).year == 2026
     # The logs continue while the lab shuts down.
     # The capture of a node that dies ends earlier, and doesn't continue when the node returns.
-    ends_ns = {event.node: began_ns + event.time_ns for event in timeline if isinstance(event.body, CaptureEnded)}
+    ends_ns = {event.node: began_ns + event.time_ns for event in timeline if isinstance(event.body, SourceEnded)}
     logged = {ring: ns for ring, ns in logged.items() if ns <= ends_ns.get(ring[0], ended_ns) and ring[0] in lab.nodes}
     assert logged.keys() == captured.keys()
     assert all(abs(ns - captured[ring]) < 50 * MS for ring, ns in logged.items())
-    lists = [entry for entry in logs.entries if entry.template == "Retransmit List: {}"]
+    lists = re.findall(r"Retransmit List: (.*)", "".join(map(read_text, lab.find_logs())))
     asked = {seq for event in timeline if isinstance(event.body, TokenReceived | TokenPassed) for seq in event.body.rtr}
-    listed = {int(seq, 16) for entry in lists for seq in entry.values[0].split()}
-    # Very frequent lines are collapsed.
-    assert listed <= asked if any(entry.count > 1 for entry in lists) else listed == asked
+    assert {int(seq, 16) for text in lists for seq in text.split()} == asked
 
 
 @pytest.mark.parametrize("lab", WITH_DATABASES, indirect=True, ids=lambda folder: folder.name)

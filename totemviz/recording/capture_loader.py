@@ -274,11 +274,14 @@ class CaptureLoader:
         frames = sum(port.frames for port in ports.values())
         begin_ns = min(port.first_ns for port in ports.values())
         end_ns = max(port.last_ns for port in ports.values())
+        memberships: dict[object, InstalledMembership] = {}
+        for entry in collect_memberships(notable_events):  # After a gap, the timeline repeats the current membership.
+            memberships.setdefault((entry.node, entry.ring_id, entry.members), entry)
         return CaptureSummary(
             frames=frames,
             decoded=frames - failed,
             messages={name: collected.type_counts[number] for number, name in enumerate(wire.TYPE_NAMES)},
-            memberships=collect_memberships(notable_events),
+            memberships=tuple(memberships.values()),
             undecoded=[str(problem) for port in ports.values() for problem in port.undecoded],
             cut=sum(capture.truncated[port] for capture in self._captures for port in ports),
             duration_seconds=(end_ns - begin_ns) / SECOND,

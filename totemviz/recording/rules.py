@@ -56,7 +56,7 @@ class Rule(Enum):
     )
     RING = (
         "C2",
-        "Tokens and join messages show token visits, retransmissions, protocol states, timeouts, and memberships.",
+        "Tokens and join messages show token visits, packet loss, protocol states, timeouts, and memberships.",
         "`totemsrp.c`",
     )
     VOTES = (
@@ -71,7 +71,8 @@ class Rule(Enum):
     )
     BLOCKED_PMXCFS = (
         "C5",
-        "If pmxcfs stops sending its regular messages for 25 s while its node passes the token, it is blocked.",
+        "If pmxcfs stops sending its regular messages for 25 s while its node passes the token, it is blocked. The "
+        "block is dated from its last message, which can be up to 10 s too early.",
         "The `hung-disk` recording",
     )
     WRITES = (

@@ -317,12 +317,15 @@ class StatusWriter:
             links.setdefault((body.host, body.link), True)
         impaired = {host for (host, _), is_up in links.items() if not is_up}
         unreachable = impaired - {host for (host, _), is_up in links.items() if is_up}
+        was_reported = self._board.get_state(node, Part.KNET) not in NEUTRAL_STATES
         if unreachable:
             status = Status(Part.KNET, State.KNET_DOWN, peers=tuple(sorted(unreachable)))
         elif impaired:
             status = Status(Part.KNET, State.LINK_DOWN, peers=tuple(sorted(impaired)))
-        else:
+        elif was_reported or {node, *(host for host, _ in links)} >= set(self._nodes):
             status = Status(Part.KNET, State.OK)
+        else:
+            return  # The links to the other nodes might be down.
         self._board.report(node, status)
 
     def _report_all(self, statuses: dict[int, Status]) -> None:

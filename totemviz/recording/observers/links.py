@@ -164,8 +164,11 @@ class _NodeLinks:
         for link in self._links.values():
             if not self._has_expired(link, now_ns):
                 continue
+            link.new_since_ns = now_ns  # If the link did go down, its next timeout is longer.
+            if self._count_missing_pongs(link) < MIN_MISSING_PONGS:
+                continue
             link.pongs = 0
-            link.new_since_ns = link.down_ns = now_ns
+            link.down_ns = now_ns
             link.latency_ns = UNKNOWN
             if self._active_links.get(link.host) == link.number:
                 del self._active_links[link.host]
@@ -174,14 +177,16 @@ class _NodeLinks:
 
     def _has_expired(self, link: _Link, now_ns: int) -> bool:
         is_counting = link.is_up or link.pongs > 0
-        if not is_counting or now_ns <= link.pong_ns + self._timeout_ns:
-            return False
+        is_overdue = link.pong_ns + self._timeout_ns < now_ns
+        return is_counting and is_overdue and link.compute_deadline_ns(self._timeout_ns) < now_ns
+
+    def _count_missing_pongs(self, link: _Link) -> int:
+        """Return how many pongs are missing between the link's last pong and its next one."""
         pongs_ns = self._pongs_ns[self._node, link.host, link.number]
         index = bisect_right(pongs_ns, link.pong_ns)
         next_pong_ns = pongs_ns[index] if index < len(pongs_ns) else self._end_ns
         ping_interval_ns = self._timeout_ns / 2
-        missing_pongs = round((next_pong_ns - link.pong_ns) / ping_interval_ns) - 1
-        return missing_pongs >= MIN_MISSING_PONGS and link.compute_deadline_ns(self._timeout_ns) < now_ns
+        return round((next_pong_ns - link.pong_ns) / ping_interval_ns) - 1
 
     def _report(self, time_ns: int, link: _Link, change: str) -> None:
         link.is_up = change != "down"

@@ -32,7 +32,8 @@ ISOLATION_REASON = f"{ALONE_REASON}, and the time is estimated from the timeouts
 MAX_REACTION_NS = 5 * MS
 """The longest time between a received message and the join message that it triggers."""
 
-_JOIN_REASONS = {
+_JOIN_REASONS: dict[MembershipState | None, GatherReason | None] = {
+    None: None,
     GATHER: GatherReason.MERGE_JOIN,
     OPERATIONAL: GatherReason.MERGE_JOIN,
     COMMIT: GatherReason.JOIN_COMMIT,
@@ -68,6 +69,7 @@ class NodeObserver:
         self._rings = traffic.rings
         self._pending = pending
         self._on_membership = on_membership
+        self._reported_ring: RingId | None = None
         self.forget()
 
     def forget(self) -> None:
@@ -79,7 +81,7 @@ class NodeObserver:
         self._leaving_nodes: set[int] = set()
         self._gathered: PendingEvent | None = None
         self._commit_received: PendingEvent | None = None
-        self._trigger: tuple[GatherReason, PendingEvent] | None = None
+        self._trigger: tuple[GatherReason | None, PendingEvent] | None = None
         self._switch_ring(None)
 
     def doubt_state(self) -> None:
@@ -131,10 +133,10 @@ class NodeObserver:
         has_news = bool(join.failed) or not set(join.proc) <= set(self._rings.get_members(self._ring))
         if self._state is OPERATIONAL and not has_news:
             self._note_trigger(GatherReason.JOIN_OPERATIONAL, event)
-        elif self._state is not None:
+        else:
             self._note_trigger(_JOIN_REASONS[self._state], event)
 
-    def _note_trigger(self, reason: GatherReason, event: PendingEvent) -> None:
+    def _note_trigger(self, reason: GatherReason | None, event: PendingEvent) -> None:
         """Remember a message that might make the node enter GATHER. The first of a burst is kept."""
         if self._trigger is None or event.time_ns - self._trigger[1].time_ns > MAX_REACTION_NS:
             self._trigger = (reason, event)
@@ -299,13 +301,15 @@ class NodeObserver:
 
     def _install(self, membership: MembershipInstalled, time_ns: int) -> None:
         self._installed = membership
+        self._reported_ring = membership.ring_id
         self._is_new_process = False
         self._leaving_nodes.clear()
         self._on_membership(time_ns, membership)
 
     def _build_membership(self, ring: RingId, members: tuple[int, ...]) -> MembershipInstalled:
         """Work out who joined and who left, as corosync does (`memb_state_operational_enter`)."""
-        if self._rings.predates_capture(ring):
+        has_outlasted_gap = ring == self._reported_ring and not self._is_new_process
+        if has_outlasted_gap or self._rings.predates_capture(ring):
             return MembershipInstalled(ring, members, (), (), ())
         if self._is_new_process:
             return MembershipInstalled(ring, members, members, (), ())

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
+from itertools import pairwise
+from typing import NamedTuple
 
 from totemviz.recording.observers.coverage import Coverage
-from totemviz.recording.observers.traffic import Inference, Traffic
+from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 from totemviz.totem import wire
@@ -17,33 +20,65 @@ from totemviz.units import SECOND
 REPORT_INTERVAL_NS = SECOND
 """Losses and retransmissions are reported at most this often for each node, because there can be thousands."""
 
+MIN_LOSSES = 3
+"""The number of reported losses in a series that shows a lossy network."""
+
+MAX_LOSS_INTERVAL_NS = 10 * SECOND
+"""The longest time between two losses of a series."""
+
 _LATE_FRACTION = 0.75
 """The part of the token timeout after which corosync warns by default (`token_warning`)."""
 
 
+class _Loss(NamedTuple):
+    """A message that `node` requested (`State.MESSAGE_LOST`) or resent in a ring at a Unix time."""
+
+    time_ns: int
+    node: int
+    ring_id: RingId
+    state: State
+
+
 def find_lost_messages(traffic: Traffic) -> Iterator[Inference]:
-    """Yield a status when a node requests a message that it lacks, and when a node resends one."""
-    reported_ns: dict[tuple[int, State], int] = {}
-    for time_ns, node, state in _iter_losses(traffic):
-        if time_ns - reported_ns.get((node, state), 0) >= REPORT_INTERVAL_NS:
-            reported_ns[node, state] = time_ns
+    """Yield a status when a node requests or resends a message, and for each period in which it keeps missing some."""
+    reported_ns: defaultdict[tuple[int, RingId, State], list[int]] = defaultdict(list)
+    for loss in _iter_losses(traffic):
+        times_ns = reported_ns[loss.node, loss.ring_id, loss.state]
+        if not times_ns or loss.time_ns - times_ns[-1] >= REPORT_INTERVAL_NS:
+            times_ns.append(loss.time_ns)
+    for (node, _, state), times_ns in reported_ns.items():
+        if state is State.MESSAGE_LOST:
+            yield from _find_lossy_periods(node, times_ns)
+        for time_ns in times_ns:
             yield Inference(time_ns, node, Status(Part.TOKEN, state), Rule.RING)
 
 
-def _iter_losses(traffic: Traffic) -> Iterator[tuple[int, int, State]]:
+def _find_lossy_periods(node: int, losses_ns: list[int]) -> Iterator[Inference]:
+    series_ns: list[int] = []
+    for time_ns, next_ns in pairwise([*losses_ns, FOREVER_NS]):
+        series_ns.append(time_ns)
+        if next_ns - time_ns <= MAX_LOSS_INTERVAL_NS:
+            continue
+        if len(series_ns) >= MIN_LOSSES:
+            yield Inference(series_ns[0], node, Status(Part.NETWORK, State.LOSSY, detail="some"), Rule.RING)
+            yield Inference(time_ns + 1, node, Status(Part.NETWORK, State.UNKNOWN), Rule.RING)
+        series_ns.clear()
+
+
+def _iter_losses(traffic: Traffic) -> Iterator[_Loss]:
     requested: set[tuple[RingId, int]] = set()
     for time_ns, route, data in traffic:
         if data[3] == wire.ORF_TOKEN and len(data) > wire.TOKEN_SIZE:
             token = wire.decode_token(data)
             requested = set(token.rtr)
             if token.aru_addr and (token.ring_id, token.aru + 1) in requested:  # That node has lowered aru.
-                yield time_ns, token.aru_addr, State.MESSAGE_LOST
+                yield _Loss(time_ns, token.aru_addr, token.ring_id, State.MESSAGE_LOST)
         elif requested and data[3] == wire.MCAST and data[0] != knet.VERSION:
             message = wire.decode(data)
             assert isinstance(message, wire.Mcast)
             if (message.ring_id, message.seq) in requested:
                 requested.clear()
-                yield time_ns, route.source, State.MESSAGE_RESENT
+                yield _Loss(time_ns, route.source, message.ring_id, State.MESSAGE_RESENT)
 
 
 def find_late_tokens(traffic: Traffic, coverage: Coverage, until_ns: int) -> Iterator[Inference]:
