@@ -38,7 +38,7 @@ MULTICAST_COPY_WINDOW_NS = 45 * MS
 MAX_TRANSIT_NS = 500 * MS
 """An arrival is matched to the latest identical datagram that was sent within this time."""
 
-_FLUSH_INTERVAL_PACKETS = 4096
+_FLUSH_INTERVAL_MESSAGES = 4096
 
 _decode_cached = lru_cache(maxsize=8)(wire.decode)  # The copies of a multicast are consecutive.
 
@@ -115,7 +115,7 @@ class EventBuilder:
         messages = self._traffic.messages
         total = len(messages)
         index = 0
-        flush_index = _FLUSH_INTERVAL_PACKETS
+        flush_index = _FLUSH_INTERVAL_MESSAGES
         while index < total:
             time_ns = messages.times_ns[index]
             self._advance(time_ns)
@@ -123,7 +123,7 @@ class EventBuilder:
             messages.data[index:end] = [b""] * (end - index)
             index = end
             if index >= flush_index:
-                flush_index = index + _FLUSH_INTERVAL_PACKETS
+                flush_index = index + _FLUSH_INTERVAL_MESSAGES
                 self._flush(time_ns)
                 on_progress(index / total)
         self._advance(self._traffic.end_ns)
