@@ -10,15 +10,15 @@ from pathlib import Path
 
 import pytest
 from jinja2 import UndefinedError
-from totemviz.diagnosis.incident import templates as finding_templates
 from totemviz.diagnosis.incident.finding import Finding
 from totemviz.recording.logs.combine_with_command_output import combine_evidence
-from totemviz.replay.logs import read_logs
 
+from totemviz.diagnosis.incident import templates as finding_templates
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lint import warning as lint_warning
 from totemviz.narration import templates as narration_templates
 from totemviz.narration.event_text import describe_event
+from totemviz.replay.logs import read_logs
 from totemviz.sim.interventions import INTERVENTION_TYPES, WriteFile
 from totemviz.state.cluster import ClusterState
 from totemviz.templating import TemplateEngine

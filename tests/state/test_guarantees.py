@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
+from totemviz.narration.statements.quorum import WritesLost, report_lost_writes
 
 from tests.state.runs import CROSSED, FILES, ORDER, OWNER, PATH, UNSHARED, WRITES, Run, at, edit, lose_a_write, write
-from totemviz.narration.statements.quorum import WritesLost, report_lost_writes
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, load_scenario
 from totemviz.sim.world import World

@@ -7,8 +7,7 @@ import re
 import pytest
 
 from totemviz.narration.watched_value_text import format_value
-from totemviz.state import data_event_handlers, ha_event_handlers, host_event_handlers, ring_event_handlers
-from totemviz.state.node import NodeSnapshot
+from totemviz.state.cluster import HANDLER_MODULES
 from totemviz.state.watched_line import WatchedLine
 from totemviz.state.writes import WriteTracker
 from totemviz.trace.events import BODY_BY_KIND
@@ -16,7 +15,7 @@ from totemviz.trace.events import BODY_BY_KIND
 
 @pytest.mark.parametrize(
     "owner",
-    [ring_event_handlers, ha_event_handlers, host_event_handlers, data_event_handlers, NodeSnapshot, WriteTracker],
+    [*HANDLER_MODULES, WriteTracker],
 )
 def test_every_handler_is_named_after_an_event(owner: object) -> None:
     """If an event class is renamed and its handler isn't, the state silently ignores that event."""

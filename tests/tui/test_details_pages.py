@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from totemviz.state.facts import Component, FactKey
 
 from tests.recording.recordings import KNET, SHIPPED
 from tests.tui.cluster.situations import at, simulate

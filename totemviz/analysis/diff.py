@@ -206,7 +206,7 @@ _RUN_ROWS: dict[str, Callable[[ClusterState, Timeline, int], str]] = {
 
 def _format_members(state: ClusterState, node: NodeSnapshot) -> str:
     if node.ring_members:
-        return UNKNOWN_VALUE if node.are_members_assumed else format_nodes(state, node.ring_members)
+        return format_nodes(state, node.ring_members)
     if not state.is_simulated and node.state not in ("GATHER", "DOWN"):
         return UNKNOWN_VALUE
     return "not agreed yet" if node.state == "GATHER" else "–"

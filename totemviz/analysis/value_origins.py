@@ -21,6 +21,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
+from totemviz.trace.status import Part
 
 UNKNOWN_VALUE = "?"
 
@@ -55,7 +56,7 @@ _NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
     "fsync": _format_fsync,
     "queue": lambda node: _format_number(node.queue),
     "pmxcfs": lambda node: format_pmxcfs_mode(node) if node.pmxcfs_alive else "down",
-    "disk": lambda node: f"{node.disk} {node.disk_fault}".strip(),
+    "disk": lambda node: node.disk,
     "quorum": lambda node: (
         "–" if node.quorate is None else f"{format_votes(node)} {'✓' if node.quorate else '✖'}".strip()
     ),
@@ -66,10 +67,8 @@ _NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
 _RECORDED_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
     **{name: _NODE_VALUE_FORMATTERS[name] for name in ("state", "aru", "seq")},
     "ring id": lambda node: str(node.ring_id) if node.ring_id and node.ring_id.seq else UNKNOWN_VALUE,
-    "pmxcfs": lambda node: (
-        "down" if node.pmxcfs_exit or node.is_powered_off else format_pmxcfs_mode(node) or UNKNOWN_VALUE
-    ),
-    "quorum": lambda node: _NODE_VALUE_FORMATTERS["quorum"](node) if node.is_quorum_known else UNKNOWN_VALUE,
+    "pmxcfs": lambda node: "down" if node.is_powered_off else format_pmxcfs_mode(node) or UNKNOWN_VALUE,
+    "quorum": lambda node: _NODE_VALUE_FORMATTERS["quorum"](node) if node.quorate is not None else UNKNOWN_VALUE,
 }
 """Functions that format the values that a recording can show. A missing value doesn't indicate a failure."""
 
@@ -82,8 +81,10 @@ def format_node_values(state: ClusterState, nodeid: int) -> dict[str, str]:
     values = {name: format_value(node) for name, format_value in formatters.items()}
     if node.state == "DOWN":
         values |= dict.fromkeys(values.keys() & {"ring id", "aru", "seq", "queue"}, "–")
-    if state.is_simulated and node.stalled_until_ns > state.time_ns:
-        values["disk"] += " stalled"
+    for name, part in (("disk", Part.DISK), ("pmxcfs", Part.PMXCFS)):
+        span = state.spans.get_current(nodeid, part)
+        if span is not None and not span.is_neutral:
+            values[name] = span.row.labels[-1]
     return values
 
 
@@ -147,7 +148,7 @@ def iter_cluster_wide_value_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
         ends = (format_node(cluster, end) if end else "QDevice" for end in (source, target))
         yield ValueOrigin(" → ".join(ends), state, event)
     for (nodeid, host, number), event in sorted(cluster.host_links.items()):
-        if cluster.nodes[nodeid].state in ("", "SILENT", "DOWN"):
+        if cluster.nodes[nodeid].state in ("", "DOWN"):
             continue  # Only a running corosync reports the changes of its links.
         name = f"{format_node(cluster, nodeid)} → {format_node(cluster, host)} link {number}"
         yield ValueOrigin(name, "down" if getattr(event.body, "change", "") == "down" else "up", event)

@@ -34,9 +34,11 @@ from totemviz.narration.formatting import PACKET_LABELS
 from totemviz.state.cluster import ClusterState
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
+from totemviz.state.stalls import find_stall
 from totemviz.state.watchdog_timer import measure_time_to_reset_ns
 from totemviz.state.writes import WriteProgress
 from totemviz.trace.events import BODY_BY_KIND, Event, NodeInfo
+from totemviz.trace.status import Part
 from totemviz.units import TIME_OF_DAY_PATTERN, UNITS_NS, parse_time_of_day
 
 
@@ -59,6 +61,11 @@ class EvaluationContext(NamedTuple):
 def _elapsed_ns(since_ns: int, context: EvaluationContext) -> int:
     """Return the time since `since_ns`, or 0 if `since_ns` is negative (not set)."""
     return context.now_ns - since_ns if since_ns >= 0 else 0
+
+
+def _measure_stall_ns(node: NodeSnapshot, context: EvaluationContext) -> int:
+    stall = find_stall(context.state.spans, node.info.nodeid, Part.COROSYNC, Part.PMXCFS)
+    return 0 if stall is None else stall.get_duration_ns(context.now_ns)
 
 
 def _count_nodes_at_stage(write: WriteProgress, stage: str) -> int:
@@ -119,8 +126,8 @@ NODE_ATTRIBUTES = {
     ),
     "blocked": ConditionAttribute(
         TIME,
-        "How long a process on the node has been blocked.",
-        lambda node, context: _elapsed_ns(node.blocked_since_ns, context),
+        "How long corosync or pmxcfs on the node has been blocked or paused.",
+        _measure_stall_ns,
     ),
     "fsync": ConditionAttribute(
         TIME,

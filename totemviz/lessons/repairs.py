@@ -17,6 +17,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf, generate_proxmox_conf
 from totemviz.trace import events as ev
+from totemviz.trace.status import State
 from totemviz.units import SECOND
 
 if TYPE_CHECKING:
@@ -87,8 +88,8 @@ def measure_damage(session: Session, start_ns: int, end_ns: int) -> Damage:
     """Return the damage of an outage between two virtual times. The session's cursor doesn't move."""
     timeline = session.timeline
     end = timeline.position_at(end_ns)
-    guests = session.cursor.fork(timeline, end).state.guests.values()
-    downtime_ns = sum(guest.get_downtime_ns(end_ns) for guest in guests)
+    spans = session.cursor.fork(timeline, end).state.spans
+    downtime_ns = sum(span.get_duration_ns(end_ns) for span in spans if span.state is State.GUEST_DOWN)
     lost_at_ns, without_quorum_ns = dict[int, int](), 0
     for event in timeline.iter_range(timeline.position_at(start_ns) + 1, end + 1):
         match event.body:

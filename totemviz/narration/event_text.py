@@ -106,14 +106,6 @@ def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | No
     return f"{text} (inferred)" if event.inferred else text
 
 
-def is_only_implied(event: ev.Event, state: ClusterState) -> bool:
-    """Return whether an event itself is inferred, as opposed to a detail such as the members of a logged membership."""
-    match event.body:
-        case totem.MembershipInstalled() | ev.NodeSilent(silence_kind="missed") if state.is_from_logs:
-            return False
-    return event.inferred
-
-
 def _brings_duplicate_token(arrival: ev.Event, timeline: Timeline) -> bool:
     """Return whether a node ignores the packet that it has just received, because it is a duplicate token."""
     if not isinstance(arrival.body, ev.DatagramReceived):

@@ -208,12 +208,6 @@ def format_rules(rules: Iterable[str]) -> str:
     return join_with_and(RULE_NAMES.get(rule, rule) for rule in rules)
 
 
-def format_id_assumption(state: ClusterState) -> str:
-    """Return a suffix such as ` (assuming that oak is node 1)` if any node IDs are ambiguous, or else ""."""
-    pairs = [f"{node.info.name} is node {nodeid}" for nodeid, node in state.nodes.items() if node.info.is_id_ambiguous]
-    return f" (assuming that {'the node IDs are correct' if pairs[1:] else pairs[0]})" if pairs else ""
-
-
 def format_nodes(state: ClusterState, nodeids: Collection[int]) -> str:
     """Format node IDs as `A, B and C`, `A and C–F`, or `pve2 and nodes 1 and 3–7`. Return `nobody` if empty."""
     unnamed = [nodeid for nodeid in nodeids if format_node(state, nodeid) == f"node {nodeid}"]
@@ -281,9 +275,7 @@ def format_count(count: int, noun: str) -> str:
 
 
 def format_pmxcfs_mode(node: NodeSnapshot) -> str:
-    """Return what pmxcfs is doing, such as `syncing`, or "" if that is unknown. A blocked pmxcfs has a stale mode."""
-    if "pmxcfs" in node.waits and node.dcdb_mode != "ERROR":
-        return "blocked"
+    """Return what pmxcfs is doing, such as `syncing`, or "" if that is unknown."""
     names = {"START": "not in its CPG group", "LEAVE": "leaving its CPG group", "START_SYNC": "syncing"}
     return names.get(node.dcdb_mode, node.dcdb_mode.lower().replace("_", " "))
 

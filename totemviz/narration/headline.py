@@ -6,9 +6,7 @@ of the last incident, or else a healthy ring.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from functools import lru_cache
-from itertools import takewhile
 from typing import NamedTuple
 
 from totemviz.corosync.effects import QuorumChanged
@@ -19,9 +17,9 @@ from totemviz.narration.problem_text import describe_problems
 from totemviz.narration.summary import summarize
 from totemviz.state.cluster import ClusterState
 from totemviz.state.file_sync import is_state_transfer
+from totemviz.state.node import FORMING_STATES
 from totemviz.state.periods import collect_roots, group_by_state, list_periods
-from totemviz.state.rings import FORMING_STATES
-from totemviz.state.spans import Span
+from totemviz.state.spans import Span, SpanLog
 from totemviz.state.token import is_duplicate_token
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -34,7 +32,7 @@ REPLY_NS = 3 * SECOND
 RING_PARTS = frozenset({Part.HOST, Part.PMXCFS, Part.COROSYNC, Part.NETWORK, Part.TOKEN, Part.MEMBERSHIP, Part.CLIENT})
 """The parts that the headline can mention in every lesson."""
 
-_REFUSALS = (State.COMMAND_FAILED, State.COMMAND_IGNORED, State.CONF_REJECTED)
+_REFUSALS = (State.WRITE_FAILED, State.COMMAND_FAILED, State.COMMAND_IGNORED, State.CONF_REJECTED)
 _HEADLINE_EVENTS = (ev.Intervened, ev.GuestStarted, ev.CaptureGap, QuorumChanged)
 _STAGE_EVENTS = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
 
@@ -119,7 +117,7 @@ class _Narrator:
         if isinstance(body, totem.MembershipInstalled):
             return membership_text.describe_new_membership(state, self._event.node)
         is_transfer = self._topics.sync and is_state_transfer(body)
-        if is_transfer or is_headline_event(self._event):
+        if is_transfer or _is_headline_event(self._event):
             return [self._phraser.to_sentence(describe_event(self._event, state))]
         return []
 
@@ -137,19 +135,12 @@ class _Narrator:
 
     def _describe_refusal(self) -> list[str]:
         """Describe a request that has just failed, because the user is waiting for that answer."""
-        for span in self._iter_recent_spans():
-            if span.state is State.ACTION:
-                break
-            if span.state is State.WRITE_FAILED and self._write is not None and self._write.failed:
-                return write_text.describe_failed_write(self._state, self._write)
-            if span.state in _REFUSALS:
-                reason = f" ({span.status.detail})" if span.status.detail else ""
-                return [self._phraser.to_sentence(self._phraser.describe([span]) + reason)]
-        return []
-
-    def _iter_recent_spans(self) -> Iterator[Span]:
-        """Yield the spans that began within `REPLY_NS`, newest first."""
-        return takewhile(lambda span: self._now_ns - span.start_ns < REPLY_NS, reversed(self._state.spans))
+        span = find_refusal(self._state.spans, self._now_ns)
+        if span is None:
+            return []
+        if span.state is State.WRITE_FAILED and self._write is not None and self._write.failed:
+            return write_text.describe_failed_write(self._state, self._write)
+        return [self._phraser.to_sentence(self._phraser.describe([span]))]
 
     # After an incident
 
@@ -193,7 +184,17 @@ class _Narrator:
         return sentences or membership_text.describe_latest_membership(state)
 
 
-def is_headline_event(event: ev.Event) -> bool:
+def find_refusal(spans: SpanLog, now_ns: int) -> Span | None:
+    """Return the failure of a write or a command if it is recent and no intervention has followed, or else None."""
+    for span in reversed(spans):
+        if span.state is State.ACTION or now_ns - span.start_ns >= REPLY_NS:
+            break
+        if span.state in _REFUSALS:
+            return span
+    return None
+
+
+def _is_headline_event(event: ev.Event) -> bool:
     """Return whether a step that ends at an event shows the event's own description."""
     if isinstance(event.body, ev.DatagramDropped):
         return event.body.kind in ("mcast", "orf_token")

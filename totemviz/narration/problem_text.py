@@ -9,7 +9,7 @@ from totemviz.state.causes import trace_wait
 from totemviz.state.periods import collect_roots, group_by_state, has_single_fault
 from totemviz.state.spans import Span, SpanLog
 from totemviz.state.state_table import Severity
-from totemviz.trace.status import State
+from totemviz.trace.status import Part, State
 
 MAX_CAUSES = 2
 """How many kinds of faults a sentence names as causes."""
@@ -49,11 +49,14 @@ def _find_origin(log: SpanLog, span: Span, now_ns: int) -> Span:
 def _list_details(worst: list[Span], others: list[list[Span]], phraser: Phraser) -> list[str]:
     """Return the sentences after the first one. They have at most one timer, or else say what the worst state means."""
     roots = collect_roots(worst)
+    writes = [group for group in others if group[0].status.part is Part.CLIENT]
     unrelated = [group for group in others if collect_roots(group) - roots]
     faults = [group for group in others if group[0].row.severity is Severity.FAULT]
-    second = [phraser.to_sentence(phraser.describe_fully(group)) for group in [*unrelated, *faults][:1]]
+    second = [phraser.to_sentence(phraser.describe_fully(group)) for group in [*writes, *unrelated, *faults][:1]]
     if timer := phraser.describe_timer(worst):
         return [timer, *second]
+    if writes:
+        return [*second, writes[0][0].row.meaning]
     for group in others:
         if timer := phraser.describe_timer(group):
             return [phraser.to_sentence(phraser.describe_fully(group)), timer]

@@ -19,7 +19,9 @@ from totemviz.ha.states import ServiceState
 from totemviz.ha.syscalls import SyscallError
 from totemviz.state.file_trees import FileTree
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.stall_detection import find_process_stall
+from totemviz.state.spans import SpanLog
+from totemviz.state.stalls import find_stall
+from totemviz.trace.status import Part, State
 
 PMXCFS_DOWN_ERROR = "ipcc_send_rec[1] failed: Connection refused"
 
@@ -33,14 +35,16 @@ _PVECM_TEMPLATES = tomllib.loads(Path(__file__).with_name("pvecm.toml").read_tex
 _INACTIVE_SERVICE_STATES = (ServiceState.STOPPED, ServiceState.FREEZE, ServiceState.ERROR, ServiceState.REQUEST_START)
 
 
-def describe_missing_response(node: NodeSnapshot, now_ns: int) -> str:
-    """Return why the status commands print nothing on a node at the virtual time `now_ns`, or "" if they work."""
+def describe_missing_response(node: NodeSnapshot, spans: SpanLog) -> str:
+    """Return why the status commands print nothing on a node, or "" if they work."""
     if node.is_powered_off:
         return f"{node.info.name} doesn't respond, because it is powered off or booting."
-    if node.is_frozen:
+    stall = find_stall(spans, node.info.nodeid, Part.PMXCFS)
+    if stall is None:
+        return ""
+    if stall.state is State.FROZEN:
         return f"{node.info.name} doesn't respond."
-    is_stalled = find_process_stall(node, "pmxcfs", now_ns) is not None
-    return f"Status commands hang, because pmxcfs on {node.info.name} doesn't respond." if is_stalled else ""
+    return f"Status commands hang, because pmxcfs on {node.info.name} doesn't respond."
 
 
 def render_pvecm_status(node: NodeSnapshot, quorum: QuorumChanged | None, tree: FileTree | None, now_s: int) -> str:
@@ -106,33 +110,30 @@ def render_ha_manager_status(node: NodeSnapshot, tree: FileTree | None, now_s: i
         age = _describe_status_age(now_s, status.timestamp)
         yield f"master {status.master_node} ({age}, {_format_date(status.timestamp)})"
     for name, lrm in lrms.items():
-        if not lrm.timestamp:
-            yield f"lrm {name} (unable to read lrm status)"
-            continue
-        state = _describe_status_age(now_s, lrm.timestamp)
-        if lrm.mode != "active" and (state == "active" or lrm.mode == "maintenance"):
-            state = f"{lrm.mode} mode"
-        elif state == "active":
-            local_services = [
-                service for service in status.service_status.values() if name in (service.node, service.target)
-            ]
-            idle = all(service.state in _INACTIVE_SERVICE_STATES for service in local_services)
-            state = "idle" if lrm.state == "wait_for_agent_lock" and idle else lrm.state
-        yield f"lrm {name} ({state}, {_format_date(lrm.timestamp)})"
+        yield f"lrm {name} ({_describe_lrm(name, lrm, status, now_s)})"
     resources = file_formats.parse_resources(read_file(file_formats.RESOURCES_PATH))
     for sid, service in sorted(status.service_status.items()):
         yield f"service {sid} ({service.node}, {_get_verbose_service_state(service, resources.get(sid))})"
 
 
+def _describe_lrm(name: str, lrm: file_formats.LrmStatus, status: file_formats.ManagerStatus, now_s: int) -> str:
+    if not lrm.timestamp:
+        return "unable to read lrm status"
+    state = _describe_status_age(now_s, lrm.timestamp)
+    if lrm.mode != "active" and (state == "active" or lrm.mode == "maintenance"):
+        state = f"{lrm.mode} mode"
+    elif state == "active":
+        services = [service for service in status.service_status.values() if name in (service.node, service.target)]
+        is_idle = all(service.state in _INACTIVE_SERVICE_STATES for service in services)
+        state = "idle" if lrm.state == "wait_for_agent_lock" and is_idle else lrm.state
+    return f"{state}, {_format_date(lrm.timestamp)}"
+
+
 def _describe_status_age(now_s: int, timestamp_s: int) -> str:
     age_s = now_s - timestamp_s
-    return (
-        "old timestamp - dead?"
-        if age_s > MAX_STATUS_AGE_S
-        else "detected time drift!"
-        if age_s < MIN_STATUS_AGE_S
-        else "active"
-    )
+    if age_s > MAX_STATUS_AGE_S:
+        return "old timestamp - dead?"
+    return "detected time drift!" if age_s < MIN_STATUS_AGE_S else "active"
 
 
 def _format_date(timestamp_s: int) -> str:

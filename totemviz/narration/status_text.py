@@ -34,6 +34,8 @@ def fill_wording(wording: str, spans: Sequence[Span], format_nodes: NodeFormatte
         "left": format_time_left(spans, now_ns),
         "duration": _format_longest(spans, now_ns),
     }
+    if not values["detail"]:
+        wording = wording.removesuffix(" ({detail})")
     if any(values.get(field) == "" for field in FIELD_PATTERN.findall(wording)):
         return ""
     is_plural = len(nodes or names) > 1

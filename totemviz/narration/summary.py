@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from totemviz.narration.clauses import Phraser
 from totemviz.state.causes import CauseGraph
-from totemviz.state.periods import collect_roots, group_by_state, has_single_fault, is_part_of
+from totemviz.state.periods import collect_roots, group_by_state, has_single_fault, is_part_of, is_serious
 from totemviz.state.spans import Span, SpanLog
 from totemviz.state.state_table import Severity
 from totemviz.trace.status import Part, State
@@ -36,56 +36,71 @@ def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[s
     if not periods:
         return []
     worst = group_by_state(periods)[0]
-    causes = _find_causes(log, worst, periods)
-    related, unrelated = _split_other_faults(periods, worst, causes)
+    graph = CauseGraph(log)
+    causes = _find_causes(graph, worst, periods)
+    others = _list_other_effects(periods, worst, causes)
+    # The sentence about the cause must also be true of the second effect.
+    explained = {
+        effect.id for origin in _find_origins(log, causes) or worst[:1] for effect in graph.list_effects(origin)
+    }
+    related = [period for period in others if period.id in explained and period.row.severity is Severity.FAULT]
     effects = phraser.describe_fully(worst)
     if related:
         effects += f", and {phraser.describe_fully(group_by_state(related)[0], follows=worst)}"
     sentences = [effects]
-    storms = [period for period in periods if period.state is State.JOIN_STORM]
     if causes := [cause for cause in causes if cause.state is not State.JOIN_STORM]:
         verb = "happened" if has_single_fault(log, periods) else "probably happened"
         sentences.append(f"this {verb} because {_explain(log, causes, phraser)}")
-    if storms and worst != storms:  # A storm is always named, because the simulator omits most of its packets.
-        unrelated = storms
-    if unrelated:
-        sentences.append(f"in addition, {phraser.describe_fully(group_by_state(unrelated)[0])}")
+    if addition := _choose_addition(periods, worst, others, related):
+        sentences.append(f"in addition, {phraser.describe_fully(addition)}")
     return [phraser.to_sentence(sentence) for sentence in sentences]
 
 
-def _find_causes(log: SpanLog, effects: Sequence[Span], periods: Sequence[Span]) -> list[Span]:
-    """Return the periods that led to the first of the `effects` on each part."""
-    graph = CauseGraph(log)
-    firsts = {effect.key: effect for effect in reversed(effects)}
-    ancestors = {
-        ancestor for effect in firsts.values() for ancestor in graph.list_ancestors(effect) if ancestor.row.past
-    }
+def _find_causes(graph: CauseGraph, effects: Sequence[Span], periods: Sequence[Span]) -> list[Span]:
+    """Return the periods that led to `effects`. If a part has several, the open one counts, or else the first one."""
+    chosen = {effect.key: effect for effect in reversed(effects)}
+    chosen |= {effect.key: effect for effect in effects if effect.end_ns is None}
+    ancestors = {ancestor.id: ancestor for effect in chosen.values() for ancestor in graph.list_ancestors(effect)}
     candidates = (period for period in periods if period.state is not effects[0].state)
-    return [period for period in candidates if any(is_part_of(ancestor, period) for ancestor in ancestors)]
+    return [period for period in candidates if any(is_part_of(ancestor, period) for ancestor in ancestors.values())]
 
 
-def _split_other_faults(
-    periods: Sequence[Span], worst: Sequence[Span], causes: Sequence[Span]
-) -> tuple[list[Span], list[Span]]:
-    """Return the faults that are neither `worst` nor its causes, as (those with the same roots, all others)."""
+def _find_origins(log: SpanLog, causes: Sequence[Span]) -> list[Span]:
+    """Return the faults at which `causes` begin, with the first one of each state on each part."""
+    origins = {(cause.key, cause.state): cause for cause in reversed(causes) if _is_origin(log, cause)}
+    return list(origins.values() or causes[:1])
+
+
+def _list_other_effects(periods: Sequence[Span], worst: Sequence[Span], causes: Sequence[Span]) -> list[Span]:
+    """Return the periods that are worth naming besides `worst` and its causes."""
+    covered_parts = (worst[0].status.part, *_INTERNAL_PARTS)
+    covered_states = {cause.state for cause in causes}
+    return [
+        period
+        for period in periods
+        if is_serious(period) and period.status.part not in covered_parts and period.state not in covered_states
+    ]
+
+
+def _choose_addition(
+    periods: Sequence[Span], worst: Sequence[Span], others: Sequence[Span], related: Sequence[Span]
+) -> list[Span]:
+    """Return the group for the last sentence: a join storm, the effect of another fault, or trouble with a write."""
+    storms = [period for period in periods if period.state is State.JOIN_STORM]
+    if storms and storms != worst:  # A storm is always named, because the simulator omits most of its packets.
+        return storms
     roots = collect_roots(worst)
-    cause_states = {cause.state for cause in causes}
-    related = []
-    unrelated = []
-    for period in periods:
-        is_covered = period.status.part is worst[0].status.part or period.state in cause_states
-        if is_covered or period.status.part in _INTERNAL_PARTS or period.row.severity is not Severity.FAULT:
-            continue
-        if roots.isdisjoint(period.roots):
-            unrelated.append(period)
-        else:
-            related.append(period)
-    return related, unrelated
+    named_states = {period.state for period in related}
+    for group in group_by_state(others):
+        is_news = collect_roots(group) - roots or group[0].status.part in (Part.GUEST, Part.CLIENT)
+        if is_news and group[0].state not in named_states:
+            return group
+    return []
 
 
 def _explain(log: SpanLog, causes: Sequence[Span], phraser: Phraser) -> str:
     """Return clauses for the faults at which the `causes` begin, and for the worst step that followed from them."""
-    first_causes = [cause for cause in causes if _is_origin(log, cause)] or causes[:1]
+    first_causes = _find_origins(log, causes)
     origins = group_by_state(first_causes)[:MAX_ORIGINS]
     text = " and ".join(map(phraser.describe_past, origins))
     # Every fenced node's watchdog has expired, so that step explains nothing.

@@ -23,7 +23,6 @@ from totemviz.state.node import NodeSnapshot
 from totemviz.state.write_checklist import Mark, is_safe_everywhere, mark_message
 from totemviz.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.trace.events import DiskWrittenBack
-from totemviz.trace.status import Part, State
 
 _WRITE_NAMES = {
     "write": "The write to",
@@ -89,7 +88,7 @@ def _describe_queueing(step: _Step) -> list[str]:
         queued = _describe_call(step)[0]
     if step.node.state != "OPERATIONAL":
         return [queued, "The change waits in the send queue for a new membership."]
-    if step.state.has_token(step.write.node):
+    if step.state.token.node == step.write.node and step.state.token.status in ("at", "held"):
         return [queued, f"{step.place}'s turn is over, so the change waits in the send queue for the next lap."]
     return [queued, "The change waits in the send queue for the token."]
 
@@ -133,7 +132,7 @@ def _describe_fsync(step: _Step) -> list[str]:
     call = f"SQLite on {step.place} calls fsync, and pmxcfs waits for the disk."
     if step.node.only_wal_header_written:
         return [call, "This fsync only starts a new write-ahead log. It doesn't make the change durable."]
-    if step.state.spans.get_state(step.node.info.nodeid, Part.DISK) is State.DISK_SKIPS_SYNCS:
+    if step.node.ignores_fsync:
         return [call, "This disk ignores fsync, so the change will stay in RAM."]
     return [call, "The change will be durable there when fsync returns."]
 

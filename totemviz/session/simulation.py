@@ -13,6 +13,7 @@ from totemviz.debugger.cursor import StepUnit
 from totemviz.session.branches import Branch, BranchTree
 from totemviz.session.jobs import Job, ProgressReportThrottle, run_world_job
 from totemviz.session.session import LONG_STEPS, Session
+from totemviz.state.node import STARTUP_NS
 from totemviz.totem.effects import TokenReceived
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
@@ -128,9 +129,8 @@ class Simulation(Session):
         yield from self.iter_run_until(min(up_ns, limit_ns - IDLE_ROTATION_NS))
         while (event := self._next_event(limit_ns)) is not None:
             self.cursor.move_to(event.id)
-            nodes = self.cursor.state.nodes.values()  # A large cluster can need a token timeout to form.
-            is_forming = (node.is_starting(event.time_ns) and not node.quorate for node in nodes)
-            if isinstance(event.body, TokenReceived) and not any(is_forming):
+            is_quorate = all(node.quorate for node in self.cursor.state.nodes.values() if node.corosync_alive)
+            if isinstance(event.body, TokenReceived) and (is_quorate or event.time_ns >= STARTUP_NS):
                 break
         else:
             self.world.run_until(limit_ns)

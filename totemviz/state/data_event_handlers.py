@@ -35,7 +35,8 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
 
 def _record_sync_message(state: ClusterData, message: Message) -> None:
     """Advance the synchronization of /etc/pve in the message's ring, and forget those of rings that have ended."""
-    ring_id, group = message.membership.ring_id, state.files.groups.get(message.sender, ())
+    ring_id = message.membership.ring_id
+    group = state.files.groups.get(message.sender, ())
     sync = advance_sync(state.file_syncs.get(ring_id), message, group, state.time_ns)
     in_use = {node.ring_id for node in state.nodes.values()}
     state.file_syncs = {each: old for each, old in state.file_syncs.items() if each in in_use}
@@ -79,7 +80,8 @@ def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed
 
 
 def _infer_deliveries(state: ClusterData) -> None:
-    latest, state.has_uninferred_deliveries = state.deliveries.latest_sent, False
+    latest = state.deliveries.latest_sent
+    state.has_uninferred_deliveries = False
     for nodeid in state.nodes:
         received = state.multicasts.receive_states.get(nodeid)
         if received is None:
@@ -94,7 +96,8 @@ def _infer_deliveries(state: ClusterData) -> None:
 
 def _infer_configurations(state: ClusterData, nodeid: int, ring_id: totem.RingId) -> None:
     """If a node has moved to another ring, record the rest of its old ring and the configurations that follow."""
-    old, installed = state.deliveries.get_membership(nodeid), state.latest_membership
+    old = state.deliveries.get_membership(nodeid)
+    installed = state.latest_membership
     if old is not None and (old.ring_id == ring_id or ring_id.seq < old.ring_id.seq):
         return  # A node's own log can still name its previous ring after another log has reported the new one.
     if old is not None:
@@ -141,20 +144,14 @@ def on_line_watched(state: ClusterData, event: ev.Event, body: ev.LineWatched) -
 
 
 def on_write_started(state: ClusterData, event: ev.Event, body: ev.WriteStarted) -> None:
-    """Watch the line that a user's write changes, if it writes any data. Remember a renewal of an HA lock."""
+    """Watch the line that a user's write changes, if it writes any data."""
     if body.write > 0 and body.size:
         state.files.watch_write(event.node, body.path, body.content)
-    elif state.is_simulated and body.write < 0 and body.path.endswith(state.nodes[event.node].ha_lock_name):
-        state.files.lock_writes[event.node] = body.write
 
 
 def on_write_finished(state: ClusterData, event: ev.Event, body: ev.WriteFinished) -> None:
     """Record whether the client received an OK for its write."""
     state.files.record_write_finished(body)
-    if body.result == 0 and body.write == state.files.lock_writes.get(event.node):
-        node = state.nodes[event.node]
-        if node.ha_lock == "held":  # A signal can keep the LRM from reporting this renewal.
-            node.ha_lock_renewed_ns = node.lock_renewals_ns.get(node.ha_lock_name, event.time_ns)
 
 
 def on_cpg_confchg(state: ClusterData, event: ev.Event, body: corosync.CpgConfchg) -> None:

@@ -88,8 +88,6 @@ class FileTracker:
         self.unchecked: set[int] = set()
         self.diverged: set[int] = set()
         self.unknown_disks: set[int] = set()
-        self.lock_writes: dict[int, int] = {}
-        """The number of each node's latest write to its own HA lock."""
         self._regrouping: set[int] = set()
         self._backlogs: dict[int, dict[tuple[int, int, int], int]] = {}
         """The changes that each node has yet to apply. Each (node ID, PID, count) maps to its `Delivery.number`."""

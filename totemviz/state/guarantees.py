@@ -12,8 +12,8 @@ from itertools import combinations
 from typing import TYPE_CHECKING, NamedTuple
 
 from totemviz.state.files import StoredWrite
-from totemviz.state.votes import might_reach_quorum
 from totemviz.totem.config import TOTEM_KEYS
+from totemviz.trace.status import Part, State
 
 if TYPE_CHECKING:
     from totemviz.state.cluster_data import ClusterData
@@ -66,7 +66,8 @@ class Verdict(NamedTuple):
     guests: tuple[str, ...] = ()
 
 
-_HOLDING, _UNKNOWN = Verdict(Status.HOLDING), Verdict(Status.UNKNOWN)
+_HOLDING = Verdict(Status.HOLDING)
+_UNKNOWN = Verdict(Status.UNKNOWN)
 
 
 def check_guarantees(state: ClusterData) -> dict[Guarantee, Verdict]:
@@ -103,15 +104,20 @@ def _find_differing_databases(state: ClusterData) -> tuple[int, ...]:
 
     An offline node that is merely behind doesn't count, unless all nodes are offline.
     """
-    nodes, running = state.nodes, state.files.replicas.keys()
-    stopped = {nodeid: node.version for nodeid, node in nodes.items() if node.pmxcfs_exit and not node.is_powered_off}
-    offline = {nodeid: node.durable_version for nodeid, node in nodes.items() if node.is_powered_off}
+    running = {nodeid: state.nodes[nodeid].version for nodeid in state.files.replicas}
+    stopped = {}
+    offline = {}
+    for nodeid, node in state.nodes.items():
+        if node.is_powered_off:
+            offline[nodeid] = node.durable_version
+        elif not node.pmxcfs_alive and state.spans.get_state(nodeid, Part.PMXCFS) is State.PMXCFS_DOWN:
+            stopped[nodeid] = node.version
     compared = stopped if running or stopped else offline
-    newest = max([nodes[nodeid].version for nodeid in running] or compared.values(), default=0)
+    newest = max((running or compared).values(), default=0)
     differing = {nodeid for nodeid, version in compared.items() if version != newest}
     differing |= {nodeid for nodeid, version in offline.items() if version > newest}
     for write in state.files.stored.values():  # A node with a higher version can still lack this write.
-        if running and running.isdisjoint(write.holders):
+        if running and write.holders.isdisjoint(running):
             differing |= write.holders
     return tuple(sorted(differing))
 
@@ -164,9 +170,18 @@ def _outlasts_any_merge(state: ClusterData, write: StoredWrite) -> bool:
     """Return whether the nodes that have a write are part of every quorum, and have newer versions than the others."""
     holders = [node for nodeid, node in state.nodes.items() if nodeid in write.holders]
     others = [node for nodeid, node in state.nodes.items() if nodeid not in write.holders]
-    if not holders or (others and might_reach_quorum(state, state.nodes.keys() - write.holders)):
+    if not holders or (others and _might_reach_quorum(state, sum(node.info.votes for node in others))):
         return False
     return all(other.version < holder.version for other in others for holder in holders)
+
+
+def _might_reach_quorum(state: ClusterData, votes: int) -> bool:
+    """Return whether nodes with this many votes might be quorate by themselves, given a tie breaker or a QDevice."""
+    if state.qdevice is not None:
+        return True
+    nodes = state.nodes.values()
+    has_half = 2 * votes >= sum(node.info.votes for node in nodes)
+    return has_half or any(0 < node.quorum <= votes for node in nodes)
 
 
 def _check_guests(state: ClusterData) -> Verdict:
@@ -192,11 +207,7 @@ def check_replicas(state: ClusterData, membership: Membership) -> None:
         return
     running = [nodeid for nodeid in membership.members if nodeid in files.replicas]
     idle = [nodeid for nodeid in running if _is_idle(state, nodeid)]
-    for group in dict.fromkeys(files.groups.get(nodeid) for nodeid in idle):
-        peers = [nodeid for nodeid in idle if files.groups.get(nodeid) == group]
-        # A group that still lists a removed node is about to change, and the synchronization then repairs it.
-        if len(peers) > 1 and set(group or ()) <= set(membership.members):
-            files.diverged = files.diverged.difference(peers).union(_find_outliers(state, peers))
+    _compare_groups(state, membership, idle)
     missing = [write for write in files.stored.values() if write.is_acknowledged and not write.holders]
     undecided = False
     for write in missing:
@@ -206,6 +217,16 @@ def check_replicas(state: ClusterData, membership: Membership) -> None:
             files.mark_lost(write, state.time_ns)
     if len(idle) == len(running) and not undecided:
         files.unchecked.difference_update(membership.members)
+
+
+def _compare_groups(state: ClusterData, membership: Membership, idle: list[int]) -> None:
+    """Record which of the `idle` nodes have other files than the rest of their CPG group."""
+    files = state.files
+    for group in dict.fromkeys(files.groups.get(nodeid) for nodeid in idle):
+        peers = [nodeid for nodeid in idle if files.groups.get(nodeid) == group]
+        # A group that still lists a removed node is about to change, and the synchronization then repairs it.
+        if len(peers) > 1 and set(group or ()) <= set(membership.members):
+            files.diverged = files.diverged.difference(peers).union(_find_outliers(state, peers))
 
 
 def check_writes_without_replicas(state: ClusterData) -> None:

@@ -17,8 +17,9 @@ from msgspec.structs import astuple
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.cluster_data import ClusterData
 from totemviz.state.deliveries import MAX_RECENT_DELIVERIES, Configuration, Delivery, Membership, Message
-from totemviz.state.stall_detection import find_process_stall
+from totemviz.state.stalls import find_stall
 from totemviz.totem.effects import RingId
+from totemviz.trace.status import Part
 
 Item: TypeAlias = Message | Configuration
 _Place: TypeAlias = tuple[int, float, int]
@@ -65,25 +66,30 @@ def list_order_blocks(state: ClusterData) -> list[OrderBlock]:
     Nodes install a membership one after the other, so a node that is about to install one already counts as a member.
     Nodes whose corosync isn't running are listed with the largest group that has one of their former peers.
     """
-    current = {nodeid: state.deliveries.get_membership(nodeid) for nodeid in sorted(state.nodes)}
-    unassigned = {nodeid for nodeid, membership in current.items() if membership is not None}
-    memberships = {membership.event_id: membership for membership in current.values() if membership is not None}
+    blocks = _group_members(state)
+    blocks.sort(key=lambda block: (-len(block.nodeids), min(block.nodeids)))
+    blocks.append(OrderBlock(None, ()))
+    for nodeid in sorted(set(state.nodes).difference(*(block.nodeids for block in blocks))):
+        latest = state.deliveries.get_latest(nodeid)
+        peers = set(latest.item.membership.members) if latest and latest.item.membership else set()
+        index = next((i for i, block in enumerate(blocks) if not peers or peers.intersection(block.nodeids)), -1)
+        blocks[index] = blocks[index]._replace(nodeids=tuple(sorted((*blocks[index].nodeids, nodeid))))
+    return sorted((block for block in blocks if block.nodeids), key=lambda block: block.nodeids) or blocks
+
+
+def _group_members(state: ClusterData) -> list[OrderBlock]:
+    """Return a block for each current membership. A newer membership takes its members from the older ones."""
+    current = {nodeid: membership for nodeid in state.nodes if (membership := state.deliveries.get_membership(nodeid))}
+    memberships = {membership.event_id: membership for membership in current.values()}
+    unassigned = set(current)
     blocks = []
     for _, membership in sorted(memberships.items(), reverse=True):
         members = unassigned.intersection(membership.members)
         expected = {each for each in members if not _has_skipped(state, each, membership.ring_id)}
-        if nodeids := [each for each in unassigned if each in expected or current[each] is membership]:
-            blocks.append(OrderBlock(membership, tuple(nodeids)))
-            unassigned -= set(nodeids)
-    blocks.sort(key=lambda block: (-len(block.nodeids), min(block.nodeids)))
-    blocks.append(OrderBlock(None, ()))
-    for nodeid in sorted(unassigned | {nodeid for nodeid, membership in current.items() if membership is None}):
-        latest = state.deliveries.get_latest(nodeid)
-        peers = {*latest.item.membership.members} if latest and latest.item.membership else set()
-        index = next((i for i, block in enumerate(blocks) if not peers or peers & {*block.nodeids}), -1)
-        blocks[index] = blocks[index]._replace(nodeids=(*blocks[index].nodeids, nodeid))
-    blocks = [block for block in blocks if block.nodeids] or blocks
-    return sorted((OrderBlock(each, tuple(sorted(ids))) for each, ids in blocks), key=lambda block: block.nodeids)
+        if nodeids := {each for each in unassigned if each in expected or current[each] is membership}:
+            blocks.append(OrderBlock(membership, tuple(sorted(nodeids))))
+            unassigned -= nodeids
+    return blocks
 
 
 def _has_skipped(state: ClusterData, nodeid: int, ring_id: RingId) -> bool:
@@ -142,8 +148,9 @@ def find_unapplied_packets(state: ClusterData) -> dict[tuple[RingId | None, int,
 
 def _find_stalled_backlog(state: ClusterData, nodeid: int) -> int | None:
     """Return the `Delivery.number` of the oldest change that waits for a node's stalled pmxcfs, or else None."""
-    node = state.nodes[nodeid]
-    is_stalled = node.is_sync_blocked or find_process_stall(node, "pmxcfs", state.time_ns)
+    replication = state.spans.get_current(nodeid, Part.REPLICATION)
+    awaited = replication.status.peers if replication else ()  # A synchronization waits for every member.
+    is_stalled = any(find_stall(state.spans, member, Part.PMXCFS) for member in (nodeid, *awaited))
     return state.files.find_backlog_start(nodeid) if is_stalled else None
 
 
@@ -173,22 +180,26 @@ class OrderTable:
                 if item not in self._places:
                     self._places[item] = _find_place(item, log[index + 1 : index + 2])
         self._cells = {nodeid: self._fill_cells(log) for nodeid, log in logs.items()}
+        columns = self._select_remembered(logs)
+        for message in self._list_unfinished(block):
+            self._places.setdefault(message, _find_place(message, ()))
+            columns.add(message)
+        columns -= self._align_transitional_columns(logs, columns)
+        self.columns = sorted((item for item in self._places if item in columns), key=self._places.__getitem__)
+
+    def _select_remembered(self, logs: Mapping[int, Sequence[Delivery]]) -> set[Item]:
+        """Return the items for which every node still remembers whether it has delivered them."""
         # Before these places, a node might have delivered an item that it no longer remembers.
         full = [log for log in logs.values() if log and log[-1].number > MAX_RECENT_DELIVERIES]
         recent = max((self._places[log[-MAX_RECENT_DELIVERIES].item] for log in full), default=None)
         notable = max(filter(None, map(self._find_notable_horizon, logs)), default=None)
-        columns = {
+        return {
             item
             for item, place in self._places.items()
             if item.membership is not None
             and (notable is None or place >= notable)
             and (recent is None or place >= recent or _is_notable(item))
         }
-        for message in self._list_unfinished(block):
-            self._places.setdefault(message, _find_place(message, ()))
-            columns.add(message)
-        columns -= self._align_transitional_columns(logs, columns)
-        self.columns = sorted((item for item in self._places if item in columns), key=self._places.__getitem__)
 
     def _align_transitional_columns(self, logs: Mapping[int, Sequence[Delivery]], columns: set[Item]) -> set[Item]:
         """Put the transitional configurations with which partitions merge in one column. Return the unused columns."""
@@ -264,6 +275,11 @@ class OrderTable:
             last = max((self._places[item][0] for item in self._cells[nodeid]), default=column.membership.event_id)
             had_stopped = state.deliveries.get_membership(nodeid) is None and last < column.membership.event_id
             return Absence.NOT_A_MEMBER if had_stopped and not column.membership.members else Absence.UNKNOWN
+        return self._locate_message(nodeid, column)
+
+    def _locate_message(self, nodeid: int, column: Message) -> Item | Absence:
+        """Return how far a message has come on its way to a member of a simulated ring."""
+        state = self._state
         progress = state.multicasts.messages.get((column.membership.ring_id, column.seq))
         if progress is not None and nodeid in progress.delivered:
             return column

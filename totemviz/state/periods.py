@@ -7,8 +7,9 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from totemviz.state.spans import Span, SpanLog
+from totemviz.state.state_table import Severity
 from totemviz.trace.events import EventId
-from totemviz.trace.status import State
+from totemviz.trace.status import Part, State
 
 
 def list_periods(spans: SpanLog, now_ns: int) -> list[Span]:
@@ -38,6 +39,13 @@ def is_part_of(span: Span, period: Span) -> bool:
     if period.end_ns is None:
         return span.id >= period.id
     return span.id == period.id or period.id < span.id < (period.end_id or 0)
+
+
+def is_serious(span: Span) -> bool:
+    """Return whether a span is a fault, or affects one of the user's own writes or commands."""
+    if span.status.part is Part.CLIENT:
+        return span.row.severity in (Severity.FAULT, Severity.WARNING)
+    return span.row.severity is Severity.FAULT
 
 
 def group_by_state(spans: Iterable[Span]) -> list[list[Span]]:

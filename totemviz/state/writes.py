@@ -310,7 +310,7 @@ class WriteTracker:
         """Keep tracking an operation when a timer expires and pmxcfs retries sending it to corosync."""
         self._set_refs(self._refs.pop(("event", event.cause), ()), "event", event.id)
 
-    def on_message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
+    def record_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
         """Record the stage `QUEUED`, in which the message of a write's operation waits in Totem for the token."""
         self._set_refs(self._refs.pop(("event", event.cause), ()), "number", event.node, body.number)
         for change in self._iter_mutable_changes("number", event.node, body.number):
@@ -404,35 +404,48 @@ class WriteTracker:
 
         `rows` has all entries of the new tree.
         """
-        node, entries = event.node, {entry.inode: entry for entry in rows}
-        for number, write in self.writes.items():
-            if not write.changes or write.changes[-1].version < 0 or (write.changes[-1].result or 0) < 0:
-                continue
-            entry = _find_entry(write.path, entries)
-            is_removal = write.operation in REMOVING_OPERATIONS
-            if entry is None and write.changes[-1].operation in REMOVING_OPERATIONS and not is_removal:
-                continue
-            non_deletes = [index for index, change in enumerate(write.changes) if change.operation != "delete"]
-            # The entry comes from this operation. A later operation might only have deleted a lock.
-            last = non_deletes[-1] if non_deletes else 0
-            version = write.changes[last].version
-            if entry is not None and entry.version > version:
-                # The file was overwritten later, so the outcome of this write is unknown and no longer matters.
-                continue
-            is_present = is_removal if entry is None else (entry.version, entry.writer) == (version, write.node)
-            unsynced = self._refs.get(("unsynced", node), ())
-            unsynced = tuple(ref for ref in unsynced if ref[0] != number or is_present)
-            for index, change in enumerate(self._get_mutable_write(number).changes):
-                if is_present and node not in change.applied:
-                    change.applied[node] = change.copied[node] = event.time_ns
-                    change.lost.pop(node, None)
-                    change.versions.pop(node, None)
-                    unsynced = (*unsynced, (number, index))
-                elif not is_present and (entry is None or index >= last or entry.version != change.version):
-                    change.lost.setdefault(node, event.time_ns)
-                    change.applied.pop(node, None)
-                    change.durable.pop(node, None)
-            self._set_refs(unsynced, "unsynced", node)
+        entries = {entry.inode: entry for entry in rows}
+        for write in self.writes.values():
+            if write.changes and write.changes[-1].version >= 0 and (write.changes[-1].result or 0) >= 0:
+                self._compare_with_entry(event, write, _find_entry(write.path, entries))
+
+    def _compare_with_entry(self, event: ev.Event, write: WriteProgress, entry: TreeEntry | None) -> None:
+        """Record whether the event's node has a write, given the `entry` that its new tree has at the write's path."""
+        if entry is None:
+            if write.operation in REMOVING_OPERATIONS:
+                self._record_copied(event, write.write)
+            elif write.changes[-1].operation not in REMOVING_OPERATIONS:
+                self._record_lost(event, write.write, kept=())
+            return
+        # The entry comes from this operation. A later operation might only have deleted a lock.
+        last = max((index for index, change in enumerate(write.changes) if change.operation != "delete"), default=0)
+        version = write.changes[last].version
+        if entry.version == version and entry.writer == write.node:
+            self._record_copied(event, write.write)
+        elif entry.version <= version:  # Otherwise, the file was overwritten later, so this write no longer matters.
+            kept = [index for index in range(last) if write.changes[index].version == entry.version]
+            self._record_lost(event, write.write, kept)
+
+    def _record_copied(self, event: ev.Event, number: int) -> None:
+        node = event.node
+        for index, change in enumerate(self._get_mutable_write(number).changes):
+            if node not in change.applied:
+                change.applied[node] = event.time_ns
+                change.copied[node] = event.time_ns
+                change.lost.pop(node, None)
+                change.versions.pop(node, None)
+                self._set_refs((*self._refs.get(("unsynced", node), ()), (number, index)), "unsynced", node)
+
+    def _record_lost(self, event: ev.Event, number: int, kept: Sequence[int]) -> None:
+        """Record that the event's node lacks the operations of a write, except those with the indexes in `kept`."""
+        node = event.node
+        for index, change in enumerate(self._get_mutable_write(number).changes):
+            if index not in kept:
+                change.lost.setdefault(node, event.time_ns)
+                change.applied.pop(node, None)
+                change.durable.pop(node, None)
+        unsynced = self._refs.get(("unsynced", node), ())
+        self._set_refs(tuple(ref for ref in unsynced if ref[0] != number), "unsynced", node)
 
     def record_synced(self, event: ev.Event) -> None:
         """Record that all operations that the event's node has applied are now durable on its disk."""

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from totemviz.narration.statements.mechanisms import report_copy_decision
+
 from tests.tui import mechanism_runs
 from tests.tui.cluster.situations import open_files
 from totemviz.debugger.cursor import Cursor
 from totemviz.lessons.lessons_directory import find_lessons_dir
-from totemviz.narration.statements.mechanisms import report_copy_decision
 from totemviz.session.session import Session
 from totemviz.state.cluster import ClusterState
 from totemviz.state.commit_table import read_commit_table

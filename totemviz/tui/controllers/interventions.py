@@ -11,6 +11,7 @@ import msgspec
 
 from totemviz.corosync.vote_table import compute_majority
 from totemviz.narration.formatting import PACKET_LABELS, format_node, format_nodes
+from totemviz.narration.headline import find_refusal
 from totemviz.narration.message_text import describe_message
 from totemviz.narration.status_commands import describe_missing_response, render_ha_manager_status
 from totemviz.sim.interventions import (
@@ -25,6 +26,7 @@ from totemviz.sim.interventions.base import QNETD
 from totemviz.state.token import InFlightPacket
 from totemviz.state.watched_line import find_watched_path
 from totemviz.trace.events import DatagramSent
+from totemviz.trace.status import Part
 from totemviz.tui.commands.faults import (
     ALL_FAULTS,
     FAULT_GROUPS,
@@ -78,7 +80,7 @@ class InterventionController:
             # A write isn't done yet. The narration describes its first stage, and why a command failed.
             write = state.writes[state.write_step.write] if state.write_step else None
             is_rejected = isinstance(interventions[0], WriteFile) and write is not None and write.failed
-            has_failed = is_rejected or state.refused_command is not None
+            has_failed = is_rejected or find_refusal(state.spans, state.time_ns) is not None
             is_narrated = isinstance(interventions[0], WriteFile) or has_failed
             sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
             if session.branch is not old_branch:
@@ -181,8 +183,11 @@ class InterventionController:
     def _find_node_to_repair(self) -> int:
         """Return the ID of the first node that is down or has a faulty disk, or 0. During a lesson, return 0."""
         nodes = self.workspace.nodes if self.workspace.guiding_lesson is None else []
-        now_ns = self.workspace.session.cursor_time_ns
-        return next((node.info.nodeid for node in nodes if node.state == "DOWN" or node.has_disk_fault(now_ns)), 0)
+        for node in nodes:
+            disk = self.workspace.session.cursor.state.spans.get_current(node.info.nodeid, Part.DISK)
+            if node.state == "DOWN" or (disk is not None and not disk.is_neutral):
+                return node.info.nodeid
+        return 0
 
     def _show_menu(
         self, heading: str, groups: Mapping[str, Sequence[FaultMenuEntry]], nodeid: int = 0, search: str = ""

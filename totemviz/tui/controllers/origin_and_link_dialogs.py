@@ -60,7 +60,7 @@ def format_link_status(state: ClusterState, now_ns: int) -> list[str]:
         assert isinstance(event.body, HostLinkChanged)
         node, age, is_marked = state.nodes[nodeid], format_duration(now_ns - event.time_ns), False
         status = "down" if event.body.change == "down" else "up"
-        if node.state in ("", "SILENT", "DOWN"):  # Only a running corosync reports the changes of its links.
+        if node.state in ("", "DOWN"):  # Only a running corosync reports the changes of its links.
             status = f"unknown (was {status} {age} ago)"
         elif event.body.change == "down":
             status += f" for {age}"

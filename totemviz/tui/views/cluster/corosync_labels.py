@@ -13,8 +13,8 @@ from totemviz.narration.formatting import (
 )
 from totemviz.state.cluster import ClusterState
 from totemviz.state.multicasts import NO_ARU
-from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus
+from totemviz.state.node import FORMING_STATES, NodeSnapshot
+from totemviz.state.rings import RingGroup, RingStatus
 from totemviz.state.token import TokenPosition, TokenVisit
 from totemviz.trace.events import UNKNOWN
 from totemviz.trace.status import Part

@@ -8,8 +8,8 @@ from itertools import combinations
 from totemviz.narration.formatting import format_count, format_node
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guarantees import Guarantee, check_guarantees
-from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings
+from totemviz.state.node import FORMING_STATES, NodeSnapshot
+from totemviz.state.rings import RingGroup, RingStatus, group_rings
 from totemviz.state.watched_line import WatchedLine, choose_lost_line, find_watched_line
 from totemviz.state.writes import WriteProgress
 from totemviz.trace.status import Part
@@ -95,7 +95,7 @@ class _SceneBuilder:
         self._now_ns = max(context.now_ns, state.time_ns)
         self._is_lesson = context.in_lesson or layers not in SUBJECT_LAYERS.values()
         self._layers = layers - _find_absent_layers(state)
-        self._rings = group_rings(state, self._now_ns)
+        self._rings = group_rings(state)
         self._problems = state.spans.list_problems(self._now_ns)
         self._statuses = {nodeid: StatusLabels(state, nodeid, self._problems, self._now_ns) for nodeid in state.nodes}
         self._write = find_current_write(state) if Layer.FILE in layers else None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guarantees import Guarantee, Status, check_guarantees
-from totemviz.state.rings import FORMING_STATES
+from totemviz.state.node import FORMING_STATES
 from totemviz.state.state_table import Severity
 from totemviz.trace.events import Intervened
 from totemviz.tui.drawing.context import RenderContext

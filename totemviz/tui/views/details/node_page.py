@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
+from functools import partial
 
 from totemviz.analysis.packet_causes import find_last_event
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.narration.formatting import (
-    DISK_FAULT_LABELS,
     GATHER_REASONS,
     format_clock_skew,
     format_count,
@@ -19,18 +19,15 @@ from totemviz.narration.formatting import (
     format_time_ago,
     format_votes,
 )
+from totemviz.narration.status_text import format_time_left, list_labels
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import CLEAN_EXIT_REASONS
-from totemviz.state.host_status import count_unapplied_changes, is_lock_renewal_failing
-from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import FORMING_STATES, list_possibly_gathering
-from totemviz.state.stall_detection import find_process_stall
-from totemviz.state.state_table import get_row
-from totemviz.state.watchdog import WatchdogState, read_watchdog
+from totemviz.state.node import FORMING_STATES, NodeSnapshot
+from totemviz.state.stalls import find_stall
+from totemviz.state.state_table import Severity, load_table
 from totemviz.totem.effects import TotemTimer
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
-from totemviz.trace.status import Part
+from totemviz.trace.status import Part, State
 from totemviz.tui.delayed_call import call_after_delay
 from totemviz.tui.drawing import node_glyphs
 from totemviz.tui.drawing.context import RenderContext, choose_displayed_node
@@ -74,19 +71,16 @@ class NodePage(TextPage):
             return draw_status_commands(context, nodeid)
         if not self._fsyncs.sync(context.timeline):
             call_after_delay(self, INDEXING_DELAY_S, self.request_redraw)
-        head: Line = [(f" {node_glyphs.get_node_letter(node)} ", Tone.HEAD)]
-        if not context.state.is_from_logs:  # For logs, the ID can be a guess, and the votes are a default.
-            head += [(f"{node.info.name}, " * bool(node.info.letter) + f"node ID {nodeid}", Tone.TEXT)]
-            if context.state.is_simulated or node.info.is_configured:
-                head += [(f", {format_count(node.info.votes, 'vote')}", Tone.DIM)]
-        if node.is_powered_off:  # Nothing runs on it, so only the disk has a state.
-            status = next(iter(get_row(context.state.spans.get_state(nodeid, Part.HOST)).labels), "offline")
-            return [head, _draw_field("host", status, Tone.PROBLEM), _draw_disk(node, context.now_ns)[0]]
+        lines = [_draw_title(node, context.state), *_draw_problems(context, nodeid)]
+        if node.is_powered_off:
+            return lines
         return [
-            head,
+            *lines,
             *_draw_totem_state(node, context),
             *_draw_cpg_groups(context.state, nodeid),
-            *_draw_quorum_and_pmxcfs(node, context),
+            *_draw_quorum(node, context.state),
+            *_draw_pmxcfs(node),
+            *_draw_ha(node, context),
             *_draw_disk(node, context.now_ns),
             *_draw_fsync_history(self._list_recent_fsyncs(context, nodeid)),
         ]
@@ -98,6 +92,35 @@ class NodePage(TextPage):
         rows = range(self._fsyncs.find_row(context.position), -1, -1)
         events = (context.timeline[self._fsyncs.get_event_id(row)] for row in rows[:LOOK_BACK_EVENTS])
         return [event for event in events if event.node == nodeid][::-1]
+
+
+def _draw_title(node: NodeSnapshot, state: ClusterState) -> Line:
+    title: Line = [(f" {node_glyphs.get_node_letter(node)} ", Tone.HEAD)]
+    if node.info.letter:
+        title.append((f"{node.info.name}, ", Tone.TEXT))
+    if not state.is_from_logs:  # For logs, the ID can be a guess.
+        title.append((f"node ID {node.info.nodeid}", Tone.TEXT))
+    if state.is_simulated:
+        title.append((f", {format_count(node.info.votes, 'vote')}", Tone.DIM))
+    return title
+
+
+def _draw_problems(context: RenderContext, nodeid: int) -> list[Line]:
+    """Draw every notable state of a node's parts, with its duration and its timer."""
+    now_ns = context.now_ns
+    lines = []
+    for span in context.state.spans.list_problems(now_ns):
+        labels = list_labels(span, partial(format_nodes, context.state), now_ns)
+        if span.node != nodeid or not labels:
+            continue
+        text = (
+            f"{'≈ ' if span.is_inferred else ''}{labels[0]}, for {_format_running_time(span.get_duration_ns(now_ns))}"
+        )
+        if left := format_time_left([span], now_ns):
+            text += f" ({left} left)"
+        tone = Tone.TEXT if span.row.severity is Severity.INFO else Tone.PROBLEM
+        lines.append(_draw_field(load_table().parts[span.status.part].title, text, tone))
+    return lines
 
 
 def _draw_cpg_groups(state: ClusterState, nodeid: int) -> list[Line]:
@@ -137,7 +160,7 @@ def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
 
     lines: list[Line] = []
     for timer in list_running_timers(node, context.state, context.timeline):
-        if timer.deadline_ns < context.now_ns and "corosync" not in node.waits:
+        if timer.deadline_ns < context.now_ns and not find_stall(context.state.spans, node.info.nodeid, Part.COROSYNC):
             continue  # The timer has expired and wasn't restarted.
         left_ns = max(0, timer.deadline_ns - context.now_ns)
         fraction = left_ns / timer.length_ns
@@ -166,46 +189,40 @@ def _draw_messages(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     return [_draw_field("messages", f"aru {_format_if_known(aru)}, highest seq on the ring {_format_if_known(newest)}")]
 
 
-def _draw_membership(node: NodeSnapshot, context: RenderContext) -> Line:
-    # Until it commits, a node stays in its old membership, whose quorum still applies.
-    name, nodeids = ("old membership", node.members) if node.state == "GATHER" else ("membership", node.ring_members)
-    name = "new membership" if node.state in ("COMMIT", "RECOVERY") else name
+def _draw_membership(node: NodeSnapshot, state: ClusterState) -> Line:
+    name = "new membership" if node.state in ("COMMIT", "RECOVERY") else "membership"
+    nodeids = node.ring_members
+    ring_id = node.ring_id
+    if node.state == "GATHER":  # Until it commits, a node stays in its old membership, whose quorum still applies.
+        name = "old membership"
+        nodeids = node.members
+        ring_id = node.members_ring_id
     if not nodeids:
-        return _draw_field("membership", "?" if context.is_recording and node.state in ("", "SILENT") else "none")
-    ring_id = node.members_ring_id if node.state == "GATHER" else node.ring_id
-    members = "unknown members" if node.are_members_assumed else format_nodes(context.state, nodeids)
-    return _draw_field(name, f"{ring_id if ring_id is not None and ring_id.seq else '?'} with {members}")
+        return _draw_field("membership", "none" if node.state in ("DOWN", "STARTING") else "?")
+    return _draw_field(name, f"{ring_id if ring_id and ring_id.seq else '?'} with {format_nodes(state, nodeids)}")
+
+
+def _draw_state(node: NodeSnapshot, context: RenderContext) -> Line:
+    text, tone = node_glyphs.draw_state_name(node)
+    if node.state_text and node.state != "OPERATIONAL":
+        text += f": {GATHER_REASONS.get(node.state_text, node.state_text)}"
+    if node.is_inferred:
+        text += " (inferred)"
+    elif node.state and context.state.is_from_logs:
+        text += " when last logged"
+    elif node.state and context.state.is_simulated:  # A capture can begin later than the state.
+        text += f", for {_format_running_time(max(0, context.now_ns - node.state_since_ns))}"
+    return _draw_field("state", text, tone)
 
 
 def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
-    state, now_ns = context.state, context.now_ns
-    if node.is_booting or (state.is_simulated and not node.state):
-        return [_draw_field("state", "down: corosync hasn't started yet", Tone.DIM)]
-    state_name, tone = node_glyphs.draw_state_name(node)
-    text = "stopped" if node.state_text in CLEAN_EXIT_REASONS else node.state_text
-    reason = f": {GATHER_REASONS.get(text, text)}" if text and node.state != "OPERATIONAL" else ""
-    if reason and not node.state:
-        state_name, reason = GATHER_REASONS.get(text, text), ""
-    since = f", for {_format_running_time(max(0, now_ns - node.state_since_ns))}"
-    is_inherited = node.state == "OPERATIONAL" and node.is_ring_inherited
-    if state.is_from_logs or node.is_inferred or is_inherited or not node.state:  # It might have begun earlier.
-        since = " (inferred)" if node.state and node.is_inferred else ""
-    if state.is_from_logs and node.state == "OPERATIONAL" and not node.is_inferred:
-        since = " when last logged"
-    if node.info.nodeid in list_possibly_gathering(state, now_ns):
-        state_name, since = "operational or gather (only a debug log shows which)", ""
-    lines = [_draw_field("state", state_name + reason + since, tone), _draw_membership(node, context)]
+    state = context.state
+    lines = [_draw_state(node, context), _draw_membership(node, state)]
     if node.proc and node.state in FORMING_STATES:
         lines.append(_draw_field("proc set", format_nodes(state, sorted(node.proc))))
     if node.failed and node.state in FORMING_STATES:
         lines.append(_draw_field("fail set", format_nodes(state, node.failed), Tone.PROBLEM))
-    for wait in dict.fromkeys(node.waits.values()):
-        blocked = " and ".join(process for process, own in node.waits.items() if own == wait)
-        since = _format_running_time(now_ns - wait.since_ns)
-        lines.append(_draw_field("blocked", f"{blocked} for {since}: {wait.reason}", Tone.PROBLEM))
-    if node.is_blocked and node.queued_packets:
-        lines.append(_draw_field("", f"{format_count(node.queued_packets, 'packet')} queued", Tone.PROBLEM))
-    if find_process_stall(node, "corosync", now_ns):
+    if find_stall(state.spans, node.info.nodeid, Part.COROSYNC):
         lines.append(_draw_field("", "This node's membership and quorum status might be out of date.", Tone.DIM))
     if node.state == "DOWN" or state.is_from_logs:
         return lines
@@ -214,71 +231,59 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     return lines + _draw_messages(node, context)
 
 
-def _describe_backlog(context: RenderContext, node: NodeSnapshot) -> str:
-    """Return how a stalled or inquorate pmxcfs can lag behind the cluster, or "" if its mode says enough."""
-    if node.quorate is False and node.dcdb_mode == "SYNCED" and "pmxcfs" not in node.waits:
-        return "synced within its partition"
-    count = count_unapplied_changes(context.state, node) if find_process_stall(node, "pmxcfs", context.now_ns) else 0
-    return f"{format_count(count, 'change')} behind" if count else ""
+def _draw_quorum(node: NodeSnapshot, state: ClusterState) -> list[Line]:
+    if node.quorate is None:
+        return [_draw_field("votes", "none without corosync" if node.state == "DOWN" else "?", Tone.DIM)]
+    mark = (" ✓", Tone.SUCCESS) if node.quorate else (" ✖", Tone.PROBLEM)
+    lines = [[*_draw_field("votes", _format_vote_sum(node, state) + format_votes(node) or "?"), mark]]
+    is_outdated = node.state == "GATHER" or node.quorum_ring_id != node.ring_id
+    if is_outdated and node.votes != ev.UNKNOWN:
+        lines.append(_draw_field("", "counted in the previous membership", Tone.DIM))
+    return lines
 
 
-def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[Line]:
-    is_gone = node.pmxcfs_exit or (context.state.is_simulated and not node.pmxcfs_alive)
-    if not node.is_quorum_known:
-        unknown = "?" if context.is_recording else "unknown"
-        is_down = node.state == "DOWN" or (context.state.is_simulated and not node.state)
-        lines = [_draw_field("quorum", "none without corosync" if is_down else unknown, Tone.DIM)]
-    else:
-        lacking = " ✖ /etc/pve is read-only" if context.state.has_pmxcfs and not is_gone else " ✖"
-        status = (" ✓", Tone.SUCCESS) if node.quorate else (lacking, Tone.PROBLEM)
-        members = [context.state.nodes[nodeid] for nodeid in node.members if nodeid in context.state.nodes]
-        parts = [(node_glyphs.get_node_letter(member), member.info.votes) for member in members]
-        parts += [("QDevice", node.qdevice_votes)] if node.qdevice_votes else []
-        is_sum = len(parts) > 1 and sum(count for _, count in parts) == node.votes
-        summed = f"{' + '.join(f'{name} {count}' for name, count in parts)} = " if is_sum else ""
-        lines = [[*_draw_field("quorum", f"{summed}{format_votes(node)}"), status]]
-        if not context.is_recording and (node.state == "GATHER" or node.quorum_ring_id != node.ring_id):
-            lines.append(_draw_field("", "counted in the previous membership", Tone.DIM))
-    mode = format_pmxcfs_mode(node) or ("running" if node.pmxcfs_alive else "?" if context.is_recording else "down")
-    is_down = not (node.dcdb_mode or node.pmxcfs_alive or context.is_recording)
-    is_problem = is_down or node.dcdb_mode in ("ERROR", "LEAVE", "LEFT", "DISCONNECTED")
-    mode = _describe_backlog(context, node) or mode
-    lines.append(_draw_field("pmxcfs", mode, Tone.PROBLEM if is_problem else Tone.TEXT))
-    durable = f", durable up to version {node.durable_version}" if node.durable_version >= 0 else ""
-    files = "unavailable" if is_gone else f"version {_format_if_known(node.version)}"
-    lines.append(_draw_field("/etc/pve", files + durable))
-    if node.lrm_state:
-        lines.append(_draw_ha_status(node, context.now_ns))
+def _format_vote_sum(node: NodeSnapshot, state: ClusterState) -> str:
+    """Return a prefix such as `A 1 + B 1 = `, or "" if the members' votes don't add up to the node's count."""
+    members = (state.nodes[nodeid] for nodeid in node.members if nodeid in state.nodes)
+    votes = {node_glyphs.get_node_letter(member): member.info.votes for member in members}
+    if node.qdevice_votes:
+        votes["QDevice"] = node.qdevice_votes
+    if len(votes) < 2 or sum(votes.values()) != node.votes:
+        return ""
+    return " + ".join(f"{name} {count}" for name, count in votes.items()) + " = "
+
+
+def _draw_pmxcfs(node: NodeSnapshot) -> list[Line]:
+    lines = []
+    if mode := format_pmxcfs_mode(node):
+        lines.append(_draw_field("pmxcfs mode", mode))
+    versions = []
+    if node.pmxcfs_alive and node.version >= 0:
+        versions.append(f"version {node.version}")
+    if node.durable_version >= 0:
+        versions.append(f"durable up to version {node.durable_version}")
+    if versions:
+        lines.append(_draw_field("/etc/pve", ", ".join(versions)))
+    return lines
+
+
+def _draw_ha(node: NodeSnapshot, context: RenderContext) -> list[Line]:
+    """Draw the state of the node's LRM, and the offset of the clock by which HA measures time."""
+    lines = []
+    if text := node.lrm_state.replace("_", " "):
+        if context.state.spans.get_state(node.info.nodeid, Part.LOCK) is State.OK:
+            text += f", renewed its HA lock {format_time_ago(context.now_ns - node.ha_lock_renewed_ns)}"
+        lines.append(_draw_field("LRM", text))
     if node.clock_ahead_ns:
         lines.append(_draw_field("wall clock", format_clock_skew(node.clock_ahead_ns), Tone.PROBLEM))
     return lines
 
 
-def _draw_ha_status(node: NodeSnapshot, now_ns: int) -> Line:
-    """Draw the state of the node's LRM and the time left on its watchdog."""
-    text = node.lrm_state.replace("_", " ")
-    if node.ha_lock == "held" and node.ha_lock_renewed_ns >= 0:
-        text += f", renewed its HA lock {format_time_ago(now_ns - node.ha_lock_renewed_ns)}"
-    elif is_lock_renewal_failing(node):
-        text += ", failed to renew its HA lock"
-    watchdog = read_watchdog(node, now_ns)
-    if watchdog.state is WatchdogState.BROKEN:
-        text += ", watchdog broken"
-    if watchdog.is_counting_down:
-        text += f", watchdog counting down ({format_seconds(watchdog.get_left_ns(now_ns))} until the reset)"
-    return _draw_field("LRM", text, Tone.PROBLEM if watchdog.is_counting_down else Tone.TEXT)
-
-
 def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
-    """Draw the node's disk type, any disk fault, and the duration of the current or last fsync."""
+    """Draw the node's disk type, and the duration of the current or last fsync."""
     if not node.disk:
-        return [_draw_field("disk", "?", Tone.DIM)]
-    fault = DISK_FAULT_LABELS.get(node.disk_fault, node.disk_fault)
-    if node.stalled_until_ns > now_ns and node.disk_fault != "stuck":
-        fault = f"stalled for another {format_duration(node.stalled_until_ns - now_ns)}"
-    if node.loaded_until_ns > now_ns:
-        fault = fault or f"under heavy load for another {format_duration(node.loaded_until_ns - now_ns)}"
-    lines = [_draw_field("disk", f"{node.disk}, {fault}" if fault else node.disk, Tone.PROBLEM if fault else Tone.TEXT)]
+        return []
+    lines = [_draw_field("disk type", node.disk)]
     if node.fsync_since_ns >= 0:
         waits_ns = now_ns - node.fsync_since_ns
         lines.append(
@@ -302,7 +307,7 @@ def draw_status_commands(context: RenderContext, nodeid: int) -> list[Line]:
 
     node = context.state.nodes[nodeid]
     name = node.info.name
-    if reason := status_commands.describe_missing_response(node, context.now_ns):
+    if reason := status_commands.describe_missing_response(node, context.state.spans):
         return [[(f" {reason}", Tone.TEXT)]]
     tree = context.state.files.get_tree(nodeid)
     last = find_last_event(context.timeline, "quorum_changed", nodeid, context.position)

@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 import msgspec
 
 from totemviz.corosync import effects as corosync
-from totemviz.narration.event_text import is_only_implied
 from totemviz.narration.formatting import (
     PACKET_LABELS,
     format_duration,
@@ -27,7 +26,7 @@ from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.kept_copies import find_message_at_stake
 from totemviz.state.multicasts import NO_ARU
-from totemviz.state.stall_detection import is_disk_stall, is_paused_or_stalled
+from totemviz.state.stalls import find_stall
 from totemviz.state.token import is_duplicate_token
 from totemviz.state.watched_line import read_watched_value
 from totemviz.totem import effects as totem
@@ -36,6 +35,7 @@ from totemviz.totem.effects import RETRANSMIT_TIMEOUT
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.trace.message_contents import Purpose
+from totemviz.trace.status import Part, State
 from totemviz.tui.drawing.node_glyphs import format_node_set, replace_node_ids
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import Span, choose_fitting_wording
@@ -153,6 +153,7 @@ class RowBuilder:
         self._state = state
         self._rows_by_packet: dict[int, Row] = {}
         self._lifelines: dict[int, Lifeline] = {}
+        self._stalled = {nodeid for nodeid in state.nodes if _is_stalled(state, nodeid)}
         self._previous_tokens: dict[totem.RingId, wire.Token] = {}
         self._previous_joins: dict[int, tuple[tuple[int, ...], ...]] = {}
         self._latest_shown_seqs: dict[totem.RingId, int] = {}
@@ -176,26 +177,48 @@ class RowBuilder:
             is_change = type(body) in (pmxcfs.ChangeApplied, pmxcfs.ChangeCommitted)
             old_value = format_value(read_watched_value(self._state, event.node)) if is_change else ""
             self._state.apply(event)
-            if type(body) in _OUTCOME_TYPES:
-                self._add_outcome(event, body)
-            elif is_change and (predicate is None or predicate(event)):
+            self._update_rows(event, body)
+            if predicate is not None and not predicate(event):
+                continue
+            if is_change:
                 self._add_value(event, old_value)
-            elif type(body) is totem.TokenReceived:
-                self._visit_notes.pop(event.node, None)
-                self._note_discard(event.node)
-                self._show_accepted_resend(event)
-            elif is_duplicate_token(body):
-                self._add_ignored_token(event)
-            elif type(body) is totem.RetransmitChecked:
-                self._note_gap(event.node, body)
-            elif type(body) is totem.TokenReleased and body.reason == RETRANSMIT_TIMEOUT:
-                self._resend_event_id = event.id
-            elif type(body) is ev.DatagramSent and (predicate is None or predicate(event)):
+            elif type(body) is ev.DatagramSent:
                 self._add_packet(event, body)
-            elif type(body) in _LABELS and (predicate is None or predicate(event)):
+            elif type(body) in _LABELS:
                 self._add_event(event, _LABELS[type(body)](body))
-            elif type(body) in _STATEFUL_LABELS and (predicate is None or predicate(event)):
+            elif type(body) in _STATEFUL_LABELS:
                 self._add_event(event, _STATEFUL_LABELS[type(body)](self._state, event))
+
+    def _update_rows(self, event: Event, body: Any) -> None:
+        """Handle an event that adds something to the rows of other events."""
+        if type(body) in _OUTCOME_TYPES:
+            self._add_outcome(event, body)
+        elif type(body) is totem.TokenReceived:
+            self._visit_notes.pop(event.node, None)
+            self._note_discard(event.node)
+            self._show_accepted_resend(event)
+        elif is_duplicate_token(body):
+            self._add_ignored_token(event)
+        elif type(body) is totem.RetransmitChecked:
+            self._note_gap(event.node, body)
+        elif type(body) is totem.TokenReleased and body.reason == RETRANSMIT_TIMEOUT:
+            self._resend_event_id = event.id
+        elif type(body) is ev.Status and event.node in self._state.nodes:
+            self._update_stall(event)
+
+    def _update_stall(self, report: Event) -> None:
+        """Record that a stall has begun or ended. The report comes after the event that it is about."""
+        is_stalled = _is_stalled(self._state, report.node)
+        if is_stalled == (report.node in self._stalled):
+            return
+        self._stalled ^= {report.node}
+        for row in reversed(self.rows):
+            if row.event.time_ns < report.time_ns or report.node not in row.lifelines:
+                break
+            lifeline = row.lifelines[report.node]._replace(is_blocked=is_stalled, is_stalled=is_stalled)
+            row.lifelines = row.lifelines | {report.node: lifeline}
+            if row.event.id <= report.cause:
+                break
 
     def _add_row(self, kind: RowKind, event: Event, tone: Tone, *labels: tuple[str, Emphasis]) -> Row:
         self.rows.append(Row(kind, event, tone, labels, self._read_lifelines()))
@@ -205,10 +228,10 @@ class RowBuilder:
         lacking = self._state.multicasts.list_lacking_nodes()
         lifelines = {
             nodeid: Lifeline(
-                node.state,
-                node.is_blocked or node.fsync_since_ns >= 0,
-                is_paused_or_stalled(node, self._state.time_ns),
-                nodeid in lacking,
+                state=node.state,
+                is_blocked=nodeid in self._stalled or node.fsync_since_ns >= 0,
+                is_stalled=nodeid in self._stalled,
+                lacks_message=nodeid in lacking,
             )
             for nodeid, node in self._state.nodes.items()
         }
@@ -221,7 +244,7 @@ class RowBuilder:
     def _add_event(self, event: Event, label: Span | None) -> None:
         if label is None:
             return
-        mark = "≈ " if self._state.is_from_logs and is_only_implied(event, self._state) else ""
+        mark = "≈ " if self._state.is_from_logs and event.inferred else ""
         text = mark + replace_node_ids(label[0], self._state.nodes.values())
         row = self.rows[-1] if self.rows else None
         is_repeated = row is not None and row.text == text and event.node not in row.outcomes
@@ -393,7 +416,7 @@ class RowBuilder:
         """Show that a node ignores a token that was resent, duplicated, or delayed. Repetitions are folded."""
         if self._latest_arrival is None or self._latest_arrival.event_id != event.cause:
             return
-        if self._state.nodes[event.node].state == "SILENT":
+        if self._state.spans.get_state(event.node, Part.COROSYNC) is State.SILENT:
             return  # A capture shows that the packet arrived, but a hung corosync can't read it.
         row, _, is_repeated = self._latest_arrival
         name = format_node(self._state, event.node)
@@ -425,6 +448,10 @@ def _label_token(token: wire.Token, previous: wire.Token) -> list[tuple[str, Emp
     ]
 
 
+def _is_stalled(state: ClusterState, nodeid: int) -> bool:
+    return find_stall(state.spans, nodeid, Part.COROSYNC, Part.PMXCFS) is not None
+
+
 def _name_processes(processes: tuple[str, ...]) -> str:
     """Name the blocked processes. It matters which they are, because a blocked pmxcfs doesn't stop the token."""
     return " and ".join(processes) if len(processes) <= 2 else f"{len(processes)} processes"
@@ -436,8 +463,10 @@ def _label_wait(state: ClusterState, event: ev.Event) -> Span | None:
     Only the longer fsyncs have both start events. To make them all look alike, their `ProcessBlocked` gets no label.
     """
     body: Any = event.body
-    node, waited_ns = state.nodes[event.node], body.took_ns if isinstance(body, ev.FsyncFinished) else 0
-    tone = Tone.PROBLEM if is_disk_stall(node, waited_ns, event.time_ns) else Tone.TEXT
+    node = state.nodes[event.node]
+    waited_ns = body.took_ns if isinstance(body, ev.FsyncFinished) else 0
+    is_disk_hung = state.spans.get_state(event.node, Part.DISK) in (State.DISK_HUNG, State.DISK_STALLED)
+    tone = Tone.PROBLEM if is_disk_hung or _is_stalled(state, event.node) else Tone.TEXT
     if isinstance(body, ev.FsyncFinished):
         return (f"fsync took {format_duration(waited_ns)}", tone) if waited_ns > SLOW_FSYNC_NS else None
     if isinstance(body, ev.FsyncStarted):
@@ -457,9 +486,9 @@ def _label_pmxcfs_mode(state: ClusterState, event: ev.Event) -> Span | None:
     return "pmxcfs has no peers" if is_alone else f"pmxcfs {body.mode.lower()}", Tone.DIM
 
 
-def _label_recorded_stall(state: ClusterState, event: ev.Event) -> Span | None:
+def _label_silence(state: ClusterState, event: ev.Event) -> Span | None:
     body: Any = event.body
-    if body.silence_kind != "stalled" or event.node not in body.nodes:
+    if body.state is not State.SILENT:
         return None
     return "stops responding" if state.is_from_logs else "≈ stops responding", Tone.PROBLEM
 
@@ -479,8 +508,8 @@ def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
     match event.body:
         case totem.MembershipInstalled(ring_id=ring_id) if not ring_id.seq:  # A log can merely list the members.
             return "membership", Tone.HEAD
-        case totem.MembershipInstalled(ring_id=ring_id) if state.nodes[event.node].is_ring_inherited:
-            return f"already in membership {ring_id}", Tone.HEAD
+        case totem.MembershipInstalled(ring_id=ring_id, joined=(), left=()) if event.inferred:  # It might be older.
+            return f"in membership {ring_id}", Tone.HEAD
         case totem.MembershipInstalled(ring_id=ring_id, members=members):
             text, tone = f"new membership {ring_id}", Tone.HEAD
             if members[1:]:  # Only the packets of a shared ring show when it forms.
@@ -493,9 +522,6 @@ def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
             text, tone = "offline", Tone.PROBLEM
         case ev.NodeBooted():
             text, tone = "boots", Tone.TEXT
-        case ev.NicChanged(interface=interface, change=change):
-            text = f"NIC {change}" if interface == "?" else f"NIC {interface} {change}"
-            tone = Tone.TEXT if change == "up" else Tone.PROBLEM
         case ev.HostLinkChanged(host=host, link=link, change="up" | "down" as change) if state.is_from_logs:
             text = f"link {link} to {format_node(state, host)} {change}"
             tone = Tone.TEXT if change == "up" else Tone.PROBLEM
@@ -505,11 +531,11 @@ def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
 
 
 _OUTCOME_TYPES = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.DatagramQueued})
-_FAULT_TYPES = ev.NodeFenced, ev.NodePoweredOff, ev.NodeBooted, ev.NicChanged, ev.HostLinkChanged
+_FAULT_TYPES = ev.NodeFenced, ev.NodePoweredOff, ev.NodeBooted, ev.HostLinkChanged
 _STATEFUL_LABELS: dict[type, Callable[[ClusterState, Event], Span | None]] = {
     **dict.fromkeys((totem.MembershipInstalled, corosync.QuorumChanged, *_FAULT_TYPES), _label_with_state),
     **dict.fromkeys((ev.FsyncStarted, ev.FsyncFinished, ev.ProcessBlocked), _label_wait),
-    ev.NodeSilent: _label_recorded_stall,
+    ev.Status: _label_silence,
     pmxcfs.DfsmModeChanged: _label_pmxcfs_mode,
 }
 _LABELS: dict[type, Callable[[Any], Span | None]] = {

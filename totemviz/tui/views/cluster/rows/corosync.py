@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from totemviz.state.rings import FORMING_STATES
+from totemviz.state.node import FORMING_STATES
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.cluster.corosync_labels import STAGE_NAMES
 from totemviz.tui.views.cluster.parts import Card, CardRow, Column, Space
