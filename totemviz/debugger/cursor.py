@@ -14,8 +14,8 @@ from totemviz.debugger.conditions import Condition
 from totemviz.debugger.delivery_index import CompletedDeliveryIndex
 from totemviz.debugger.write_steps import is_at_write_stop, is_followed_in_detail
 from totemviz.state.cluster import ClusterState
+from totemviz.state.durability import is_flush_pending
 from totemviz.state.file_sync import is_state_transfer
-from totemviz.state.write_checklist import Mark, mark_message
 from totemviz.state.writes import WriteProgress
 from totemviz.totem import effects as totem
 from totemviz.totem.effects import RETRANSMIT_TIMEOUT
@@ -304,8 +304,7 @@ def _find_followed_write(state: ClusterState, time_ns: int) -> WriteProgress | N
         return None
     change = write.changes[-1]
     members = (state.nodes[nodeid] for nodeid in state.nodes[write.node].members if nodeid not in change.lost)
-    marks = (mark_message(state, write, change, node.info.nodeid) for node in members if node.pmxcfs_alive)
-    is_awaited = any(each.durable is Mark.PENDING for each in marks)
+    is_awaited = any(is_flush_pending(change, node) for node in members if node.pmxcfs_alive)
     return write if is_awaited or time_ns < max(change.durable.values(), default=0) else None
 
 

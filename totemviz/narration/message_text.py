@@ -31,9 +31,13 @@ def label_message(state: ClusterState, contents: Sequence[MessageContent]) -> tu
         return f"update: {', '.join(names)}", PURPOSE_LABELS[Purpose.SYNC_UPDATE][0]
     if content.purpose is not Purpose.FILE_CHANGE:
         return (PURPOSE_LABELS[content.purpose][0],)
+    return _label_file_change(content, state.files.watched)
+
+
+def _label_file_change(content: MessageContent, watched: WatchedLine | None) -> tuple[str, ...]:
     name = content.file.rpartition("/")[2]
     verb = _OPERATION_VERBS.get(content.operation, content.operation)
-    watched, line = state.files.watched, ""
+    line = ""
     is_watched = watched is not None and watched.matches(content.file)
     if content.operation == "write" and not content.offset and not content.is_secret:
         line = format_value((watched if watched and is_watched else WatchedLine(content.file)).select(content.data))

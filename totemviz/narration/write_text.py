@@ -19,8 +19,8 @@ from totemviz.narration.formatting import (
 from totemviz.narration.token_text import describe_full_window, name_peer
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.cluster import ClusterState
+from totemviz.state.durability import is_only_cached, is_safe_everywhere
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.write_checklist import Mark, is_safe_everywhere, mark_message
 from totemviz.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.trace.events import DiskWrittenBack
 
@@ -151,11 +151,7 @@ def _describe_flush(step: _Step) -> list[str]:
 
 def _describe_success(step: _Step) -> list[str]:
     sentences = [f"The client on {step.place} gets its OK after {step.age}."]
-    behind = [
-        nodeid
-        for nodeid in step.node.members
-        if mark_message(step.state, step.write, step.change, nodeid).applied is Mark.PENDING
-    ]
+    behind = [nodeid for nodeid in step.node.members if nodeid not in step.change.applied]
     if behind:
         sentences.append(f"pmxcfs doesn't wait for {format_nodes(step.state, behind)}.")
     if not step.change.durable:
@@ -203,7 +199,7 @@ def describe_pending_write(state: ClusterState, write: WriteProgress) -> list[st
     if write.finished_ns < 0:
         is_queued = change.submitted_ns >= 0 and change.seq < 0
         return [f"{subject} waits in the send queue." if is_queued else f"{subject} hasn't returned yet."]
-    is_cached = any(mark_message(state, write, change, nodeid).durable is Mark.PENDING for nodeid in change.applied)
+    is_cached = any(is_only_cached(change, node) for node in state.nodes.values())
     if is_cached and not change.durable:
         return [f"{subject} stays in RAM until Linux flushes it."]
     return []

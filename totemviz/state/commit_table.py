@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from totemviz.state.cluster_data import ClusterData
 from totemviz.totem.effects import RingId
+from totemviz.totem.wire import CommitToken
 
 
 class CommitRow(NamedTuple):
@@ -52,6 +53,11 @@ def read_commit_table(state: ClusterData, nodeids: Collection[int]) -> CommitTab
         return None
     newest = max(ring_ids, key=lambda ring_id: ring_id.seq)
     token = max((token for token in tokens.values() if token.ring_id == newest), key=lambda token: token.token_seq)
+    return _read_token(state, token)
+
+
+def _read_token(state: ClusterData, token: CommitToken) -> CommitTable | None:
+    newest = token.ring_id
     others = (state.nodes[nodeid].ring_id for nodeid in token.addr if nodeid in state.nodes)
     if any(ring_id != newest and ring_id.seq >= newest.seq for ring_id in filter(None, others)):
         return None

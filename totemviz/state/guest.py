@@ -21,3 +21,8 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
     runs_on: tuple[int, ...] = ()
     state: str = ""
     ran_twice_on: tuple[int, ...] = ()
+
+    @property
+    def vmid(self) -> str:
+        """The guest's numeric ID, such as `130` for `vm:130`."""
+        return self.name.partition(":")[2]

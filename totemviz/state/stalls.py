@@ -18,7 +18,7 @@ _STALLED_STATES = frozenset(
 
 
 def find_stall(spans: SpanLog, nodeid: int, *daemons: Part) -> Span | None:
-    """Return the span in which a node is frozen, or one of its `daemons` is blocked, paused, or silent, or else None."""
+    """Return the span in which a node is frozen, or one of its `daemons` is blocked, paused, or silent, if any."""
     for part in (Part.HOST, *daemons):
         span = spans.get_current(nodeid, part)
         if span is not None and span.state in _STALLED_STATES:

@@ -185,12 +185,6 @@ def find_watched_path(state: ClusterData, nodeid: int, line: WatchedLine | None 
     return next((path for path in paths if path in replica.entries and watched.matches(path)), "")
 
 
-def has_unflushed_file(state: ClusterData, nodeid: int, line: WatchedLine | None) -> bool:
-    """Return whether a simulated node has a newer version of the file with `line` than its disk has."""
-    path = find_watched_path(state, nodeid, line)
-    return bool(path) and state.files.replicas[nodeid].entries[path].version > state.nodes[nodeid].durable_version
-
-
 def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None = None) -> WatchedValue:
     """Return what a node has in `line`, or by default in the watched line.
 

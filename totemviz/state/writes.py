@@ -97,7 +97,6 @@ class WriteProgress(msgspec.Struct):
         changes: The operations so far, in order.
         content: The start of the bytes to write, or b"" if they aren't known in advance.
         awaited_lock: The path of the storage lock that the command has been waiting for since this write, or "".
-        follows_reservation: Whether the previous write on the node reserved the VMID that `path` stands for.
     """
 
     write: int
@@ -110,7 +109,6 @@ class WriteProgress(msgspec.Struct):
     changes: list[FileOperationProgress] = []
     content: bytes = b""
     awaited_lock: str = ""
-    follows_reservation: bool = False
 
     @property
     def is_reservation(self) -> bool:
@@ -270,8 +268,6 @@ class WriteTracker:
         """Start tracking a write. Writes by HA, which have negative numbers, are ignored."""
         if body.write > 0:
             write = WriteProgress(body.write, event.node, body.path, body.size, event.time_ns, content=body.content)
-            previous = self._find_reservation(event.node)
-            write.follows_reservation = previous is not None and previous.path == body.path and not previous.failed
             self.writes[body.write] = write
             self._unshared_writes.add(body.write)
 

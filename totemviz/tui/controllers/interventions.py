@@ -228,7 +228,7 @@ class InterventionController:
 
     def _render_ha_status(self, nodeid: int) -> str:
         session, state = self.workspace.session, self.workspace.state
-        if reason := describe_missing_response(state.nodes[nodeid], session.cursor_time_ns):
+        if reason := describe_missing_response(state.nodes[nodeid], self.workspace.session.cursor.state.spans):
             return reason
         epoch_ns = state.run.effective_epoch_ns if state.run is not None else 0
         now_s = (epoch_ns + session.cursor_time_ns + state.nodes[nodeid].clock_ahead_ns) // SECOND
