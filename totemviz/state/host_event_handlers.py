@@ -92,10 +92,10 @@ def _forget_part(state: ClusterData, event: ev.Event, part: Part) -> None:
     node = state.nodes[event.node]
     match part:
         case Part.COROSYNC:
-            node.enter("", "", event.time_ns)
-            node.forget_membership()
+            if state.spans.get_state(event.node, Part.TOKEN) is not State.OK:  # A log might still show the ring.
+                node.enter("", "", event.time_ns)
+                node.forget_membership()
             node.forget_token()
-            node.ring_id = None
             node.dcdb_mode = ""
             state.multicasts.remove_node(event.node)
             _forget_links(state, event.node)

@@ -36,7 +36,6 @@ class FileOperationProgress(msgspec.Struct):
         call_id: The ID of the system call on the client's node.
         operation: The name of the operation, such as `write` or `rename`.
         path: The path that the operation applies to, which can be a lock or a temporary file.
-        queued_ns: When pmxcfs queued the operation's message.
         submitted_ns: When the message entered Totem's send queue.
         ring_id: The ring in which the message was sent, or None.
         seq: The Totem sequence number of the message.
@@ -55,7 +54,6 @@ class FileOperationProgress(msgspec.Struct):
     call_id: int
     operation: str
     path: str = ""
-    queued_ns: int = -1
     submitted_ns: int = -1
     ring_id: totem.RingId | None = None
     seq: int = -1
@@ -120,11 +118,6 @@ class WriteProgress(msgspec.Struct):
         """Whether the write has ended without success, because it returned an error or because its node went down."""
         return self.finished_ns >= 0 and (self.result is None or self.result < 0)
 
-    @property
-    def is_discarded(self) -> bool:
-        """Whether the client has deleted its temporary file instead of renaming it, so that nothing has changed."""
-        temporary = [change for change in self.changes if self.uses_temporary_file(change)]
-        return any(last.operation == "delete" and last.result == 0 for last in temporary[-1:])
 
     @property
     def is_only_temporary(self) -> bool:
@@ -295,8 +288,6 @@ class WriteTracker:
 
     def on_change_queued(self, event: ev.Event, body: pmxcfs.ChangeQueued) -> None:
         """Record that pmxcfs has queued the message of an operation, which is the stage `CALLED`."""
-        for change in self._iter_mutable_changes("call", event.node, body.call_id):
-            change.queued_ns = event.time_ns
         refs = self._refs.get(("call", event.node, body.call_id), ())
         self._set_refs(refs, "count", event.node, body.count)
         self._set_refs(refs, "event", event.id)
