@@ -13,6 +13,7 @@ from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.session.session import Session
 from totemviz.state.cluster import ClusterState
 from totemviz.state.commit_table import read_commit_table
+from totemviz.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
 from totemviz.units import SECOND
 
 Moment = Callable[[ClusterState], object]
@@ -31,7 +32,10 @@ def go_to(session: Session, is_reached: Moment, after_s: float = 3) -> Session:
 
 def decides_on_copy(*, is_discarded: bool) -> Moment:
     def is_reached(state: ClusterState) -> bool:
-        return any((each.node, each.is_discarded) == (2, is_discarded) for each in report_copy_decision(state))
+        message = find_message_at_stake(state, state.nodes)
+        if message is None or state.nodes[2].aru_readings.latest < message.seq:
+            return False
+        return (get_copy_status(state, 2, message.seq) is CopyStatus.DISCARDED) == is_discarded
 
     return is_reached
 

@@ -21,7 +21,6 @@ from totemviz.totem import effects as totem
 from totemviz.totem.config import Rules
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.context import RenderContext
-from totemviz.tui.views.cluster.narration_bar import fit_sentences, narrate
 from totemviz.tui.views.cluster.revealable_layers import ALL_LAYERS
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
@@ -153,6 +152,8 @@ SITUATIONS: dict[str, Callable[[], Session]] = {
     "join": lambda: seek(simulate(10.4, CUT), totem.StateEntered, lambda body: body.failed == (3,)),
     "recovery": lambda: seek(simulate(10.4, CUT), totem.StateEntered, lambda body: body.state == "RECOVERY", times=2),
     "partition": lambda: simulate(30.2, CUT, ha=True),
+    "middle-isolated": lambda: simulate(14, do.CutLinks(at=at(3), nodes=(2,))),
+    "five-split": lambda: simulate(14, do.CutLinks(at=at(3), nodes=(4, 5)), nodes=5),
     "one-way-cut": lambda: simulate(5.5, do.CutLinkOneWay(at=at(5), source=1, target=3)),
     "duplicates": lambda: simulate(4, do.SetPacketDuplication(at=at(3), percent=20.0, target=2)),
     "qdevice": lambda: simulate(9, **QDEVICE),
@@ -169,7 +170,6 @@ SITUATIONS: dict[str, Callable[[], Session]] = {
 
 
 def render(context: RenderContext, size: tuple[int, int], layers=ALL_LAYERS) -> str:
-    """Return the narration and the picture as they look without color."""
+    """Return the picture as it looks without color."""
     canvas = draw_scene(build_scene(context, layers), *size, flat=True)
-    narration = [line for line, _ in fit_sentences(narrate(context, layers), size[0] - 4, 2 if size[0] > 60 else 4)]
-    return "\n".join([*narration, *(canvas.get_text(y).rstrip() for y in range(canvas.height))]).rstrip() + "\n"
+    return "\n".join(canvas.get_text(y).rstrip() for y in range(canvas.height)).strip("\n") + "\n"

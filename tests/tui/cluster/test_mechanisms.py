@@ -18,7 +18,9 @@ from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.panels import order_log
 from totemviz.tui.views.cluster.revealable_layers import resolve_layers
 
-SITUATION_NAMES = [pytest.param(name, marks=pytest.mark.slow) if "12" in name else name for name in SITUATIONS]
+SITUATION_NAMES = [
+    pytest.param(name, marks=pytest.mark.slow) if "12" in name or "recorded" in name else name for name in SITUATIONS
+]
 MECHANISM_WORDS = "latest aru", "proc set", "old ring", "Choose a leader"
 
 
@@ -28,10 +30,13 @@ def get_context(situation: str) -> RenderContext:
     return RenderContext(session, session.cursor.state.time_ns)
 
 
-@pytest.mark.parametrize("size", [(80, 20), (120, 30)], ids=["80x20", "120x30"])
+def draw(situation: str, size: tuple[int, int]) -> str:
+    return render(get_context(situation), size, resolve_layers(["token" if "copy" in situation else "membership"]))
+
+
 @pytest.mark.parametrize("situation", SITUATION_NAMES)
-def test_picture(situation, size, snapshot):
-    assert render(get_context(situation), size) == snapshot(extension_class=TextSnapshot)
+def test_picture(situation, snapshot):
+    assert draw(situation, (80, 19)) == snapshot(extension_class=TextSnapshot)
 
 
 @pytest.mark.parametrize(
@@ -40,7 +45,7 @@ def test_picture(situation, size, snapshot):
 )
 def test_only_the_mechanism_at_work_is_drawn(situation, word):
     context = get_context(situation)
-    assert [each for each in MECHANISM_WORDS if each in render(context, (160, 46))] == [word]
+    assert [each for each in MECHANISM_WORDS if each in draw(situation, (160, 46))] == [word]
     assert word not in render(context, (160, 46), resolve_layers(["order", "pmxcfs"]))
 
 
@@ -50,11 +55,13 @@ def test_an_aru_that_covers_a_missing_message_is_attributed_to_the_token():
         return any(get_copy_status(state, nodeid, aru) is CopyStatus.MISSING for nodeid, aru in readings)
 
     session = go_to(mechanism_runs.lose_a_message(), covers_a_gap)
-    assert "token aru" in render(RenderContext(session, session.cursor.state.time_ns), (120, 30))
+    assert "token aru" in render(
+        RenderContext(session, session.cursor.state.time_ns), (120, 30), resolve_layers(["token"])
+    )
 
 
 def test_the_sets_show_why_the_nodes_cannot_leave_gather():
-    lines = render(get_context("sets-converge"), (120, 30)).splitlines()
+    lines = draw("sets-converge", (120, 30)).splitlines()
     assert re.findall("[=≠]", next(line for line in lines if "fail set" in line)) == ["=", "≠"]
     assert "".join(re.findall("[✓?]", next(line for line in lines if "agreed" in line))) == "✓??" + "?✓?" + "✓✓✓?"
 
@@ -63,7 +70,7 @@ def test_the_sets_show_why_the_nodes_cannot_leave_gather():
 @pytest.mark.parametrize("situation", SITUATIONS)
 def test_any_size_can_be_drawn(situation):
     for size in product((1, 12, 30, 45, 64, 80, 101, 200), (1, 6, 13, 20, 58)):
-        render(get_context(situation), size)
+        draw(situation, size)
 
 
 @pytest.mark.slow
@@ -77,6 +84,6 @@ def test_a_reused_order_log_equals_a_fresh_one(situation):
             if is_fresh:
                 order_log._recent_pictures.clear()
             session.cursor.move_to(position)
-            yield render(RenderContext(session, session.cursor.state.time_ns), (120, 36))
+            yield render(RenderContext(session, session.cursor.state.time_ns), (120, 36), resolve_layers(["order"]))
 
     assert [*draw_each(is_fresh=False)] == [*draw_each(is_fresh=True)]

@@ -8,6 +8,7 @@ from textual.app import App, ComposeResult
 
 from tests.tui.cluster.situations import SITUATIONS
 from totemviz.debugger.step_sizes import StepSize
+from totemviz.narration.glossary import GLOSSARY
 from totemviz.session.session import Session
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import HUES, SENDER_TONES, Blend, Tone, create_palette
@@ -53,12 +54,12 @@ async def test_mouse_selects_nodes_opens_faults_and_explains_terms():
     async with app.run_test(size=(120, 30)) as pilot:
         await pilot.click(offset=app.find("pve2"))
         await pilot.click(offset=app.find("pve3"), button=3)
-        await pilot.click(offset=app.find("45: memory"))
+        await pilot.click(offset=app.find(" ▸ "))
         selected, faults, packet = app.received
         assert (selected, faults) == (NodeClicked(2), ClusterView.FaultsRequested(3))
         assert app.session.timeline[packet.event_id].body.kind == "mcast"
-        await pilot.hover(offset=app.find("aru 44"))
-        assert "All received up to" in app.view.tooltip.plain
+        await pilot.hover(offset=app.find("seq "))
+        assert GLOSSARY["seq"] in app.view.tooltip.plain
         await pilot.hover(offset=(0, 2))
         assert app.view.tooltip is None
 
@@ -66,23 +67,23 @@ async def test_mouse_selects_nodes_opens_faults_and_explains_terms():
 async def test_cut_link_can_be_clicked():
     app = Host(SITUATIONS["one-way-cut"]())
     async with app.run_test(size=(120, 30)) as pilot:
-        await pilot.click(offset=app.find("one-way cut"))
+        await pilot.click(offset=app.find("✕"))
         assert app.received == [ClusterView.LinkClicked(1, 3)]
 
 
 async def test_widgets_follow_steps_notices_and_resizes():
     app = Host(SITUATIONS["write"]())
     async with app.run_test(size=(120, 30)) as pilot:
-        assert "multicasts message 45" in app.lines[0]
+        assert app.find("◆ 3")
         app.session.step(StepSize.STAGE)
         app.show()
         app.narration.notice = "Saved."
         await pilot.pause()
-        assert [line.strip() for line in app.lines[:2]] == ["A updates the token and passes it to B.", "Saved."]
-        assert app.find("seq 45")
+        assert app.lines[1].strip() == "Saved."
+        assert app.find("◆ 4")
         await pilot.resize_terminal(45, 30)
         await pilot.pause()
-        assert app.find("seq 45")[0] < 40
+        assert app.find("◆ 4")[0] < 40
 
 
 async def test_steps_taken_while_the_view_is_hidden_appear_when_it_is_shown():
@@ -95,7 +96,7 @@ async def test_steps_taken_while_the_view_is_hidden_appear_when_it_is_shown():
         await pilot.pause()
         app.view.display = True
         await pilot.pause()
-        assert app.find("seq 45")
+        assert app.find("◆ 4")
 
 
 def test_sentences_are_dropped_whole():

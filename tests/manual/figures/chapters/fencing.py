@@ -89,7 +89,7 @@ def tell_failover(story: Story) -> None:
     story.step(
         "After **127 seconds**, the lock has expired. The HA master takes it and assigns VM 130 to A.",
         round(story.elapsed_s) == 127,
-        focus=[(LOCK, C)],
+        focus=["HA master"],
     )
     story.run_until("happened(guest_started, A)")
     story.step(

@@ -32,5 +32,5 @@ GUESTS = CardRow(
 WATCHDOG = CardRow(
     {Layer.WATCHDOG}, [Space(0), Space(3)], _draw_watchdog, Column("watchdog", 10, 3, lambda _, node: node.watchdog)
 )
-FEED = CardRow({Layer.LOCK}, [Space(2)], _draw_feed)
+FEED = CardRow({Layer.WATCHDOG, Layer.LOCK}, [Space(2)], _draw_feed)
 LOCK = CardRow({Layer.LOCK}, [Space(0)], _draw_lock)
