@@ -154,7 +154,7 @@ class _SceneBuilder:
             lock=statuses.label(Part.LOCK) or statuses.label_lock_timeout() or self._label_held_lock(node, statuses),
             client=write.label_client(),
             fuse=write.label_fuse() or self._label_waiting_writes(statuses),
-            pmxcfs=LayerLabels(pmxcfs, applied, statuses.label_wait("▼", PMXCFS_PARTS, [Part.DISK])),
+            pmxcfs=LayerLabels(pmxcfs, applied, self._label_storage(node, statuses)),
             disk=LayerLabels(disk, label_disk_type(node), write.label_database()),
             cpg=statuses.label_wait("▲", [Part.COROSYNC], [Part.PMXCFS, Part.DISK]) or write.label_cpg(),
             corosync=corosync.label(statuses),
@@ -177,6 +177,11 @@ class _SceneBuilder:
         if node.quorate is False and statuses.find(Part.QUORUM):
             return create_label("read_only", Tone.PROBLEM, "read-only")
         return statuses.label_if_unknown(Part.PMXCFS)
+
+    def _label_storage(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
+        wait = statuses.label_wait("▼", PMXCFS_PARTS, [Part.DISK])
+        has_given_up = wait and node.dcdb_mode == "ERROR"
+        return wait._replace(wordings=("▼ due to the disk", "▼")) if has_given_up else wait
 
     def _label_feed(self, statuses: StatusLabels) -> Label:
         """Return why the watchdog isn't being updated, or `NO_LABEL`."""

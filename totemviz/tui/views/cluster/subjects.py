@@ -6,7 +6,8 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.guarantees import Guarantee, Status, check_guarantees
 from totemviz.state.node import FORMING_STATES
 from totemviz.state.state_table import Severity
-from totemviz.trace.events import Intervened
+from totemviz.trace.events import Event, Intervened
+from totemviz.trace.status import State
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.revealable_layers import Subject
 
@@ -21,8 +22,7 @@ def suggest_subject(state: ClusterState, now_ns: int) -> Subject:
     problems = [span for span in state.spans.list_problems(now_ns) if span.row.severity is not Severity.INFO]
     event = state.last_intervention
     if event is None or not isinstance(event.body, Intervened):
-        has_history = any(span.is_notable(now_ns) and span.row.severity is Severity.FAULT for span in state.spans)
-        return Subject.FAULT if problems or has_history or state.is_from_logs else Subject.TOKEN
+        return Subject.FAULT if problems else _suggest_from_history(state, now_ns)
     has_new_fault = any(span.id > event.id and span.row.severity is Severity.FAULT for span in problems)
     if event.body.action in _PACKET_ACTIONS and not has_new_fault:
         return Subject.TOKEN
@@ -32,9 +32,24 @@ def suggest_subject(state: ClusterState, now_ns: int) -> Subject:
     return Subject.FAULT
 
 
+def _suggest_from_history(state: ClusterState, now_ns: int) -> Subject:
+    """Return the subject for a healthy cluster without any actions. Logs show neither the token nor writes."""
+    notable = [span for span in state.spans if span.is_notable(now_ns)]
+    if state.is_from_logs or any(span.row.severity is Severity.FAULT for span in notable):
+        return Subject.FAULT
+    return Subject.WRITE if any(span.state is State.FILE_WRITTEN for span in notable) else Subject.TOKEN
+
+
+def _find_user_action(state: ClusterState) -> Event | None:
+    """Return the latest intervention if the user made it, and None if there is none or a script made it."""
+    event = state.last_intervention
+    return event if event and isinstance(event.body, Intervened) and not event.body.is_scripted else None
+
+
 def _has_damaged_files(state: ClusterState) -> bool:
-    """Return whether a write has been lost since the latest action, or the nodes have come to disagree."""
-    if any(lost.lost_ns >= state.last_intervention_ns for lost in state.files.lost_writes):
+    """Return whether a write has been lost and the user hasn't moved on, or the nodes have come to disagree."""
+    action = _find_user_action(state)
+    if any(action is None or lost.lost_ns >= action.time_ns for lost in state.files.lost_writes):
         return True
     return bool(state.missing_rules) and check_guarantees(state)[Guarantee.SAME_FILES].status is Status.BROKEN
 
@@ -68,9 +83,9 @@ class SubjectChooser:
 
     def follow(self, context: RenderContext) -> None:
         """Update the subject for the next frame."""
-        event = context.state.last_intervention
-        if event and isinstance(event.body, Intervened) and not event.body.is_scripted and event.id != self._action_id:
-            self._action_id = event.id
+        action = _find_user_action(context.state)
+        if action is not None and action.id != self._action_id:
+            self._action_id = action.id
             self._is_chosen = False
             self._is_stepping = False
         if context.playing:
