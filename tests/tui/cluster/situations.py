@@ -88,7 +88,7 @@ def open_capture(seconds: float) -> Session:
 
 
 def open_logs() -> Session:
-    session = open_files(TESTS / "diagnosis/cases/log-one-late-then-one-cut-off/journal.txt")
+    session = open_files(TESTS / "report/cases/log-one-late-then-one-cut-off.txt")
     session.cursor.move_to(len(session.timeline) - 1)
     return session
 
@@ -99,7 +99,7 @@ def with_second_link(conf: str) -> str:
 
 def set_memory(seconds: float, node: int, memory: int) -> do.WriteFile:
     return do.WriteFile(
-        at=at(seconds), node=node, path="nodes/pve1/qemu-server/100.conf", content=f"memory: {memory}\n"
+        at=at(seconds), node=node, path="nodes/pve1/qemu-server/100.conf", content=f"memory: {memory}\n", replace=False
     )
 
 

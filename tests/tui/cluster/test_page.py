@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from tests.tui import sessions
 from tests.tui.cluster.situations import simulate
 from tests.tui.harness import drive
 from tests.tui.sessions import started
@@ -54,3 +55,11 @@ async def test_narration_gives_up_its_margins_so_that_32_nodes_have_a_row_each()
 async def test_header_does_not_call_five_nodes_three() -> None:
     async with drive(TotemvizApp(simulate(0.001, nodes=5))) as user:
         assert "5 nodes" in user.lines[0]
+
+
+async def test_time_bar_forgets_the_marks_of_the_previous_session() -> None:
+    async with drive(TotemvizApp(sessions.simulate(3, "at=2s power_loss node=3"))) as user:
+        assert user.simulator.scrubber.ticks.times["✖"]
+        user.app.call_later(user.workspace.open, sessions.simulate(6))
+        await user.settle()
+        assert not user.simulator.scrubber.ticks.times["✖"]

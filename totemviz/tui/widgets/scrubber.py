@@ -9,11 +9,12 @@ from textual import events
 from textual.geometry import Region
 
 from totemviz.narration.formatting import format_duration
+from totemviz.state.state_table import Severity, get_row
 from totemviz.totem import effects as totem
-from totemviz.totem.states import TOKEN_LOSS_REASONS
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.trace.incremental_index import IncrementalIndex
+from totemviz.trace.status import State, Status
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.context import RenderContext
@@ -44,13 +45,9 @@ def get_tick_glyph(event: Event) -> str:
             return "▲"
         case totem.MembershipInstalled():
             return "╂"
-        case ev.Intervened() | ev.ProcessKilled() | ev.DatagramDropped(kind="orf_token") | ev.NodeSilent():
+        case ev.Intervened() | Status(state=State.TOKEN_LOST | State.MESSAGE_LOST):
             return "✖"
-        case ev.HostLinkChanged(change="down") | ev.NodeFenced():
-            return "✖"
-        case totem.RetransmitChecked(requested=requested) if requested:
-            return "✖"
-        case totem.StateEntered(reason=reason) if reason in TOKEN_LOSS_REASONS:
+        case Status(state=state) if get_row(state).severity is Severity.FAULT and not get_row(state).after:
             return "✖"
     return ""
 
@@ -81,7 +78,6 @@ class TickIndex(IncrementalIndex):
     def _reset(self) -> None:
         self.times: dict[str, list[int]] = {mark: [] for mark in MARK_TONES}
         self._stopped_guests: set[str] = set()
-        self._started_ns = -1
 
     def _add_event(self, event: Event) -> None:
         mark, body = get_tick_glyph(event), event.body
@@ -90,10 +86,6 @@ class TickIndex(IncrementalIndex):
         elif isinstance(body, ev.GuestStarted) and body.guest in self._stopped_guests:
             self._stopped_guests.remove(body.guest)
             mark = "" if body.source else "■"
-        elif isinstance(body, ev.ProcessStarted):
-            self._started_ns = event.time_ns
-        elif isinstance(body, ev.HostLinkChanged) and event.time_ns == self._started_ns:
-            mark = ""  # A node's links are down when its corosync starts, which isn't a failure.
         if mark:
             self.times[mark].append(event.time_ns)
 
@@ -130,6 +122,7 @@ class Scrubber(CanvasWidget):
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
         self.ticks = TickIndex()
+        self._timeline: Timeline | None = None
         self._start = 1
         self._width = 1
         self._end_ns = 1
@@ -139,6 +132,10 @@ class Scrubber(CanvasWidget):
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         timeline = context.timeline
+        if timeline is not self._timeline:  # The index can't tell two compressed timelines apart.
+            self._timeline = timeline
+            self.ticks = TickIndex()
+            self._cache_key = (0, 0, 0)
         # Index all events now, because the bar has no way to show a loading state.
         self.ticks.sync(timeline, len(timeline))
         known_ns = timeline[len(timeline) - 1].time_ns if len(timeline) else 0

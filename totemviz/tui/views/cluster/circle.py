@@ -43,16 +43,16 @@ _SHARES = tuple(index / _SAMPLES_PER_CURVE for index in range(_SAMPLES_PER_CURVE
 
 
 class Circle(NamedTuple):
-    """An ellipse with `count` evenly spaced places, which are numbered clockwise from 0 at the upper left."""
+    """An ellipse with `place_count` evenly spaced places, which are numbered clockwise from 0 at the upper left."""
 
     center: Point
     radius_x: float
     radius_y: float
-    count: int
+    place_count: int
 
     def locate(self, place: float) -> Point:
         """Return the position of a place. A fraction lies between two places."""
-        angle = math.tau * (place - 0.5) / self.count
+        angle = math.tau * (place - 0.5) / self.place_count
         x = self.center.x + self.radius_x * math.sin(angle)
         y = self.center.y - self.radius_y * math.cos(angle)
         return Point(round(x, 6), round(y, 6))  # The last digits differ between C libraries.
@@ -73,14 +73,14 @@ def trace_hop(circle: Circle, source: int, target: int) -> Curve:
     """
     start = circle.locate(source)
     end = circle.locate(target)
-    distance = (target - source) % circle.count
-    if distance == 1 or circle.count == 1:
+    distance = (target - source) % circle.place_count
+    if distance == 1 or circle.place_count == 1:
         return tuple(circle.locate(source + share) for share in _SHARES)
     if distance == 0:
         return tuple(
-            start.move_toward(circle.locate(source + circle.count * share), _LONE_RING_SCALE) for share in _SHARES
+            start.move_toward(circle.locate(source + circle.place_count * share), _LONE_RING_SCALE) for share in _SHARES
         )
-    if 2 * distance <= circle.count:
+    if 2 * distance <= circle.place_count:
         return trace_line(start, end)
     inward = trace_line(start, circle.center)
     outward = trace_line(circle.center, end)

@@ -30,6 +30,8 @@ def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span], now
         names = _list_names([span.status.name for span in spans if span.state is spans[0].state])
         wordings = [f"{name} {wording}" for name in names for wording in status.wordings]
         return status._replace(wordings=(*wordings, status.wordings[-1]))
+    if not state.guests and state.spans.get_state(nodeid, Part.DISK) is State.UNKNOWN:  # The host isn't in sight.
+        return create_label("unknown", Tone.FAINT, "?")
     running = [guest.name for guest in state.guests.values() if nodeid in guest.runs_on]
     return create_label("guests", Tone.TEXT, *_list_names(running)).add_prefix("● ") if running else NO_LABEL
 

@@ -66,7 +66,7 @@ def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, p
 
 def _find_absent_layers(state: ClusterState) -> set[Layer]:
     """Return the layers that the cluster isn't known to have."""
-    absent = set()
+    absent: set[Layer] = set()
     watchdogs = (span for span in state.spans.list_current() if span.status.part in (Part.WATCHDOG, Part.LOCK, Part.HA))
     has_ha = any(node.lrm_state for node in state.nodes.values()) or not all(span.is_neutral for span in watchdogs)
     if not (state.guests or has_ha):
@@ -216,9 +216,11 @@ class _SceneBuilder:
 
     def _build_ring(self, ring: RingGroup) -> RingScene:
         is_stalled = self._is_stalled(ring)
+        members = self._state.nodes[ring.witness].members
+        is_unidentified = len(ring.nodeids) == 1 and members and ring.witness not in members  # Its ID is unknown.
         return RingScene(
             nodeids=ring.nodeids,
-            status=ring.status,
+            status=RingStatus.NONE if is_unidentified else ring.status,
             is_stalled=is_stalled,
             might_have_more_nodes=ring.might_have_more_nodes,
             token=self._build_token(ring),

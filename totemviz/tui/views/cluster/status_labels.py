@@ -95,6 +95,7 @@ class StatusLabels:
         for span in filter(None, map(self.find, waiting)):
             for cause in trace_wait(self._state.spans, span, self._now_ns):
                 if cause.node == self._nodeid and cause.status.part in awaited:
+                    arrow += " ≈" if span.is_inferred or cause.is_inferred else ""
                     title = _get_title(cause)
                     wordings = f"{arrow} waits for {title}", f"{arrow} needs {title}", f"{arrow} waits"
                     return create_label("waits", Tone.PROBLEM, *wordings)

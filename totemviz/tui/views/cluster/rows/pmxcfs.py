@@ -29,7 +29,7 @@ def _name_stop(card: Card, name: str) -> Label:
 def _draw_client(card: Card) -> None:
     state, content, _ = card.node.client
     write = card.scene.write
-    is_save = write is None or any(map(write.uses_temporary_file, write.changes))
+    is_save = write is not None and any(map(write.uses_temporary_file, write.changes))
     room = card.width - len(" client ") - 1
     text = choose_label(content.wordings, room - len(state.wordings[-1]) - 3)
     if text:
