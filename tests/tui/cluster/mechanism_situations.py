@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from totemviz.narration.statements.mechanisms import report_copy_decision
-
 from tests.tui import mechanism_runs
 from tests.tui.cluster.situations import open_files
 from totemviz.debugger.cursor import Cursor

@@ -58,7 +58,7 @@ async def test_header_does_not_call_five_nodes_three() -> None:
 
 
 async def test_time_bar_forgets_the_marks_of_the_previous_session() -> None:
-    async with drive(TotemvizApp(sessions.simulate(3, "at=2s power_loss node=3"))) as user:
+    async with drive(TotemvizApp(sessions.simulate(3, "power_loss node=3 at=2s"))) as user:
         assert user.simulator.scrubber.ticks.times["✖"]
         user.app.call_later(user.workspace.open, sessions.simulate(6))
         await user.settle()

@@ -69,27 +69,38 @@ def _is_disk_of_interest(card: Card) -> bool:
     return is_taught or is_unusual or card.node.disk.state.tone is Tone.PROBLEM
 
 
-def _draw_disk(card: Card) -> None:
-    status, disk_type, database = card.node.disk
-    indent = _begin_branch(card)
-    arrow = card.node.pmxcfs.detail or (database if database.solid else NO_LABEL)
-    branch = ("┗━▶" if arrow else "╰──")[: indent - 3]
+def _draw_arrow_to_disk(card: Card, indent: int) -> None:
+    """Draw the side branch, which is an arrow while pmxcfs writes to the disk or waits for it."""
+    database = card.node.disk.detail
+    use = card.node.pmxcfs.detail or (database if database.solid else NO_LABEL)
+    branch = ("┗━▶" if use else "╰──")[: indent - 3]
     if not card.node.is_offline:
-        card.canvas.put(card.x + indent - len(branch), card.y, branch, arrow.tone if arrow else Tone.LINE)
-    state = status or database
-    names = (
-        [f"disk: {disk_type.wordings[0]}", disk_type.wordings[0]] if disk_type and _is_disk_of_interest(card) else []
-    )
-    shows_file = Layer.FILE in card.scene.layers
-    if shows_file and card.height == 1 and not status:
-        names = ["config.db"]
-    elif shows_file and card.height > 1:
-        state = status
-        card.put_header("config.db", database, indent=indent, line=1)
+        card.canvas.put(card.x + indent - len(branch), card.y, branch, use.tone if use else Tone.LINE)
+
+
+def _draw_disk_header(card: Card, state: Label, indent: int) -> None:
+    disk_type = card.node.disk.content
+    names = disk_type.add_prefix("disk: ").wordings + disk_type.wordings if _is_disk_of_interest(card) else ()
     name = choose_label(names, card.width - indent - len(state.wordings[-1]) - 2)
     card.put_header(name or "disk", state, indent=indent, term="disk")
-    if card.height > 1 and not shows_file:
-        card.put_line(database if status else NO_LABEL, status, "fsync", line=1, indent=indent)
+
+
+def _draw_disk(card: Card) -> None:
+    status, _, database = card.node.disk
+    indent = _begin_branch(card)
+    _draw_arrow_to_disk(card, indent)
+    shows_file = Layer.FILE in card.scene.layers
+    if card.height == 1:
+        if shows_file and not status:
+            card.put_header("config.db", database, indent=indent)
+        else:
+            _draw_disk_header(card, status or database, indent)
+        return
+    _draw_disk_header(card, status, indent)
+    if shows_file:
+        card.put_header("config.db", database, indent=indent, line=1)
+    else:
+        card.put_line(database, status, "fsync", line=1, indent=indent)
 
 
 def _draw_log(card: Card) -> None:
