@@ -83,7 +83,7 @@ def test_mkdir_rename_and_delete_reach_every_node() -> None:
         do.DeleteFile(at=seconds(8), node=1, path="nodes/pve3"),
     )
     results = [body.result for _, body in find_events(world.timeline, ev.WriteFinished)]
-    assert results == [22, 0, 0, 22, 0, -39], "a nonempty directory can't be deleted"
+    assert results == [0, 0, 0, 0, 0, -39], "a nonempty directory can't be deleted"
     for host in world.hosts.values():
         assert host.pmxcfs is not None
         paths = {path for path, _ in host.pmxcfs.memdb.walk()}

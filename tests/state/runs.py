@@ -28,11 +28,11 @@ def at(seconds: float) -> Duration:
 
 
 def write(seconds: float, node: int, memory: int) -> do.WriteFile:
-    return do.WriteFile(at=at(seconds), node=node, path=PATH, content=f"memory: {memory}\n")
+    return do.WriteFile(at=at(seconds), node=node, path=PATH, content=f"memory: {memory}\n", replace=False)
 
 
 def edit(seconds: float, node: int, memory: int) -> do.WriteInPlace:
-    return do.WriteInPlace(at=at(seconds), node=node, path=PATH, content=f"memory: {memory}\n")
+    return do.WriteInPlace(at=at(seconds), node=node, path=PATH, content=f"memory: {memory}\n", replace=False)
 
 
 class Run:

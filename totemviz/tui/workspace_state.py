@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -219,14 +219,14 @@ class Workspace:
         timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, read_events, pause=True)
         timer.resume()
 
-    def start_demo(self, end_ns: int, start_ns: int | None = None) -> None:
+    def start_demo(self, end_ns: int, start_ns: int | None = None, pauses: Sequence[str] = DEMO_BREAKPOINTS) -> None:
         """Prepare the session to be watched as a demo, and tell the user how to start playback.
 
-        This sets a fast speed, and adds breakpoints for the key events and for the virtual time `end_ns`. If
+        This sets a fast speed, and adds breakpoints for the conditions `pauses` and for the virtual time `end_ns`. If
         `start_ns` is given, the session must be a new simulation, which first runs up to that virtual time.
         """
         self._demo_end_ns = end_ns // MS * MS  # The time at which the last breakpoint pauses.
-        self.session.demo_breakpoints = (*DEMO_BREAKPOINTS, f"time >= {end_ns // MS}ms")
+        self.session.demo_breakpoints = (*pauses, f"time >= {end_ns // MS}ms")
         for condition in self.session.demo_breakpoints:
             self.session.add_breakpoint(condition)
         self.clock.set_speed(DEMO_SPEED)
@@ -259,7 +259,7 @@ class Workspace:
 
     def remove_demo_pauses(self) -> None:
         """Let a demo play to its end without pausing at the key events. This has no effect on other sessions."""
-        for condition in DEMO_BREAKPOINTS if self._demo_end_ns else ():
+        for condition in self.session.demo_breakpoints[:-1]:  # The last one marks the end.
             self.session.breakpoints.pop(condition, None)
 
     def set_autosave(self, enabled: bool) -> None:

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import pairwise
 from textwrap import wrap
 
 from totemviz.errors import UserError
 from totemviz.lessons.recordings import ExampleRecording, find_recording, list_recordings
 from totemviz.session.session import Session
+from totemviz.trace.status import State
 from totemviz.tui.screens.dialogs import MenuDialog, MenuItem, TextDialog
 from totemviz.tui.workspace_state import Workspace
+from totemviz.units import MS
 
 MAX_TEXT_WIDTH = 76
+MIN_PAUSE_GAP_NS = MS
+"""Key events that are closer together than this share one pause."""
 
 
 def choose_recording(workspace: Workspace, open_session: Callable[[Session], None]) -> None:
@@ -40,16 +45,27 @@ def _load_recording(workspace: Workspace, recording: ExampleRecording, open_sess
 def introduce_recording(workspace: Workspace) -> None:
     """Show a notice that says what to look for in the example recording that the workspace has just opened.
 
-    If the cursor is at the start, it moves to the time of the recording's fault. A recording in which something went
-    wrong plays like a demo, fast and with a pause at each key event. The session must be a bundled example recording.
+    If the cursor is at the start, it moves to the time of the recording's fault. The recording plays like a demo,
+    fast and with a pause at each key event. The session must be a bundled example recording.
     """
     session = workspace.session
     recording = find_recording(session.example_name)
     if session.cursor.position <= 0:  # Nothing went wrong, so skip the idle seconds at the start.
         session.cursor.seek_time(recording.get_fault_time_ns(session.timeline))
-    if session.history.has_problem:
-        workspace.start_demo(session.now_ns)
+    workspace.start_demo(session.now_ns, pauses=[f"time > {time_ns}ns" for time_ns in _list_key_times_ns(session)])
     workspace.show_notice(f"{recording.look_for} For caveats, press {workspace.keymap.describe('about')}.")
+
+
+def _list_key_times_ns(session: Session) -> list[int]:
+    """Return the times after the cursor at which the main cards begin, or the writes if nothing went wrong."""
+    history = session.history
+    history.update(session.now_ns)
+    if history.has_problem:
+        times_ns = [card.time_ns for incident in history.incidents for card in incident.main_chain()]
+    else:
+        times_ns = [span.start_ns for span in history.spans if span.state is State.FILE_WRITTEN]
+    ahead = sorted(time_ns for time_ns in times_ns if time_ns > session.cursor_time_ns)
+    return [time_ns for time_ns, next_ns in pairwise([*ahead, session.now_ns]) if next_ns - time_ns >= MIN_PAUSE_GAP_NS]
 
 
 def show_recording_description(workspace: Workspace) -> None:

@@ -48,13 +48,8 @@ PLAYBACK_S, MIN_MOMENT_S, MAX_MOMENT_S = 4.0, 0.6, 1.0
 
 MIN_WIDTH_FOR_TRACK_TITLE = 110
 
-_MECHANISMS = {
-    "second_aru_reading": ["copies"],
-    "token_timeout": ["membership"],
-    "recovery": ["membership"],
-    "state_transfer": ["sync"],
-}
-"""The layers of the Cluster view that show a rule at work."""
+_MECHANISMS = {"second_aru_reading": "copies", "state_transfer": "sync"}
+"""The layers of the Cluster view that show a rule at work better than the table of the order does."""
 
 _PAST_TENSE = {Verb.DROP: "dropped", Verb.DELAY: "delayed", Verb.DUPLICATE: "duplicated"}
 
@@ -64,11 +59,14 @@ def _choose_layers(game: Game) -> frozenset[Layer]:
     level = game.level
     if level.goal is Goal.GUEST_RUNS_TWICE:
         return resolve_layers(["ha", "quorum"])
-    names = ["client", "order" if level.opening or level.closing else "messages"]
+    names = ["client", "messages", "quorum"] if level.moves.quiet else ["client", "messages"]
+    # At the end, the mechanism is busy with unrelated messages.
     shows_result = game.review.attack.verdict is not None and game.review.moment is None
-    if not shows_result:  # By then, the mechanism is busy with unrelated messages.
-        names += _MECHANISMS.get(level.rule, ())
-    return resolve_layers([*names, "quorum"] if level.moves.quiet else names)
+    if level.rule in _MECHANISMS and not shows_result:
+        names.append(_MECHANISMS[level.rule])
+    elif level.opening or level.closing:
+        names.append("order")
+    return resolve_layers(names) - {Layer.FUSE}
 
 
 def _mark_packet(target: Target) -> MarkedPacket:
@@ -169,9 +167,7 @@ class PuzzleScreen(Screen[None]):
         chosen = game.chosen if self.text.targets else None
         cluster.palette, cluster.revealed = self.palette, _choose_layers(game)
         cluster.selected_node = NODE_IDS[chosen.node] if chosen and not chosen.cue.is_packet else 0
-        cluster.marked_packets = (
-            self._list_marked_packets() if game.level.moves.message or game.level.moves.token else None
-        )
+        cluster.marked_packets = self._list_marked_packets()
         cluster.render_context = context
         self.footer.hints = self._list_key_hints()
 

@@ -34,7 +34,7 @@ def tell_paused_node(story: Story) -> None:
 
 def tell_virtual_synchrony(story: Story) -> None:
     story.start(VM_100)
-    story.show("pmxcfs", "order", hide=[NOTICE, *COROSYNC])
+    story.show("pmxcfs", "order", "configurations", hide=[NOTICE, *COROSYNC])
     story.do(do.DropMessage(target=C), set_memory(A, 4096))
     story.run_until("write(2).applied == 2")
     story.step(

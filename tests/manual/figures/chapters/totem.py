@@ -141,7 +141,7 @@ def tell_order(story: Story) -> None:
 
 def tell_four_stages(story: Story) -> None:
     story.start(VM_100)
-    story.show("stages")
+    story.show("stages", "aru")
     story.do(set_memory(B, 4096))
     story.run_until("happened(token_received, B)")
     story.step(

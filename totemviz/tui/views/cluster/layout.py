@@ -148,7 +148,8 @@ def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     if scene.qdevice:
         yield _Candidate(LayoutRow.QDEVICE, 0, 2)
     yield from _list_panels(scene)
-    yield _Candidate(LayoutRow.GUARANTEES, 1 if Layer.GUARANTEES in scene.layers else 4)
+    is_about_guarantees = Layer.GUARANTEES in scene.layers or scene.marked_packets is not None
+    yield _Candidate(LayoutRow.GUARANTEES, 1 if is_about_guarantees else 4)
 
 
 def _select_rows(candidates: list[_Candidate], height: int) -> dict[_Part, int] | None:

@@ -18,6 +18,7 @@ class Layer(StrEnum):
         ARU: The token's aru.
         STAGES: The four stages of a token visit.
         ORDER: The table of the order in which the nodes deliver messages.
+        CONFIGURATIONS: Totem's transitional and regular configurations in that table.
         COPIES: The last two aru readings, and the copies of messages that each node keeps.
         MEMBERSHIP: The proc and fail sets, and the entries in the commit token.
         SYNC: The versions of /etc/pve, the leader, and what it sends.
@@ -26,6 +27,7 @@ class Layer(StrEnum):
         FILE: The watched line, and the progress of the latest write.
         WAL: The gauge of the write-ahead log.
         CLIENT: The process that writes to /etc/pve.
+        NAMES: The names of FUSE, memdb, and CPG on every node, even while they are idle.
         CHECKLIST: The table of a write's progress on each node.
         LOCK: The HA lock.
         GUARANTEES: The guarantees that hold. A broken guarantee is always shown.
@@ -37,6 +39,7 @@ class Layer(StrEnum):
     ARU = "aru"
     STAGES = "stages"
     ORDER = "order"
+    CONFIGURATIONS = "configurations"
     COPIES = "copies"
     MEMBERSHIP = "membership"
     SYNC = "sync"
@@ -48,6 +51,7 @@ class Layer(StrEnum):
     FILE = "file"
     DISK = "disk"
     WAL = "wal"
+    NAMES = "names"
     CHECKLIST = "checklist"
     GUESTS = "guests"
     WATCHDOG = "watchdog"
@@ -78,7 +82,7 @@ SUBJECT_LAYERS = {
 
 ALL_LAYERS = frozenset(Layer)
 HA_LAYERS = _parse("guests watchdog lock")
-ROUND_RING_LAYERS = SUBJECT_LAYERS[Subject.TOKEN] | _parse("order quorum guarantees")
+ROUND_RING_LAYERS = SUBJECT_LAYERS[Subject.TOKEN] | _parse("order configurations quorum guarantees")
 """The layers that small nodes around a loop can show. Any other layer needs cards."""
 VALUE_ONLY = _parse("pmxcfs file messages")
 """The layers for `show = ["value"]`: the watched line and the messages, without corosync, the ring, or the token."""
@@ -89,8 +93,9 @@ _LAYERS_BY_NAME: dict[str, frozenset[Layer]] = {
     "ring": frozenset(),
     "value": VALUE_ONLY,
     "aru": _parse("aru seq"),
-    "stages": _parse("stages messages seq aru"),
+    "stages": _parse("stages messages seq"),
     "order": _parse("order messages seq"),
+    "configurations": _parse("configurations order"),
     "copies": _parse("copies messages seq aru"),
     "window": _parse("window stages messages seq"),
     "pmxcfs": _parse("pmxcfs file"),

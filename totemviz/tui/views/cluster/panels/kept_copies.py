@@ -17,7 +17,7 @@ from totemviz.tui.views.cluster.revealable_layers import Layer
 from totemviz.tui.views.cluster.scene import ClusterScene
 
 _NAMES = ("previous aru", "prev aru", "prev"), ("latest aru", "last aru", "last"), ("copies", "copy")
-_MIN_CARD_WIDTH = 16
+_MIN_CARD_WIDTH = 13
 _GAP = 3
 _STUB_WIDTH = 5
 """The part of a bar that stands for all older messages."""

@@ -70,7 +70,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     block = largest._replace(nodeids=tuple(sorted(scene.nodes)))
     # Most steps only move the token, and the log takes a third of the time of a frame, so its picture is reused.
     inputs = (
-        (block, region.size, canvas.flat),
+        (block, region.size, canvas.flat, scene.layers),
         summarize_order_inputs(scene.state),
         (scene.watched, bool(scene.write), find_displayed_loss(scene.state), scene.sender_tones),
         [(node.short_name, node.is_offline) for node in scene.nodes.values()],
@@ -137,10 +137,19 @@ class _BlockPainter:
         if conflict := self._state.deliveries.conflict:
             yield from (item for item in (conflict.message, conflict.other) if item in messages)
         yield from changes[:1]
-        configurations = [item for item in newest_first if isinstance(item, Configuration)]
-        if any(each.left for each in configurations):  # The memberships with which a cluster starts explain nothing.
-            yield from configurations[:2]
+        yield from self._list_configurations()
         yield from changes[:_MAX_CHANGES]
+
+    def _list_configurations(self) -> list[Configuration]:
+        """Return the columns for the latest membership change of the largest partition, newest first."""
+        configurations = [item for item in reversed(self._table.columns) if isinstance(item, Configuration)]
+        if not any(each.left for each in configurations):  # The memberships of a starting cluster explain nothing.
+            return []
+        members = set(self._block.membership.members if self._block.membership else self._block.nodeids)
+        latest = [each for each in configurations if members.intersection(each.members)][:2]
+        if Layer.CONFIGURATIONS in self._scene.layers:
+            return latest
+        return [each for each in latest if not each.is_transitional]
 
     def _is_missed(self, message: Message) -> bool:
         progress = self._state.multicasts.messages.get((message.membership.ring_id, message.seq))
@@ -202,6 +211,8 @@ class _BlockPainter:
     # Drawing
 
     def _name_configuration(self, item: Configuration) -> str:
+        if Layer.CONFIGURATIONS not in self._scene.layers:
+            return "new membership"
         return "transitional" if item.is_transitional else "regular"
 
     def _label_configuration(self, item: Configuration, width: int) -> str:

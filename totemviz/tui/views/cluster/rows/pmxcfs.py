@@ -19,11 +19,11 @@ DEFAULT_DISK = "nvme"
 
 
 def _name_stop(card: Card, name: str) -> Label:
-    """Return the name of an idle stop on the path of a write. Only the node of the client has these names."""
+    """Return the name of an idle stop on the path of a write. By default, only the client's node has names."""
     write = card.scene.write
     is_writer = write is None or write.node == card.node.nodeid
-    is_named = is_writer and Layer.CLIENT in card.scene.layers and not card.node.is_offline
-    return create_label("idle", Tone.FAINT, name) if is_named else NO_LABEL
+    is_named = Layer.NAMES in card.scene.layers or (is_writer and Layer.FUSE in card.scene.layers)
+    return create_label("idle", Tone.FAINT, name) if is_named and not card.node.is_offline else NO_LABEL
 
 
 def _draw_client(card: Card) -> None:
@@ -48,6 +48,8 @@ def _draw_fuse(card: Card) -> None:
 
 def _draw_header(card: Card) -> None:
     state = card.node.pmxcfs.state or _name_stop(card, "memdb")
+    if state.kind == "applies" and not card.scene.shows_ring:  # The first lesson hasn't introduced memdb.
+        state = NO_LABEL
     free = card.put_header("pmxcfs", state)
     if card.scene.watched and card.node.value:
         name = choose_label([card.scene.watched.file_name], len(free))
