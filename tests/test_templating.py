@@ -10,15 +10,13 @@ from pathlib import Path
 
 import pytest
 from jinja2 import UndefinedError
-from totemviz.diagnosis.incident.finding import Finding
-from totemviz.recording.logs.combine_with_command_output import combine_evidence
 
-from totemviz.diagnosis.incident import templates as finding_templates
+from tests.report.reading import open_logs
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lint import warning as lint_warning
 from totemviz.narration import templates as narration_templates
 from totemviz.narration.event_text import describe_event
-from totemviz.replay.logs import read_logs
+from totemviz.report.explain import build_explain_report
 from totemviz.sim.interventions import INTERVENTION_TYPES, WriteFile
 from totemviz.state.cluster import ClusterState
 from totemviz.templating import TemplateEngine
@@ -55,20 +53,8 @@ def assert_filters_exist(engine: TemplateEngine, source: str) -> None:
     assert set(re.findall(r"[\w)\]]\|(\w+)", " ".join(re.findall(r"\{[{%].*?[%}]\}", source)))) <= filters.keys()
 
 
-def test_finding_templates_compile_and_use_only_values_that_rules_mention():
-    """A missing value is printed as "?", so a misspelled name would otherwise go unnoticed."""
-    code = "".join(path.read_text(encoding="utf-8") for path in (PACKAGE / "diagnosis/incident").rglob("*.py"))
-    known = set(re.findall(r'\b(\w+)=|"(\w+)"', code))
-    names = {name for match in known for name in match}
-    for key, texts in finding_templates.load_finding_templates().items():
-        for source in texts:
-            assert finding_templates.ENGINE.find_variables(source) <= names, key
-            if "|" in source:
-                assert_filters_exist(finding_templates.ENGINE, source)
-
-
 def test_advice_templates_compile():
-    for topic in read_toml("diagnosis/lint/rules.toml").values():
+    for topic in read_toml("lint/rules.toml").values():
         for table in (topic, *topic.values()):
             if isinstance(table, dict) and "template" in table:
                 variables = lint_warning.ENGINE.find_variables(table["template"])
@@ -85,7 +71,7 @@ def test_line_breaks_are_joined_in_the_source_but_not_in_values():
 
 
 def test_jinja2_is_imported_only_when_a_template_is_rendered():
-    code = "import sys, totemviz.sim.world, totemviz.diagnosis.incident; sys.exit('jinja2' in sys.modules)"
+    code = "import sys, totemviz.sim.world, totemviz.report.explain; sys.exit('jinja2' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)
 
 
@@ -96,11 +82,9 @@ def test_text_from_a_scenario_is_not_evaluated(attack):
 
 
 @pytest.mark.parametrize("attack", ATTACKS)
-def test_text_from_a_log_is_not_evaluated(attack, tmp_path):
-    finding = Finding((), [], values={"why": attack})
-    (log := tmp_path / "log").write_text("Sep 09 03:00:00 pve1 pmxcfs[9]: [status] notice: received log\n")
-    history = combine_evidence(read_logs([log]))
-    assert finding_templates.render_finding("{{ why }}", finding, history) == attack
+def test_text_from_a_log_is_not_evaluated(attack):
+    log = f"Sep 09 03:00:00 {attack} watchdog-mux[9]: client watchdog expired - disable watchdog updates"
+    assert attack in build_explain_report(open_logs(log)).headline
 
 
 @pytest.mark.parametrize("attack", ATTACKS)

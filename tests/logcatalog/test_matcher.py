@@ -6,17 +6,16 @@
 from __future__ import annotations
 
 import ast
-import re
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
 import pytest
-from totemviz.diagnosis.incident.finding import FINDING_TYPES
 
 import totemviz
 from totemviz.logcatalog import matcher
 from totemviz.logcatalog.matcher import find_message, match_line
+from totemviz.logcatalog.rows import PLACEHOLDER
 from totemviz.totem.effects import Log, LogLevel
 
 ROOT = Path(totemviz.__file__).parent
@@ -73,9 +72,14 @@ def iter_logged_messages(path: Path) -> Iterator[tuple[str, int]]:
                         yield text, node.lineno
 
 
-TABLES = matcher.TEMPLATES_BY_PROGRAM | {
-    "ha": (*matcher.TEMPLATES_BY_PROGRAM["pve-ha-crm"], *matcher.TEMPLATES_BY_PROGRAM["kernel"])
-}
+def list_patterns(*programs: str) -> list[str]:
+    """Return the patterns of some programs, with `{}` for every placeholder."""
+    messages = (message for message in matcher.MESSAGES if set(programs) & set(message.programs))
+    return [PLACEHOLDER.sub("{}", pattern) for message in messages for pattern in message.patterns]
+
+
+TABLES = {program: list_patterns(program) for program in matcher.PROGRAMS}
+TABLES["ha"] = list_patterns("pve-ha-crm", "pve-ha-lrm", "watchdog-mux", "kernel")
 HA_MODULES = ("ha.py", "ha_daemons.py", "watchdog.py")
 
 
@@ -125,41 +129,24 @@ def test_every_message_in_the_source_is_in_the_catalog():
 def test_most_specific_template_wins():
     loss = Log(LogLevel.DEBUG, "TOTEM", "The token was lost in the COMMIT state.")
     assert find_message(loss).source == "totemsrp.c: timer_function_orf_token_timeout"
-    assert find_message(Log(LogLevel.DEBUG, "VOTEQ", "ATB_LOWEST decision: 1")) == "ATB_LOWEST decision: {}"
+    assert find_message(Log(LogLevel.DEBUG, "VOTEQ", "ATB_LOWEST decision: 1")).patterns == ("ATB_LOWEST decision: {}",)
     assert find_message(Log(LogLevel.NOTICE, "TOTEM", "Token has not been received in 2737 ms ")) is not None
     assert find_message(Log(LogLevel.NOTICE, "dcdb", "members: 1/1002")).source == "dfsm.c: dfsm_cpg_confchg_callback"
     assert find_message(Log(LogLevel.NOTICE, "TOTEM", "nobody says this")) is None
 
 
-@pytest.mark.parametrize(
-    ("text", "of_the_lrm", "of_the_crm"),
-    [
-        ("status change active => lost_agent_lock", "In the active state", "node's CRM"),
-        ("lost lock 'ha_manager_lock - cfs lock update failed - Permission denied", "is fenced", "doesn't fence"),
-        ("successfully acquired lock 'ha_manager_lock'", "", "is now the HA master"),
-        ("successfully acquired lock 'ha_agent_pve2_lock'", "holds an HA lock", "counts as fenced"),
-    ],
-)
-def test_explanation_differs_between_lrm_and_crm(text, of_the_lrm, of_the_crm):
-    lrm, crm = (match_line(program, text).template for program in ("pve-ha-lrm", "pve-ha-crm"))
-    assert of_the_lrm in lrm.text and of_the_crm in crm.text
-    assert not crm.source.startswith("LRM.pm")
-    assert lrm == crm, "rules ask for one template"
+def test_only_the_lrm_can_lose_the_lock_of_its_node():
+    text = "lost lock 'ha_agent_pve2_lock - can't get cfs lock"
+    assert match_line("pve-ha-lrm", text).message.statuses
+    assert not match_line("pve-ha-crm", text).message.statuses
 
 
-@pytest.mark.parametrize("program", ["corosync", "pmxcfs", "pve-ha-lrm", "watchdog-mux"])
-def test_templates_have_a_source_and_a_complete_explanation(program):
-    for line in matcher.TEMPLATES_BY_PROGRAM[program]:
-        assert re.match(r".*\.(c|pm|pl)\b", line.source), line
-        assert line.text.endswith((".", "?")), line
+def test_every_row_is_complete():
+    for message in matcher.MESSAGES:
+        assert message.source and message.programs and message.meaning.endswith("."), message
+        assert all(map(matcher.compile_pattern, message.patterns))
 
 
-def test_template_names_are_all_defined_and_used():
-    sources = "".join(path.read_text(encoding="utf-8") for path in ROOT.rglob("*.py"))
-    used_names = {name for kind in FINDING_TYPES.values() for name in kind.messages}
-    assert used_names.union(re.findall(r"\bcatalog\.([A-Z]\w+)", sources)) == vars(matcher.catalog).keys()
-
-
-def test_no_program_has_duplicate_templates():
-    for name, table in matcher.TEMPLATES_BY_PROGRAM.items():
-        assert len(set(table)) == len(table), name
+def test_no_program_has_duplicate_patterns():
+    for program in matcher.PROGRAMS:
+        assert len(set(TABLES[program])) == len(TABLES[program]), program

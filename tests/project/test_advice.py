@@ -35,7 +35,6 @@ _UNQUOTED = re.compile(
     r"|(?<![\w`/-])(?:(?:rm|cp|mv|scp|dpkg|ifreload|umount|pmxcfs|kill) -\w|corosync-keygen|qmrestore)"
 )
 _JINJA_EXPRESSION = re.compile(r"\{\{.*?\}\}")
-_INCLUDE = re.compile(r'\{% include "(\w+)" %\}')
 
 
 def _compile_command(command: str) -> re.Pattern[str]:
@@ -115,7 +114,6 @@ def _iter_literals(source: str) -> Iterator[str]:
 @cache
 def list_user_texts() -> list[tuple[str, str]]:
     """Return (file, text) for each string of the package and the lessons, and each section of the documentation."""
-    snippets = tomllib.loads((ROOT / "totemviz/diagnosis/incident/snippets.toml").read_text(encoding="utf-8"))
     texts = []
     folders = (ROOT / "totemviz", ROOT / "lessons", ROOT / "assets/docs")
     for path in sorted((ROOT / "README.md", *(path for folder in folders for path in folder.rglob("*.*")))):
@@ -126,10 +124,7 @@ def list_user_texts() -> list[tuple[str, str]]:
             is_relevant = re.search(r"[Rr]un:? `|pvecm|systemctl|ha-manager|`[a-z-]+ [-/a-z]|proxmox\.com", source)
             strings = list(_iter_literals(source)) if is_relevant else []
         elif path.suffix == ".toml":
-            strings = [
-                _INCLUDE.sub(lambda name: snippets.get(name[1], ""), text)
-                for text in _iter_strings(tomllib.loads(source))
-            ]
+            strings = list(_iter_strings(tomllib.loads(source)))
         else:
             strings = re.split(r"(?m)^##+ ", html.unescape(re.sub("</?code>", "`", source)))
         texts += [(path.relative_to(ROOT).as_posix(), text) for text in strings]

@@ -10,7 +10,7 @@ from tests.recording.recordings import DATA
 from totemviz.recording.input_files import InputOpener
 from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
-from totemviz.trace.events import NodeSilent
+from totemviz.trace.status import Part, State
 from totemviz.units import SECOND
 
 
@@ -29,13 +29,12 @@ def test_partial_capture_opens_at_the_anomaly_and_keeps_its_position(
     path = write_frames(tmp_path / "kill.pcap", [*noise, *frames])
     full_session = _open_session(path)
     monkeypatch.setattr("totemviz.session.capture_preview.LARGE_CAPTURE_BYTES", 0)
-    monkeypatch.setattr("totemviz.session.capture_preview.ANOMALY_CONTEXT_NS", 0)
+    monkeypatch.setattr("totemviz.session.capture_preview.PROBLEM_CONTEXT_NS", 0)
     monkeypatch.setattr("totemviz.recording.capture_loader._BATCH_SIZE", 50)
     monkeypatch.setattr("totemviz.recording.packets.pcap._PROGRESS_INTERVAL_FRAMES", 10)
     assert _open_session(path, load_fully=True).timeline.digest() == full_session.timeline.digest()
     session = _open_session(path)
-    assert session.cursor.event is not None and isinstance(session.cursor.event.body, NodeSilent)
-    assert [nodeid for nodeid, node in session.cursor.state.nodes.items() if node.state == "SILENT"] == [3]
+    assert session.cursor.state.spans.get_state(3, Part.COROSYNC) is State.SILENT
     assert len(session.timeline) < len(full_session.timeline)
     assert session.is_growing and "start of the capture" in session.warning
     assert session.rewind(moved_ns)

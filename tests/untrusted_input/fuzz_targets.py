@@ -243,7 +243,7 @@ def generate_database(rng: Random) -> bytes:
 
 @lru_cache
 def load_log_samples() -> list[bytes]:
-    """Return a short log for each kind of finding, and one line in each log format."""
+    """Return a short log for each kind of incident, and one line in each log format."""
     from tests.recording.logs.formats import FORMATS
     from tests.untrusted_input.short_logs import CASES
 
@@ -367,7 +367,7 @@ FUZZ_TARGETS: dict[str, FuzzTarget] = {
     ),
     "log": FuzzTarget(load_log_samples, build_log_command, text=True),
     "post": FuzzTarget(
-        lambda: [path.read_bytes() for path in sorted((TESTS / "session" / "posts").glob("*.txt"))],
+        lambda: [path.read_bytes() for path in sorted((TESTS / "report" / "cases").glob("*.txt"))],
         build_log_command,
         text=True,
     ),

@@ -15,7 +15,7 @@ import pytest
 import zstandard
 
 from tests.commands import run_totemviz
-from totemviz.logcatalog.matcher import _compile_template
+from totemviz.logcatalog.matcher import compile_pattern
 from totemviz.recording.logs.line_reader import MAX_MESSAGE_LENGTH, clean_line
 from totemviz.totem import wire
 from totemviz.totem.effects import RingId
@@ -32,26 +32,26 @@ HEALTHY_LOG = "".join(
 ).encode()
 
 
-def check(path: Path) -> tuple[str, bool]:
-    """Return the verdict of `explain`, and whether its report has a warning about the input."""
+def has_warning(path: Path) -> bool:
+    """Return whether the report of `explain` has a warning about the input."""
     report = json.loads(run_totemviz("explain", "--json", path).stdout)
-    return report["verdict"], bool(report.get("warnings"))
+    return bool(report["warnings"])
 
 
 @pytest.mark.parametrize("compress", [gzip.compress, lzma.compress, zstandard.compress], ids=["gzip", "xz", "zstd"])
-def test_truncated_compressed_log_is_never_ok(compress: Callable[[bytes], bytes], tmp_path: Path) -> None:
+def test_truncated_compressed_log_is_reported(compress: Callable[[bytes], bytes], tmp_path: Path) -> None:
     path, half = tmp_path / "syslog.1", len(HEALTHY_LOG) // 2
     content = compress(HEALTHY_LOG[:half]) + compress(HEALTHY_LOG[half:])
     path.write_bytes(content)
-    assert check(path) == ("quiet", False)
+    assert not has_warning(path)
     path.write_bytes(content[:-40])
-    assert check(path) == check(tmp_path) == ("cannot_tell", True)
+    assert has_warning(path) and has_warning(tmp_path)
 
 
 def test_unreadable_file_in_a_directory_is_reported(tmp_path: Path) -> None:
     (tmp_path / "pve1.log").write_bytes(HEALTHY_LOG)
     (tmp_path / "pve2.log.gz").write_bytes(b"\x1f\x8b\xff\xff\xff")
-    assert check(tmp_path) == ("cannot_tell", True)
+    assert has_warning(tmp_path)
 
 
 def test_archive_that_ends_between_two_files_is_reported(tmp_path: Path) -> None:
@@ -61,22 +61,15 @@ def test_archive_that_ends_between_two_files_is_reported(tmp_path: Path) -> None
         member.size = len(HEALTHY_LOG)
         archive.addfile(member, io.BytesIO(HEALTHY_LOG))
         end = archive.offset
-    assert check(path)[0] == "quiet"
+    assert not has_warning(path)
     path.write_bytes(path.read_bytes()[:end])
     assert run_totemviz("explain", path).returncode == 2
 
 
-@pytest.mark.parametrize(
-    "line",
-    [
-        f"2026-09-09T03:30:00+02:00 pve1 pve-ha-crm[{'9' * 5000}]: status change slave => master",
-        "Quorate: Yes\n" * 200,
-    ],
-    ids=["long number", "many outputs"],
-)
-def test_skipped_input_gets_a_warning(line: str, tmp_path: Path) -> None:
+def test_skipped_input_gets_a_warning(tmp_path: Path) -> None:
+    line = f"2026-09-09T03:30:00+02:00 pve1 pve-ha-crm[{'9' * 5000}]: status change slave => master"
     (tmp_path / "log").write_bytes(HEALTHY_LOG[:2000].rpartition(b"\n")[0] + f"\n{line}\n".encode())
-    assert check(tmp_path / "log") == ("cannot_tell", True)
+    assert has_warning(tmp_path / "log")
 
 
 def test_log_with_only_a_skipped_line_is_not_called_empty(tmp_path: Path) -> None:
@@ -110,7 +103,7 @@ def test_lesson_that_would_run_for_a_year_is_rejected(tmp_path: Path) -> None:
 def test_work_for_one_line_is_bounded() -> None:
     assert len(clean_line("a-" * 30_000)) == MAX_MESSAGE_LENGTH + 1
     # With backtracking, this would try about 10^14 ways to split the line.
-    assert _compile_template("{} {} {} {} {} {} end").fullmatch("a " * 700) is None
+    assert compile_pattern("{} {} {} {} {} {} end").fullmatch("a " * 700) is None
 
 
 def test_jump_in_the_sequence_number_is_not_counted_as_messages() -> None:

@@ -11,11 +11,10 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
+from tests.report.reading import CASES, SAMPLE_LOGS
 from totemviz.web.log_analyzer import analyze_files, render_shared_timeline_picture
 
-DIAGNOSIS_TESTS = Path(__file__).parents[1] / "diagnosis"
-EXAMPLE_LOGS = DIAGNOSIS_TESTS / "incident" / "golden"
-ALL_LOGS = sorted([*EXAMPLE_LOGS.glob("*.log"), *DIAGNOSIS_TESTS.glob("cases/log-*/*.txt")])
+ALL_LOGS = sorted([*SAMPLE_LOGS.glob("*.log"), *CASES.glob("log-*.txt")])
 MAX_LINK_LENGTH = 4000
 
 
@@ -34,8 +33,8 @@ def open_link(content: object) -> dict[str, str]:
 
 
 def test_picture_shows_the_steps_of_the_incident() -> None:
-    text = read_text(analyze(EXAMPLE_LOGS / "card-hangs.log")["chart"])
-    assert all(words in text for words in ("alpha NIC", "hangs", "no quorum", "fenced"))
+    text = read_text(analyze(SAMPLE_LOGS / "card-hangs.log")["chart"])
+    assert all(words in text for words in ("NIC hang", "no quorum", "fenced"))
 
 
 def test_picture_shows_the_incident_that_the_summary_describes(tmp_path: Path) -> None:
@@ -47,7 +46,7 @@ def test_picture_shows_the_incident_that_the_summary_describes(tmp_path: Path) -
 
 
 def test_shared_link_has_the_picture() -> None:
-    result = analyze(EXAMPLE_LOGS / "card-hangs.log")
+    result = analyze(SAMPLE_LOGS / "card-hangs.log")
     (encoded,) = re.findall(r"#outage=([\w=-]+)", result["post"][1])
     shared = json.loads(render_shared_timeline_picture(encoded))
     assert shared["html"] in result["html"]
@@ -64,9 +63,10 @@ def test_a_forged_link_cannot_inject_markup() -> None:
 
 
 def test_log_without_a_sequence_of_events_has_no_picture() -> None:
-    assert not analyze(DIAGNOSIS_TESTS / "cases" / "log-authkey-gone" / "journal.txt")["chart"]
+    assert not analyze(CASES / "log-authkey-gone.txt")["chart"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("log", ALL_LOGS, ids=lambda log: f"{log.parent.name}-{log.stem}")
 def test_every_picture_is_valid_and_fits_into_a_link(log: Path) -> None:
     result = analyze(log)

@@ -17,7 +17,6 @@ from totemviz.corosync.conf_parser import ConfSection
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.lint.fixes import ConfEdit, apply_edits, can_apply_edits, describe_edits
 from totemviz.lint.warning import LintWarning, make_warning
-from totemviz.recording.logs.forum_post_splitter import FILLER_NODE_PREFIX
 from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport, get_default_consensus_ms
 
 WATCHDOG_MS = 1000 * CLIENT_TIMEOUT_S
@@ -216,15 +215,7 @@ def _iter_key_sections(conf: CorosyncConf) -> Iterator[tuple[str, ConfSection]]:
                 counts[path] += 1
 
 
-def _check_partial_file(conf: CorosyncConf) -> LintWarning | None:
-    """Warn that the input is an excerpt without a nodelist, so the missing parts might matter."""
-    if not conf.nodes[0].name.startswith(FILLER_NODE_PREFIX):
-        return None
-    return make_warning(conf, "piece", count=len(conf.nodes))
-
-
 GENERAL_RULES = (
-    _check_partial_file,
     _check_watchdog_margin,
     _check_effective_token_timeout,
     _check_short_token,

@@ -40,7 +40,7 @@ class _Pattern(NamedTuple):
     message: Message
 
 
-@cache
+@lru_cache(maxsize=256)
 def _list_patterns(program: str | None) -> list[_Pattern]:
     """Return the patterns of one program, or of all programs, starting with the most specific."""
     patterns = []
@@ -50,6 +50,11 @@ def _list_patterns(program: str | None) -> list[_Pattern]:
                 literals = PLACEHOLDER.split(text)[::2]
                 patterns.append(_Pattern(max(literals, key=len), sum(map(len, literals)), text, message))
     return sorted(patterns, key=lambda pattern: -pattern.literal_length)
+
+
+@lru_cache(maxsize=1024)
+def _list_candidates(program: str, first_character: str) -> list[_Pattern]:
+    return [pattern for pattern in _list_patterns(program) if pattern.text.startswith((first_character, "{"))]
 
 
 @cache
@@ -79,7 +84,7 @@ def match_line(program: str, text: str) -> LineMatch | None:
         program: The name of the program that wrote the message, such as `corosync` or `pve-ha-lrm`.
         text: The message without its timestamp, host, and tag.
     """
-    return _match_first(_list_patterns(program), text)
+    return _match_first(_list_candidates(program, text[:1]), text)
 
 
 def match_bare_message(text: str) -> LineMatch | None:

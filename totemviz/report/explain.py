@@ -134,5 +134,5 @@ def _build_json_fields(inputs: Inputs, incidents: RecordedIncidents, summary: st
         "summary": summary,
         "outcome": msgspec.to_builtins(build_outcome(incidents.state, incidents.end_ns, inputs.timeline)),
         "began": began.isoformat() if has_date(epoch_ns) else None,
-        **dict.fromkeys(("hints", "other_incidents", "messages", "unrecognized_errors"), ()),
+        **dict.fromkeys(("hints", "other_incidents", "log_messages", "unrecognized_errors"), ()),
     }

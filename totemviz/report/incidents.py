@@ -73,6 +73,8 @@ class RecordedIncidents:
             sentences[1:] = ["The watchdog was no longer being updated, but totemviz can't tell why."]
         if problems := _list_earlier_host_problems(incident):
             sentences[2:] = [f"Before that, {self._describe(problems[0])}."]
+        elif len(sentences) == 1 and (others := _list_unrelated_problems(incident)):
+            sentences.append(f"In addition, {self._phraser.describe_fully(others[0].spans)}.")
         return " ".join(sentences)
 
     def build_steps_section(self, incident: Incident) -> ReportSection:
@@ -174,6 +176,13 @@ def _list_earlier_host_problems(incident: Incident) -> list[Card]:
     nodes = {span.node for span in worst.spans}
     problems = (card for card in incident.cards[: worst.number] if card.span.state is State.HOST_PROBLEM)
     return [card for card in problems if any(span.node in nodes for span in card.spans)][:_MAX_HOST_PROBLEMS]
+
+
+def _list_unrelated_problems(incident: Incident) -> list[Card]:
+    """Return the problems other than the worst step that neither have a cause nor have led to that step."""
+    worst = _find_worst_card(incident)
+    uncaused = (card for card in incident.cards if card.is_problem and not card.causes)
+    return [card for card in uncaused if card.span.state is not worst.span.state and card not in worst.roots]
 
 
 def _select_steps(incident: Incident) -> list[Card]:

@@ -43,7 +43,7 @@ def build_meanings_section(groups: Sequence[list[LogLine]], focus_ns: int) -> Re
         assert line.message is not None
         items.append(ReportItem(line.message.meaning, "-", (_quote_with_time(line, count),)))
     title = _add_count("What the messages mean", len(items), len(groups))
-    return ReportSection(title, tuple(items), key="messages")
+    return ReportSection(title, tuple(items), key="log_messages")
 
 
 def build_errors_section(lines: Iterable[LogLine], focus_ns: int) -> ReportSection:

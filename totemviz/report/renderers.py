@@ -52,7 +52,7 @@ def render_lines_with_roles(report: Report, width: int = DEFAULT_WIDTH) -> Itera
 
 def _wrap_item(text: str, width: int, prefix: str) -> Iterator[str]:
     """Wrap each paragraph and numbered step of an item, with a hanging indent for steps."""
-    indent = " " * len(prefix)
+    indent = "    " if prefix.endswith(": ") else " " * len(prefix)  # Severities differ in length.
     for index, block in enumerate(text.split("\n")):
         number = _STEP_NUMBER.match(block)
         yield from _wrap_text(block, width, indent if index else prefix, indent + " " * (number.end() if number else 0))

@@ -35,6 +35,9 @@ _FLOOD_INTERVAL_NS = 60 * SECOND
 
 _CORE_PROGRAMS = (COROSYNC, PMXCFS, "pve-ha", "watchdog-mux", "kernel")
 """The prefixes of the programs whose unknown errors are kept wherever they appear."""
+_DIGITS_TO_ZERO = bytes.maketrans(b"123456789", b"000000000")
+_MAX_SHAPES = 20_000
+_MAX_SHAPE_LENGTH = 300
 _BOOT_MARKERS = ("-- Boot ", "-- Reboot ")
 _REPEATED = re.compile(r"message repeated (\d{1,9}) times: \[ ?(.*?)\]?")
 _NO_VALUES: Mapping[str, str] = MappingProxyType({})
@@ -140,18 +143,33 @@ class _LogParser:
         return ((number, record) for number, record in read_records(chain([first], lines)) if record is not None)
 
     def _split_text_lines(self, lines: Iterator[tuple[int, str]]) -> Iterator[tuple[int, SplitLogLine]]:
-        """Split each line, unless it is from an unrelated program. Most lines of a journal take that shortcut."""
+        """Split each line, unless it is from an unrelated program, or differs from a skipped line only in its digits.
+
+        Most lines of a journal take one of these shortcuts.
+        """
         unrelated_programs: set[str] = set()
+        unknown_shapes: set[bytes] = set()
         for number, text in lines:
             program = _peek_at_program(text)
             can_skip = program in unrelated_programs and not self._needs_first_time
             if can_skip and not matcher.might_be_library_message(text):
                 self._skipped.append((number, text))
                 continue
+            shape = text.encode().translate(_DIGITS_TO_ZERO)
+            if shape in unknown_shapes and not self._needs_first_time:
+                self._skipped.append((number, text))
+                continue
             header = _split(text)
             if program and header.process == UNRELATED_PROCESS and header.tag:
                 unrelated_programs.add(program)
             yield number, header
+            if self._was_skipped(number, header) and len(unknown_shapes) < _MAX_SHAPES:
+                unknown_shapes.add(shape)
+
+    def _was_skipped(self, number: int, header: SplitLogLine) -> bool:
+        """Return whether the latest line was skipped, and would be with any other numbers in it."""
+        is_latest = bool(self._skipped) and self._skipped[-1][0] == number
+        return is_latest and header.process != COROSYNC and len(header.text) < _MAX_SHAPE_LENGTH
 
     def _recognize(self, number: int, header: SplitLogLine) -> LogLine | None:
         """Return the line if the catalog knows it, or if it is an error from the cluster stack or the kernel."""
