@@ -15,6 +15,7 @@ from itertools import islice
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.export.summary import InstalledMembership, collect_memberships
@@ -215,6 +216,7 @@ class CaptureLoader:
         identities = NodeIdentities(collected, self._captures, self._conf)
         started, additions = self._describe_cluster(collected, identities)
         traffic = Traffic(collected, identities, started.timeouts_ms)
+        started = replace(started, has_pmxcfs=any(traffic.iter_multicasts(PMXCFS_GROUPS)))
         coverage = Coverage(traffic)
         quorum = QuorumObserver(traffic, self._conf)
 
@@ -262,7 +264,6 @@ class CaptureLoader:
             timeouts_ms=dict(config.timeouts_ms),
             transport=str(transport),
             epoch_ns=epoch_ns,
-            has_pmxcfs=any(map(PMXCFS_GROUPS.search, collected.messages.data)),
         )
         return started, additions
 

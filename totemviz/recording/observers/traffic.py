@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from array import array
 from bisect import bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from functools import cached_property
 from ipaddress import ip_address
 from typing import NamedTuple
 
@@ -20,6 +22,8 @@ from totemviz.units import MS
 
 FOREVER_NS = 1 << 63
 """A Unix time that is later than any packet."""
+
+_RECENT_MULTICAST_COUNT = 1024
 
 
 class Inference(NamedTuple):
@@ -115,13 +119,25 @@ class Traffic:
     def iter_multicasts(self, pattern: re.Pattern[bytes]) -> Iterator[tuple[int, wire.Mcast]]:
         """Yield the (time, message) of the multicasts whose bytes contain a pattern.
 
-        Consecutive copies are skipped, but a retransmission appears again.
+        Copies are skipped, but a late retransmission can appear again.
         """
-        previous = b""
-        for time_ns, _, data in self:
-            is_multicast = data[3] == wire.MCAST and data[0] != knet.VERSION
-            if is_multicast and data != previous and pattern.search(data):
-                previous = data
+        for row in self._multicast_rows:
+            data = self.messages.data[row]
+            if pattern.search(data):
                 message = wire.decode(data)
                 assert isinstance(message, wire.Mcast)
-                yield time_ns, message
+                yield self.messages.times_ns[row], message
+
+    @cached_property
+    def _multicast_rows(self) -> Sequence[int]:
+        rows = array("I")
+        recent_headers: set[bytes] = set()
+        for row, data in enumerate(self.messages.data):
+            is_multicast = data[3] == wire.MCAST and data[0] != knet.VERSION
+            if not is_multicast or data[: wire.MCAST_SIZE] in recent_headers:
+                continue
+            if len(recent_headers) >= _RECENT_MULTICAST_COUNT:
+                recent_headers.clear()
+            recent_headers.add(data[: wire.MCAST_SIZE])
+            rows.append(row)
+        return rows
