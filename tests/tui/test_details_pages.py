@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from totemviz.state.facts import Component, FactKey
 
 from tests.recording.recordings import KNET, SHIPPED
 from tests.tui.cluster.situations import at, simulate
@@ -20,6 +19,7 @@ from totemviz.sim import interventions as do
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
+from totemviz.trace.status import State, Status
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.details.events_page import EventsPage
@@ -205,7 +205,9 @@ def open_pause(name: str) -> Session:
     """Open one file of a recording in which corosync was paused, and go to the start of the pause."""
     with InputOpener() as opener:
         session = open_session(opener.open_inputs([str(SHIPPED / "corosync-paused" / name)]))
-    session.cursor.move_to(next(event.id for event in session.timeline if isinstance(event.body, ev.NodeSilent)))
+    reports = (event for event in session.timeline if isinstance(event.body, Status))
+    stops = (event for event in reports if event.body.state in (State.SILENT, State.COROSYNC_PAUSED))
+    session.cursor.move_to(next(stops).id)
     return session
 
 

@@ -379,7 +379,6 @@ _ACTIVITY_TYPES = (
     ev.GuestStarted,
     ev.Intervened,
     ev.NodeFenced,
-    ev.NodeSilent,
     ev.CaptureGap,
     ev.WatchdogExpired,
 )

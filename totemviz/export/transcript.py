@@ -25,7 +25,6 @@ from totemviz.trace.events import (
     Intervened,
     NodeAdded,
     ProcessBlocked,
-    QdeviceVoted,
     RunStarted,
     WatchdogChanged,
     WriteStarted,
@@ -38,7 +37,7 @@ OMITTED_FIELDS = {
     *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
     *((WriteStarted, "content"), (Intervened, "is_scripted"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
     *((Intervened, "arguments"), (QuorumChanged, "is_undated"), (MembershipInstalled, "is_undated")),
-    *((QdeviceVoted, "is_undated"), (MembershipInstalled, "is_leave_assumed")),
+    (MembershipInstalled, "is_leave_assumed"),
     *((Intervened, "has_no_effect"), (DiskFaulted, "might_be_older"), (WatchdogChanged, "timeout_ns")),
 }
 """The (body type, field) pairs that transcripts omit.

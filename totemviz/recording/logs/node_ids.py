@@ -48,7 +48,7 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
         info = _assume_id(host, candidates[host] - nodes.keys(), singled_out, mentioned, set(nodes))
         nodes[info.nodeid] = info
     for nodeid in mentioned - nodes.keys():
-        nodes[nodeid] = NodeInfo(nodeid, f"node {nodeid}", is_configured=False)
+        nodes[nodeid] = NodeInfo(nodeid, f"node {nodeid}")
     return [nodes[nodeid] for nodeid in sorted(nodes)]
 
 
