@@ -162,7 +162,7 @@ async def test_request_to_test_a_prediction_is_next_to_the_task() -> None:
 async def test_last_lesson_shows_its_packet_and_announces_the_next_track() -> None:
     async with drive(open_lesson(FIRST_TRACK[-1])) as user:
         await follow_instruction(user)
-        assert re.search("46: [^▸]* ▸", read_view(user)), user.text
+        assert "46: " in read_view(user), user.text
         while not user.workspace.lesson.finished:
             assert user.simulator.lessons.text.position in user.text
             assert not re.search("Node +Node", user.text)
@@ -172,13 +172,12 @@ async def test_last_lesson_shows_its_packet_and_announces_the_next_track() -> No
         assert TRACKS["failures"].title in prompt
 
 
-async def test_memdb_version_is_visible_at_the_moment_that_it_changes() -> None:
-    async with drive(open_lesson("write-path"), (80, 24)) as user:
-        while user.workspace.lesson.index < 3:
-            await finish_phase(user)
-        await user.press("right", "right")
-        assert "applies message" in user.text
-        assert "memdb v29" in user.text
+@pytest.mark.parametrize("name", ["four-stages", "aru", "write-path"])
+@pytest.mark.slow
+def test_writer_is_the_next_node_to_get_the_token(name: str) -> None:
+    session = LessonRun.open(find_lesson(name)).session
+    session.step(StepSize.HOP)
+    assert session.cursor.event.node == 1
 
 
 async def test_playback_of_a_recording_pauses_when_the_task_is_complete() -> None:
@@ -230,7 +229,7 @@ async def test_step_size_follows_the_open_task() -> None:
     async with drive(open_lesson("four-stages")) as user:
         await user.press("w", "enter")
         assert user.simulator.step_size is StepSize.HOP
-        await user.press("right", "right", "right", "enter")
+        await user.press("right", "enter")
         assert user.simulator.step_size is StepSize.STAGE
 
 

@@ -139,6 +139,14 @@ async def test_the_run_continues_in_the_sandbox() -> None:
         assert user.workspace.state.nodes[3].is_powered_off and not user.workspace.simulation.world.has_diverged
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["break-order", "break-freeze"])
+async def test_a_phone_shows_the_three_nodes_side_by_side(name: str) -> None:
+    async with drive(open_level(name), (44, 36)) as user:
+        await user.press("enter", "2")
+        assert len({user.find(host)[1] for host in ("pve1", "pve2", "pve3")}) == 1
+
+
 async def test_the_web_page_gets_a_button_for_every_choice() -> None:
     async with drive(open_level("break-order")) as user:
         await user.press("enter")

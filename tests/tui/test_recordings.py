@@ -103,3 +103,18 @@ def test_links_of_a_dead_node_do_not_seem_to_carry_the_token(after_failure: Sess
     assert lines[0].startswith("  pve1 → pve2 link 0  unknown (was up ")
     assert lines[3] == "  pve2 → pve3 link 0  up, round trip 217 µs"
     assert "◆" not in "".join(lines), "no node has a choice of links"
+
+
+@pytest.mark.slow
+async def test_first_recording_pauses_at_each_write() -> None:
+    async with drive(TotemvizApp(start_screen=True)) as user:
+        await user.click_text("Replay a real cluster")
+        await user.press("enter")
+        await user.wait_until(lambda: user.workspace.session.example_name)
+        await user.settle()
+        for file_name in ("100.conf", "101.conf"):
+            await user.press("space")
+            await user.wait_until(lambda: not user.workspace.clock.playing)
+            await user.settle()
+            assert user.workspace.is_demo_unfinished
+            assert file_name in user.text

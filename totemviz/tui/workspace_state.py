@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -100,6 +100,7 @@ class Workspace:
         self.exit_message = ""
         self._saved_progress: object = None
         self._demo_end_ns: int | None = None
+        self._pause_names: Mapping[str, str] = {}
         self._boot_job: Iterator[int] | None = None
         self._frame_timer: Timer | None = None
         self._event_count_at_start = 0
@@ -219,14 +220,16 @@ class Workspace:
         timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, read_events, pause=True)
         timer.resume()
 
-    def start_demo(self, end_ns: int, start_ns: int | None = None, pauses: Sequence[str] = DEMO_BREAKPOINTS) -> None:
+    def start_demo(self, end_ns: int, start_ns: int | None = None, pauses: Mapping[str, str] | None = None) -> None:
         """Prepare the session to be watched as a demo, and tell the user how to start playback.
 
-        This sets a fast speed, and adds breakpoints for the conditions `pauses` and for the virtual time `end_ns`. If
+        This sets a fast speed, and adds breakpoints for the key events and for the virtual time `end_ns`. If
         `start_ns` is given, the session must be a new simulation, which first runs up to that virtual time.
+        `pauses` replaces `DEMO_BREAKPOINTS`, and has the name of each key event by its condition.
         """
         self._demo_end_ns = end_ns // MS * MS  # The time at which the last breakpoint pauses.
-        self.session.demo_breakpoints = (*pauses, f"time >= {end_ns // MS}ms")
+        self._pause_names = pauses or {}
+        self.session.demo_breakpoints = (*(pauses or DEMO_BREAKPOINTS), f"time >= {end_ns // MS}ms")
         for condition in self.session.demo_breakpoints:
             self.session.add_breakpoint(condition)
         self.clock.set_speed(DEMO_SPEED)
@@ -362,6 +365,8 @@ class Workspace:
             end = f"This is the end of the {'demo' if isinstance(self.session, Simulation) else 'recording'}. "
             why = f"{describe('tab.why')} to see why it happened."
             return self._offer_comparison(end, f", or {why}") or f"{end}Press {why}"
+        if name := self._pause_names.get(reason.text):
+            return f"Key event: {name}. Press {describe('play')} to continue."
         return f"Press {describe('play')} to continue, or {describe('tab.why')} to see why this happened."
 
     # Long jobs

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from itertools import pairwise
 from textwrap import wrap
 
+from totemviz.analysis.history import History
 from totemviz.errors import UserError
 from totemviz.lessons.recordings import ExampleRecording, find_recording, list_recordings
 from totemviz.session.session import Session
@@ -15,7 +16,7 @@ from totemviz.tui.workspace_state import Workspace
 from totemviz.units import MS
 
 MAX_TEXT_WIDTH = 76
-MIN_PAUSE_GAP_NS = MS
+MIN_PAUSE_GAP_NS = 200 * MS
 """Key events that are closer together than this share one pause."""
 
 
@@ -52,20 +53,31 @@ def introduce_recording(workspace: Workspace) -> None:
     recording = find_recording(session.example_name)
     if session.cursor.position <= 0:  # Nothing went wrong, so skip the idle seconds at the start.
         session.cursor.seek_time(recording.get_fault_time_ns(session.timeline))
-    workspace.start_demo(session.now_ns, pauses=[f"time > {time_ns}ns" for time_ns in _list_key_times_ns(session)])
+    workspace.start_demo(session.now_ns, pauses=_list_pauses(session))
     workspace.show_notice(f"{recording.look_for} For caveats, press {workspace.keymap.describe('about')}.")
 
 
-def _list_key_times_ns(session: Session) -> list[int]:
-    """Return the times after the cursor at which the main cards begin, or the writes if nothing went wrong."""
-    history = session.history
-    history.update(session.now_ns)
+def _list_key_events(history: History) -> list[tuple[int, str]]:
+    """Return the time and the name of each main card or, if nothing went wrong, of each write."""
     if history.has_problem:
-        times_ns = [card.time_ns for incident in history.incidents for card in incident.main_chain()]
-    else:
-        times_ns = [span.start_ns for span in history.spans if span.state is State.FILE_WRITTEN]
-    ahead = sorted(time_ns for time_ns in times_ns if time_ns > session.cursor_time_ns)
-    return [time_ns for time_ns, next_ns in pairwise([*ahead, session.now_ns]) if next_ns - time_ns >= MIN_PAUSE_GAP_NS]
+        cards = [card for incident in history.incidents for card in incident.main_chain()]
+        return [(card.time_ns, history.describe(card)) for card in cards]
+    writes = [span for span in history.spans if span.state is State.FILE_WRITTEN]
+    return [(span.start_ns, f"{history.format_nodes([span.node])} saves a file") for span in writes]
+
+
+def _list_pauses(session: Session) -> dict[str, str]:
+    """Return the names of the key events after the cursor, by the condition that pauses just after them."""
+    session.history.update(session.now_ns)
+    ahead = sorted(event for event in _list_key_events(session.history) if event[0] > session.cursor_time_ns)
+    pauses = {}
+    names = []
+    for (time_ns, name), (next_ns, _) in pairwise([*ahead, (session.now_ns, "")]):
+        names.append(name)
+        if next_ns - time_ns >= MIN_PAUSE_GAP_NS:
+            pauses[f"time > {time_ns}ns"] = ", ".join(names)
+            names.clear()
+    return pauses
 
 
 def show_recording_description(workspace: Workspace) -> None:

@@ -22,7 +22,7 @@ def _name_stop(card: Card, name: str) -> Label:
     """Return the name of an idle stop on the path of a write. By default, only the client's node has names."""
     write = card.scene.write
     is_writer = write is None or write.node == card.node.nodeid
-    is_named = Layer.NAMES in card.scene.layers or (is_writer and Layer.FUSE in card.scene.layers)
+    is_named = Layer.NAMES in card.scene.layers or (is_writer and {Layer.CLIENT, Layer.FUSE} <= card.scene.layers)
     return create_label("idle", Tone.FAINT, name) if is_named and not card.node.is_offline else NO_LABEL
 
 
