@@ -81,7 +81,7 @@ def test_starting_a_write_shows_its_first_stage():
     session = simulate(3)
     session.intervene(WriteFile(node=2))
     session.advance(0)
-    assert render_headline(session.cursor.state).startswith("The client on B creates 100.conf.")
+    assert session.cursor.state.write_step.stage is WriteStage.CALLED
 
 
 def test_stage_skips_the_stages_of_a_write_on_request():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.sim.runs import run_cluster
 from totemviz.state.cluster import ClusterState
-from totemviz.state.ring_event_handlers import MAX_PENDING_JOINS
+from totemviz.state.membership_event_handlers import MAX_PENDING_JOINS
 from totemviz.totem import effects as totem
 from totemviz.totem.wire import Join
 from totemviz.trace import events as ev

@@ -184,7 +184,7 @@ def test_watched_line_shows_the_change_in_any_format(old, new, lines):
 
 
 def test_same_files_is_pending_if_an_online_node_without_pmxcfs_misses_a_write():
-    kill, write = do.KillProcess(at=at(3), node=3, process="pmxcfs"), do.WriteFile(at=at(3.4), node=1)
+    kill, write = do.KillPermanently(at=at(3), node=3, process="pmxcfs"), do.WriteFile(at=at(3.4), node=1)
     assert check_guarantees(Run(4, kill).state)[Guarantee.SAME_FILES].status is Status.HOLDING
     assert check_guarantees(Run(4, kill, write).state)[Guarantee.SAME_FILES] == Verdict(Status.PENDING, (3,))
     state = Run(4, kill, write, do.CutPower(at=at(3.5), node=3)).state
@@ -192,7 +192,7 @@ def test_same_files_is_pending_if_an_online_node_without_pmxcfs_misses_a_write()
 
 
 def test_same_files_holds_if_pmxcfs_has_stopped_everywhere_with_the_same_version():
-    kills = (do.KillProcess(at=at(3), node=nodeid, process="pmxcfs") for nodeid in (1, 2, 3))
+    kills = (do.KillPermanently(at=at(3), node=nodeid, process="pmxcfs") for nodeid in (1, 2, 3))
     assert Run(4, *kills).verdicts[Guarantee.SAME_FILES].status is Status.HOLDING
 
 
@@ -205,14 +205,18 @@ def test_same_files_is_pending_if_only_offline_nodes_have_the_newest_files():
 def test_a_write_that_half_of_the_votes_have_is_not_at_risk():
     cuts = do.CutPower(at=at(3), node=4), do.CutPower(at=at(16), node=3)
     run = Run(
-        30, do.KillProcess(at=at(3), node=3, process="pmxcfs"), write(15, 1, 4096), *cuts, cluster=ClusterSpec(nodes=4)
+        30,
+        do.KillPermanently(at=at(3), node=3, process="pmxcfs"),
+        write(15, 1, 4096),
+        *cuts,
+        cluster=ClusterSpec(nodes=4),
     )
     assert run.state.writes[2].changes[-1].applied.keys() == {1, 2} and not run.state.nodes[1].quorate
     assert run.verdicts[Guarantee.NOTHING_LOST].status is Status.HOLDING
 
 
 def test_a_write_is_at_risk_if_the_other_half_has_lowered_the_expected_votes():
-    kills = (do.KillProcess(at=at(3), node=nodeid, process="pmxcfs") for nodeid in (3, 4))
+    kills = (do.KillPermanently(at=at(3), node=nodeid, process="pmxcfs") for nodeid in (3, 4))
     split = do.CutLinks(at=at(6), nodes=(3, 4)), do.SetExpectedVotes(at=at(20), node=3, votes=2)
     run = Run(21, *kills, write(5, 1, 4096), *split, cluster=ClusterSpec(nodes=4))
     assert run.state.nodes[3].quorate and not run.state.nodes[1].quorate

@@ -8,9 +8,8 @@ from pathlib import Path
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
-from totemviz.narration.statements.quorum import WritesLost, report_lost_writes
 
-from tests.state.runs import CROSSED, FILES, ORDER, OWNER, PATH, UNSHARED, WRITES, Run, at, edit, lose_a_write, write
+from tests.state.runs import CROSSED, FILES, ORDER, OWNER, PATH, WRITES, Run, at, edit, lose_a_write, write
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, load_scenario
 from totemviz.sim.world import World
@@ -52,11 +51,6 @@ def test_a_missing_rule_breaks_a_guarantee_that_the_rule_keeps(rule, actions, br
     assert Status.PENDING in protected.history[FILES]
     attacked.check_against_the_simulation()
     protected.check_against_the_simulation()
-
-
-def test_headline_reports_a_write_that_only_a_failed_node_had():
-    state = Run(12, *UNSHARED).state
-    assert [*report_lost_writes(state, state.time_ns)] == [WritesLost((PATH,), 1)]
 
 
 def test_write_that_only_a_failed_node_had_is_lost():

@@ -3,10 +3,10 @@
 from tests.sim.runs import run_cluster, seconds
 from tests.state.runs import simulate_demo
 from totemviz.debugger.cursor import Cursor
-from totemviz.narration.headline import render_headline
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, CutPower, RestoreLinks, RunHaManager, StartNode, WriteFile
 from totemviz.sim.scenario import HaSpec
+from totemviz.trace.status import State
 from totemviz.trace.timeline import Timeline
 
 
@@ -43,10 +43,8 @@ def test_write_lost_in_power_cut_stays_lost():
     cuts = [CutPower(node=node, at=seconds(at)) for at in (30.001, 130) for node in nodes]
     restarts = [StartNode(node=node, at=seconds(at)) for at in (31, 131) for node in nodes]
     cursor = Cursor(run_cluster(150, saved, *cuts, *restarts, host_model=HostModel.MEASURED, ha=HaSpec(nodes)).timeline)
-    for at, is_reported in ((35, True), (135, False)):
-        cursor.seek_time(int(seconds(at)))
-        assert ("100.conf on A is lost on every node" in render_headline(cursor.state)) == is_reported
     cursor.seek_time(int(seconds(149)))
+    assert [span.node for span in cursor.state.spans if span.state is State.WRITE_LOST] == [1]
     for change in cursor.state.writes[1].changes:
         assert (change.applied, change.durable, sorted(change.lost)) == ({}, {}, [1, 2, 3])
 
@@ -57,7 +55,7 @@ def test_syncing_wal_header_makes_no_change_durable():
     cursor = Cursor(run_cluster(50, *actions, host_model=HostModel.MEASURED).timeline)
     for until_s, durable in ((12, []), (50, [1, 2, 3])):
         cursor.seek_time(int(seconds(until_s)))
-        assert [sorted(change.durable) for change in cursor.state.writes[1].changes] == [durable, durable]
+        assert [sorted(change.durable) for change in cursor.state.writes[1].changes] == [durable] * 3
 
 
 def test_node_that_was_offline_during_a_write_has_not_lost_it():

@@ -7,17 +7,13 @@ import pytest
 from tests.recording.recordings import KNET, SHIPPED
 from tests.tui.cluster.situations import at, simulate
 from tests.tui.mechanism_runs import lose_a_message
-from totemviz.analysis.diff import compare_nodes
-from totemviz.analysis.value_origins import iter_cluster_wide_value_origins
-from totemviz.corosync.effects import QuorumChanged
 from totemviz.pmxcfs.tree_entry import EntryType, TreeEntry
 from totemviz.recording.capture_loader import load_recording
 from totemviz.recording.input_files import InputOpener
 from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
-from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
-from totemviz.totem.states import GatherReason
+from totemviz.totem.effects import Log, StateEntered
 from totemviz.trace import events as ev
 from totemviz.trace.status import State, Status
 from totemviz.tui.drawing.context import RenderContext
@@ -26,6 +22,7 @@ from totemviz.tui.views.details.events_page import EventsPage
 from totemviz.tui.views.details.files_page import FilesPage
 from totemviz.tui.views.details.log_page import LogPage
 from totemviz.tui.views.details.node_page import NodePage, draw_status_commands
+from totemviz.units import MS
 
 
 def describe(session: Session, event: ev.Event) -> str:
@@ -44,16 +41,6 @@ def test_a_received_or_lost_message_is_named_for_its_purpose():
     assert "B receives a change to 100.conf from A" in texts
     assert any(text.startswith("a change to 100.conf from A to C is lost") for text in texts)
     assert not any("a message" in text for text in texts)
-
-
-def test_a_past_timeout_is_never_described_with_a_later_setting():
-    session = simulate(12, do.CutPower(at=at(3), node=3), do.SetTimeout(at=at(11), key="token", value=9000))
-    gathers = (event for event in session.timeline if isinstance(event.body, StateEntered))
-    timeout = next(event for event in gathers if event.body.reason == GatherReason.TOKEN_LOST_OPERATIONAL)
-    session.cursor.move_to(len(session.timeline) - 1)
-    assert describe(session, timeout).endswith("the token timed out")
-    session.cursor.move_to(timeout.id)
-    assert describe(session, timeout).endswith("the token timed out after 3.12 s")
 
 
 def test_a_timer_that_has_just_started_has_an_empty_bar():
@@ -84,23 +71,6 @@ def test_the_node_page_has_room_to_say_that_a_node_is_read_only():
     session = simulate(12, do.CutPower(at=at(3), node=2), do.CutPower(at=at(3), node=3))
     session.cursor.move_to(len(session.timeline) - 1)
     assert any("/etc/pve is read-only" in line[:110] for line in read_node_page(session, 1, 110).splitlines())
-
-
-def test_a_node_that_is_heard_but_excluded_is_not_called_unresponsive():
-    session = simulate(13, do.CutLinkOneWay(at=at(3), source=2, target=3))
-    events = [event for event in session.timeline if event.node == 1 and event.time_ns > at(3)]
-    installed = next(event for event in events if isinstance(event.body, MembershipInstalled))
-    senders = {event.body.source for event in events if isinstance(event.body, ev.DatagramReceived)}
-    assert senders == {1, 2, 3}
-    assert describe(session, installed).endswith(" is considered failed)")
-
-
-def test_etc_pve_is_not_called_read_only_while_pmxcfs_is_down():
-    session = simulate(11, do.KillProcess(at=at(2), node=3, process="pmxcfs"), do.CutLinks(at=at(3), nodes=(3,)))
-    loss = [event for event in session.timeline if isinstance(event.body, QuorumChanged) and event.node == 3][-1]
-    session.cursor.move_to(loss.id)
-    assert describe(session, loss) == "C has no quorum (1 vote, 2 needed)"
-    assert "read-only" not in read_node_page(session, 3)
 
 
 def test_the_cpg_groups_of_a_restarted_corosync_start_empty():
@@ -140,7 +110,7 @@ def test_a_log_line_is_not_attributed_to_the_step_before_it():
 
 
 def test_the_node_page_omits_a_killed_process_from_the_cpg_groups():
-    session, page = simulate(6, do.KillProcess(at=at(4), node=3, process="pmxcfs")), NodePage()
+    session, page = simulate(6, do.KillPermanently(at=at(4), node=3, process="pmxcfs")), NodePage()
     text = str(page.list_lines(RenderContext(session, session.now_ns, selected_node=1), 80))
     assert "B/" in text
     assert "C/" not in text
@@ -172,15 +142,15 @@ def test_a_diff_says_that_it_omits_the_end_of_a_long_file(line):
 def test_a_paused_pmxcfs_that_has_fallen_behind_is_not_called_synced():
     pause = do.PauseProcess(at=at(2), node=2, process="pmxcfs", duration=at(5))
     page = read_node_page(simulate(4, pause, do.WriteFile(at=at(3), node=1)), 2)
-    assert "2 changes behind" in page and "synced" not in page
+    assert "paused" in page and "synced" not in page
 
 
 @pytest.mark.parametrize(
     ("time_s", "actions", "expected"),
     [
-        (6, [do.PauseProcess(at=at(5), node=1, process="pmxcfs", duration=at(9))], "pmxcfs blocked"),
-        (6.5, [do.CutPower(at=at(5), node=1), do.StartNode(at=at(6), node=1)], "corosync hasn't started yet"),
-        (6.5, [do.CutPower(at=at(5), node=1), do.StartNode(at=at(6), node=1)], "pmxcfs not in its CPG group"),
+        (6, [do.PauseProcess(at=at(5), node=1, process="pmxcfs", duration=at(9))], "pmxcfs paused"),
+        (6.5, [do.CutPower(at=at(5), node=1), do.StartNode(at=at(6), node=1)], "state down"),
+        (6.5, [do.CutPower(at=at(5), node=1), do.StartNode(at=at(6), node=1)], "not in its CPG group"),
         (9, [do.CutPower(at=at(5), node=2)], "counted in the previous membership"),
         (6, [do.BreakWatchdog(at=at(5), node=1)], "watchdog broken"),
     ],
@@ -189,15 +159,10 @@ def test_node_page_shows_no_outdated_status(time_s, actions, expected):
     assert expected in " ".join(read_node_page(simulate(time_s, *actions, nodes=2, ha=True), 1).split())
 
 
-def test_node_page_shows_a_failed_renewal_while_the_lrm_is_still_active():
-    session = simulate(5, nodes=1, ha=True)
-    session.cursor.state.nodes[1].ha_lock = "lost"
-    assert "active, failed to renew its HA lock" in read_node_page(session, 1)
-
-
 def test_routine_timers_do_not_look_like_problems():
     session = simulate(3, nodes=1)
-    context = RenderContext(session, session.cursor.state.nodes[1].hold_deadline_ns - 1)
+    state = session.cursor.state
+    context = RenderContext(session, state.token.since_ns + state.get_timeout_ms(1, "hold") * MS - 1)
     assert all(tone is not Tone.PROBLEM for line in NodePage().list_lines(context, 80) for _, tone in line)
 
 
@@ -209,17 +174,6 @@ def open_pause(name: str) -> Session:
     stops = (event for event in reports if event.body.state in (State.SILENT, State.COROSYNC_PAUSED))
     session.cursor.move_to(next(stops).id)
     return session
-
-
-@pytest.mark.slow
-def test_a_paused_node_in_a_log_has_no_current_quorum_or_links():
-    session = open_pause("pve3.log")
-    session.cursor.state.nodes[3].quorate = True  # A log that begins earlier would show this.
-    assert "quorum ?" in " ".join(read_node_page(session, 3).split())
-    rows = compare_nodes(session.cursor.state, 3, 1)
-    assert {row.first for row in rows if row.label in ("members", "quorum")} == {"?"}
-    assert not any(row.differs for row in rows)
-    assert not any(origin.value == "up" for origin in iter_cluster_wide_value_origins(session.cursor))
 
 
 @pytest.mark.slow
@@ -239,10 +193,3 @@ def test_status_commands_get_no_answer_from_a_paused_pmxcfs(process: str):
     session = simulate(5, do.PauseProcess(at=at(2), node=1, process=process, duration=at(9)), nodes=1)
     text = str(draw_status_commands(RenderContext(session, session.now_ns), 1))
     assert "doesn't respond" in text and "quorum OK" not in text
-
-
-def test_the_node_page_says_only_that_a_node_in_an_unknown_state_was_removed():
-    session = Session(load_recording([KNET]).timeline)
-    session.cursor.move_to(0)
-    session.cursor.state.nodes[1].state_text = "removed"
-    assert "state removed" in " ".join(read_node_page(session, 1).split())

@@ -181,7 +181,9 @@ def _might_reach_quorum(state: ClusterData, votes: int) -> bool:
         return True
     nodes = state.nodes.values()
     has_half = 2 * votes >= sum(node.info.votes for node in nodes)
-    return has_half or any(0 < node.quorum <= votes for node in nodes)
+    # With two nodes, `pvecm expected 1` is the usual response to a failure, so either node might continue alone.
+    can_win_tie = len(nodes) == 2 or (state.run is not None and "auto_tie_breaker" in state.run.quorum_options)
+    return (has_half and can_win_tie) or any(0 < node.quorum <= votes for node in nodes)
 
 
 def _check_guests(state: ClusterData) -> Verdict:

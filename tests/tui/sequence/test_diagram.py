@@ -442,5 +442,5 @@ def test_isolated_pmxcfs_does_not_seem_to_have_caught_up() -> None:
 def test_a_recorded_pause_has_a_row():
     builder = RowBuilder(ClusterState())
     builder.add_events(read_files([DATA / "faults/pause-two-nodes/pve1.pcap.gz"]).timeline)
-    paused = [row for row in builder.rows if 1 in row.lifelines and row.lifelines[1].state == "SILENT"]
+    paused = [row for row in builder.rows if 1 in row.lifelines and row.lifelines[1].is_stalled]
     assert [[*row.outcomes] for row in paused if row.text == "≈ stops responding"] == [[1]]

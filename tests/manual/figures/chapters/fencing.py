@@ -49,7 +49,7 @@ def tell_fencing(story: Story) -> None:
         "About 10 seconds later, the watchdog resets C, which stops VM 130. C has **fenced** itself, well before its "
         "lock expires.",
         70 <= story.elapsed_s <= 73,
-        story.state.nodes[C].is_fenced,
+        story.state.nodes[C].is_powered_off,
         not story.find_guest_nodes(130),
         focus=[(GUESTS, C)],
     )

@@ -79,7 +79,7 @@ class NodePage(TextPage):
             *_draw_totem_state(node, context),
             *_draw_cpg_groups(context.state, nodeid),
             *_draw_quorum(node, context.state),
-            *_draw_pmxcfs(node),
+            *_draw_pmxcfs(node, context.state),
             *_draw_ha(node, context),
             *_draw_disk(node, context.now_ns),
             *_draw_fsync_history(self._list_recent_fsyncs(context, nodeid)),
@@ -253,9 +253,12 @@ def _format_vote_sum(node: NodeSnapshot, state: ClusterState) -> str:
     return " + ".join(f"{name} {count}" for name, count in votes.items()) + " = "
 
 
-def _draw_pmxcfs(node: NodeSnapshot) -> list[Line]:
+def _draw_pmxcfs(node: NodeSnapshot, state: ClusterState) -> list[Line]:
     lines = []
-    if mode := format_pmxcfs_mode(node):
+    mode = format_pmxcfs_mode(node)
+    if node.dcdb_mode == "SYNCED" and node.quorate is False:
+        mode += " within its partition"
+    if mode and not find_stall(state.spans, node.info.nodeid, Part.PMXCFS):  # A stalled pmxcfs has an outdated mode.
         lines.append(_draw_field("pmxcfs mode", mode))
     versions = []
     if node.pmxcfs_alive and node.version >= 0:
