@@ -55,11 +55,7 @@ READ_ONLY_COMMANDS = (
 
 SMALL_STEPS = {
     "corosync-cfgtool -r": "can delay",
-    "ethtool -K NIC tso off gso off": "can interrupt the link",
-    "systemctl enable --now UNIT": "fenced",
-    "systemctl mask sleep.target suspend.target": "can't be suspended",
     "systemctl restart pve-cluster": "fenced",
-    "systemctl start pve-ha-lrm pve-ha-crm": "fenced",
     "systemctl stop corosync": "fenced",
 }
 """The steps that are easy to undo, each with the words that must state its risk in the same text."""

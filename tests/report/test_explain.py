@@ -88,6 +88,17 @@ def test_wrong_clock_is_moved_to_that_of_the_majority() -> None:
     assert len({line.time_ns for line in inputs.logs.iter_lines()}) == 1
 
 
+def test_memberships_within_one_second_are_not_replayed_by_the_next_host() -> None:
+    messages = [
+        "[QUORUM] Sync members[2]: 1 2",
+        "[TOTEM ] A new membership (1.9) was formed. Members",
+        "[QUORUM] Sync members[3]: 1 2 3",
+        "[TOTEM ] A new membership (1.d) was formed. Members joined: 3",
+    ]
+    logs = ["".join(make_log({0: f"corosync[8]: {text}"}, host) for text in messages) for host in ("pve1", "pve2")]
+    assert not explain(*logs)["outcome"]["removed"]
+
+
 def test_stated_time_zones_are_converted() -> None:
     local = f"2026-09-09T05:00:02+02:00 pve2 {EXPIRY}\n"
     assert explain(make_log({0: EXPIRY}), local) == explain(make_log({0: EXPIRY}), make_log({2: EXPIRY}, "pve2"))

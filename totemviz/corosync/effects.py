@@ -117,7 +117,6 @@ class QuorumChanged(Observation, frozen=True, tag="quorum_changed", omit_default
         votes: The votes that this partition has.
         quorum: The number of votes that are needed for quorum.
         members: The node IDs of the members.
-        is_undated: Whether the change is logged without a timestamp, so its time is inferred.
     """
 
     quorate: bool
@@ -126,7 +125,6 @@ class QuorumChanged(Observation, frozen=True, tag="quorum_changed", omit_default
     quorum: int
     ring_id: RingId
     members: tuple[int, ...]
-    is_undated: bool = False
 
 
 class VotesChanged(Observation, frozen=True, tag="votes_changed"):
@@ -177,12 +175,10 @@ class DaemonExited(Observation, frozen=True, tag="daemon_exited", omit_defaults=
     Attributes:
         reason: "signal" for a requested shutdown, or else the error that corosync logged.
         old_conf: Whether corosync exited because another node has a newer corosync.conf.
-        undated_ns: If a log shows only the restart, how much earlier than the event the exit might have happened.
     """
 
     reason: str
     old_conf: bool = False
-    undated_ns: int = 0
 
 
 class QdeviceVoteRequested(Observation, frozen=True, tag="device_asked"):

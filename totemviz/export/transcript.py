@@ -10,17 +10,16 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from totemviz.corosync.effects import DaemonExited, QuorumChanged
+from totemviz.corosync.effects import DaemonExited
 from totemviz.debugger.idle_rotations import is_idle_rotation_event
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_count
 from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
 from totemviz.state.cluster import ClusterState
-from totemviz.totem.effects import Log, MembershipInstalled, RingId, TokenReceived
+from totemviz.totem.effects import Log, RingId, TokenReceived
 from totemviz.totem.wire import Mcast, WireError, decode
 from totemviz.trace.events import (
     DatagramSent,
-    DiskFaulted,
     Event,
     Intervened,
     NodeAdded,
@@ -36,9 +35,8 @@ MAX_DISPLAYED_BYTES = 16
 OMITTED_FIELDS = {
     *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
     *((WriteStarted, "content"), (Intervened, "is_scripted"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
-    *((Intervened, "arguments"), (QuorumChanged, "is_undated"), (MembershipInstalled, "is_undated")),
-    (MembershipInstalled, "is_leave_assumed"),
-    *((Intervened, "has_no_effect"), (DiskFaulted, "might_be_older"), (WatchdogChanged, "timeout_ns")),
+    (Intervened, "arguments"),
+    *((Intervened, "has_no_effect"), (WatchdogChanged, "timeout_ns")),
 }
 """The (body type, field) pairs that transcripts omit.
 

@@ -30,7 +30,7 @@ from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.totem.states import OPERATIONAL, GatherReason
 from totemviz.trace import events as ev
 from totemviz.trace.compact_token_runs import CompactTokenRun
-from totemviz.trace.status import Part, Status
+from totemviz.trace.status import Part, State, Status
 from totemviz.trace.timeline import CompressedTimeline, Timeline
 from totemviz.units import SECOND
 
@@ -101,10 +101,16 @@ def _read_events(logs: Logs, nodes: list[ev.NodeInfo]) -> list[LoggedEvent]:
     if not logs.by_host:
         return [LoggedEvent(0, ids[line.host], to_log_event(line)) for line in logs.untimed]
     events = [event for lines in logs.by_host.values() for event in read_host_events(lines, ids)]
-    events.sort(key=lambda event: event.time_ns)
+    events.sort(key=_order_event)
     events += list(find_guest_outages(events, ids))
     events.sort(key=lambda event: event.time_ns)
     return events
+
+
+def _order_event(event: LoggedEvent) -> tuple[int, bool]:
+    """Return a sort key. If the timestamps are equal, a stop of corosync comes before the other nodes' reactions."""
+    is_stop = isinstance(event.body, Status) and event.body.state is State.COROSYNC_DOWN
+    return event.time_ns, not is_stop
 
 
 def _find_logged_timeouts_ms(logs: Logs) -> dict[str, int]:

@@ -23,6 +23,7 @@ from totemviz.trace import events as ev
 from totemviz.trace.membership_status import MembershipStatuses
 from totemviz.trace.status import Part, State, Status
 from totemviz.trace.timeline import Timeline
+from totemviz.units import SECOND
 
 _RING_PARTS = frozenset({Part.TOKEN, Part.QUORUM, Part.QDEVICE})
 """The parts whose state a node's peers can show, but only while they hear from it."""
@@ -75,12 +76,12 @@ class _Board:
         """Set the time, the causing event, and the label of the rule (or "") for the following reports."""
         self.cause = cause
         self.source = _Source.CAPTURE if rule.startswith("C") else _Source.LOG
-        self._time_ns = time_ns
+        self.time_ns = time_ns
         self._rule = rule
 
     def write(self, node: int, body: ev.Body) -> int:
         """Append an event, and return its ID."""
-        fields = (self._time_ns, node, self.cause, body, bool(self._rule))
+        fields = (self.time_ns, node, self.cause, body, bool(self._rule))
         event_id = self._timeline.append(*fields)
         self._notable_events.append(ev.Event(event_id, *fields))
         return event_id
@@ -135,6 +136,8 @@ class StatusWriter:
         self._memberships = MembershipStatuses()
         self._nodes: list[int] = []
         self._members: dict[int, tuple[int, ...]] = {}
+        self._latest_rings: dict[int, tuple[int, int]] = {}
+        """The (ring sequence number, time) of each node's latest membership."""
         self._witnesses: defaultdict[_Source, set[int]] = defaultdict(set)
         """The IDs of the nodes whose own memberships each source currently shows."""
         self._starting: set[int] = set()
@@ -281,6 +284,9 @@ class StatusWriter:
         board = self._board
         self._witnesses[board.source].add(node)
         self._members[node] = body.members
+        if self._is_superseded(body):
+            return
+        self._latest_rings |= dict.fromkeys(body.members, (body.ring_id.seq, board.time_ns))
         for member in sorted({node, *body.members, *body.joined}):
             if member in body.joined or board.get_state(member, Part.COROSYNC) is State.UNKNOWN:
                 self._apply(member, Status(Part.COROSYNC, State.OK))
@@ -295,6 +301,12 @@ class StatusWriter:
         for peer in gone:
             if peer not in self._witnesses[board.source]:
                 self._lose_sight_of(peer)
+
+    def _is_superseded(self, body: MembershipInstalled) -> bool:
+        """Return whether another log has just shown a later membership. Logs aren't in order within a second."""
+        latest = (self._latest_rings.get(member, (0, 0)) for member in body.members)
+        is_outdated = all(seq > body.ring_id.seq and self._board.time_ns - at_ns <= SECOND for seq, at_ns in latest)
+        return bool(body.members) and is_outdated
 
     def _on_quorum(self, node: int, body: QuorumChanged) -> None:
         if not body.quorate and self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED:

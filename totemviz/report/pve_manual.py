@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-NO_PROCEDURE = "The Proxmox VE manual has no procedure for this, so ask Proxmox support or the forum first."
-
 
 class ManualSection(NamedTuple):
     """A section of the Proxmox VE manual, with its `title`, the name of its `chapter`, and its HTML `anchor`."""
@@ -45,13 +43,11 @@ MANUAL_SECTIONS = {
     "addresses": ManualSection("Corosync Addresses", "pvecm", "pvecm_corosync_addresses"),
     "redundancy": ManualSection("Corosync Redundancy", "pvecm", "pvecm_redundancy"),
     "qdevice": ManualSection("Corosync External Vote Support", "pvecm", "_corosync_external_vote_support"),
-    "remove_qdevice": ManualSection("Removing the QDevice", "pvecm", "_removing_the_qdevice"),
     "edit_conf": ManualSection("Edit corosync.conf", "pvecm", "pvecm_edit_corosync_conf"),
     "not_quorate": ManualSection(
         "Write Configuration When Not Quorate", "pvecm", "_write_configuration_when_not_quorate"
     ),
     "cold_start": ManualSection("Cluster Cold Start", "pvecm", "_cluster_cold_start"),
-    "migration_network": ManualSection("Migration Network", "pvecm", "pvecm_migration_network"),
     "pmxcfs": ManualSection("Proxmox Cluster File System (pmxcfs)", "pmxcfs", "chapter_pmxcfs"),
     "recover_database": ManualSection("Recovery", "pmxcfs", "_recovery"),
     "move_guests": ManualSection(
@@ -68,15 +64,8 @@ MANUAL_SECTIONS = {
     "shutdown_policy": ManualSection("Shutdown Policy", "ha-manager", "ha_manager_shutdown_policy"),
     "disarm": ManualSection("Disarming HA for Cluster Maintenance", "ha-manager", "ha_manager_disarm"),
     "network": ManualSection("Network Configuration", "sysadmin", "sysadmin_network_configuration"),
-    "time": ManualSection("Time Synchronization", "sysadmin", "_time_synchronization"),
-    "certificates": ManualSection("Certificate Management", "sysadmin", "sysadmin_certificate_management"),
-    "kernel_options": ManualSection("Editing the Kernel Commandline", "sysadmin", "sysboot_edit_kernel_cmdline"),
-    "pin_kernel": ManualSection("Override the Kernel-Version for next Boot", "sysadmin", "sysboot_kernel_pin"),
     "ports": ManualSection("Ports used by Proxmox VE", "pve-firewall", "_ports_used_by_proxmox_ve"),
     "start_order": ManualSection("Automatic Start and Shutdown of Virtual Machines", "qm", "qm_startup_and_shutdown"),
-    "hardware": ManualSection(
-        "Recommended System Requirements", "pve-installation", "install_recommended_requirements"
-    ),
 }
 
 

@@ -13,7 +13,7 @@ from totemviz.narration.formatting import wrap_around
 from totemviz.report.document import Report, ReportSection
 
 DEFAULT_WIDTH = 80
-_COMMAND = re.compile("`[^`]+`")
+_UNBREAKABLE = re.compile(r"`[^`]+`|← [\d, ]+")
 _STEP_NUMBER = re.compile(r"\d+\. ")
 
 
@@ -61,7 +61,7 @@ def _wrap_item(text: str, width: int, prefix: str) -> Iterator[str]:
 def _wrap_text(text: str, width: int, prefix: str = "", indent: str = "") -> list[str]:
     """Wrap text without breaking host names or commands in backticks, so that they can be copied."""
     wrapper = TextWrapper(width, prefix, indent, break_long_words=False, break_on_hyphens=False)
-    return wrap_around(_COMMAND, text, wrapper)
+    return wrap_around(_UNBREAKABLE, text, wrapper)
 
 
 def render_markdown(report: Report) -> Iterator[str]:

@@ -170,20 +170,11 @@ class Log(Observation, frozen=True, gc=False, tag="log", omit_defaults=True):
     """A message in a daemon's log, without the timestamp, host name, or PID.
 
     `subsystem` is the corosync subsystem, such as `TOTEM`, or the pmxcfs log domain, such as `dcdb`.
-    `token_wait_ns` is the wait that a token warning in a recorded log states, or None for any other message.
-    `does_wait_continue` is true if later lines show that the wait lasted beyond this line.
-    `has_whole_seconds` is true if the timestamp in a recorded log has no fraction of a second.
-    If the message stands for a series of retransmit lists, `later_requests` more requests follow within `series_ns`.
     """
 
     level: LogLevel
     subsystem: str
     text: str
-    token_wait_ns: int | None = None
-    does_wait_continue: bool = False
-    has_whole_seconds: bool = False
-    later_requests: int = 0
-    series_ns: int = 0
 
 
 # Observations: the four stages of a token visit in order, followed by membership and message events
@@ -348,7 +339,6 @@ class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_in
         left: The nodes of the previous ring that didn't move to the new one with this node. A node that has restarted
             is in both `left` and `joined`.
         unannounced: The nodes in `left` that didn't send a leave message.
-        is_undated: Whether the membership is logged without a timestamp, so its time is inferred.
     """
 
     ring_id: RingId
@@ -356,9 +346,6 @@ class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_in
     joined: tuple[int, ...]
     left: tuple[int, ...]
     unannounced: tuple[int, ...]
-    is_undated: bool = False
-    is_leave_assumed: bool = False
-    """Whether a log suggests a clean departure only because it has no warning about a missing leave message."""
 
 
 class MessageSubmitted(Observation, frozen=True, gc=False, tag="message_submitted"):

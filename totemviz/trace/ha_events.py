@@ -72,13 +72,9 @@ class HaLockChanged(Observation, frozen=True, gc=False, tag="ha_lock_changed"):
 
 
 class NodeFenced(Observation, frozen=True, gc=False, tag="node_fenced"):
-    """The watchdog reset this node. `stays_off` is true if a simulated node isn't going to boot again automatically.
-
-    `is_assumed` is true if logs show only that the watchdog expired.
-    """
+    """The watchdog reset this node. `stays_off` is true if a simulated node isn't going to boot again."""
 
     stays_off: bool = False
-    is_assumed: bool = False
 
 
 class HaStateChanged(Observation, frozen=True, gc=False, omit_defaults=True, tag="ha_state_changed"):
@@ -177,11 +173,8 @@ class GuestStopped(Observation, frozen=True, gc=False, tag="guest_stopped", omit
     """A guest is no longer running on this node.
 
     `guest` is the HA service ID, such as `vm:100`. `reason` is `stopped`, `moved`, `crashed`, or `host` (the node went
-    down). In a recording, `unreachable` means that the node stopped responding, and might run the guest until it is
-    fenced, and `recoverable` means that HA might have started the guest on a node whose log is missing.
-    `might_be_older` is true if logs show only that the guest had stopped by this time.
+    down).
     """
 
     guest: str
     reason: str = msgspec.field(name="why")
-    might_be_older: bool = False

@@ -22,15 +22,3 @@ class CaptureGap(Observation, frozen=True, gc=False, tag="not_recorded", omit_de
     """
 
     lasted_ns: int
-
-
-class MembershipImplied(Observation, frozen=True, gc=False, tag="membership_implied"):
-    """The first membership change in the logs implies that the nodes with the IDs `members` were together before it."""
-
-    members: tuple[int, ...]
-
-
-class LogInterrupted(Observation, frozen=True, gc=False, tag="log_interrupted", omit_defaults=True):
-    """The node's log lacks the next change, so the state of the node, or only that of `guest`, becomes unknown."""
-
-    guest: str = ""
