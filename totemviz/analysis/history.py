@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from totemviz.analysis.cards import Card, Incident, list_incidents
+from totemviz.analysis.measurements import MEASURED_EVENTS
 from totemviz.analysis.plot_series import PlotSeries
 from totemviz.narration.formatting import join_with_and
 from totemviz.state.spans import SpanLog
@@ -17,6 +18,7 @@ from totemviz.trace.timeline import Timeline
 MAX_NODES_WIDTH = 10
 """On a card, several nodes whose labels need more characters than this are only counted."""
 
+_OUTCOME_EVENTS = MEASURED_EVENTS | {ev.NotModeled}
 _INDEXED_EVENTS = frozenset({Status, ev.Intervened, ev.NodeAdded, Log})
 
 
@@ -32,6 +34,7 @@ class History(IncrementalIndex):
         spans: The states of all parts.
         series: The measurements for the plots.
         log_event_ids: The event IDs of a recording's log lines.
+        outcome_events: The events from which the outcome of a simulation takes what the spans don't have.
         end_ns: The virtual time up to which the history is known.
     """
 
@@ -46,6 +49,7 @@ class History(IncrementalIndex):
         self.spans = SpanLog()
         self.series = PlotSeries(includes_open_waits=self.is_simulation)
         self.log_event_ids: list[int] = []
+        self.outcome_events: list[ev.Event] = []
         self.end_ns = 0
         self._incidents: list[Incident] = []
         self._incidents_version = (-1, 0)
@@ -58,6 +62,8 @@ class History(IncrementalIndex):
                 handlers[kind](event, event.body)
             if kind in _INDEXED_EVENTS:
                 self._add_event(event)
+            elif kind in _OUTCOME_EVENTS and self.is_simulation:
+                self.outcome_events.append(event)
         self.end_ns = max(self.end_ns, timeline[end - 1].time_ns)
 
     def _add_event(self, event: ev.Event) -> None:

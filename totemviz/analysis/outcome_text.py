@@ -15,6 +15,7 @@ from totemviz.narration.formatting import (
     name_nodes,
     pluralize,
 )
+from totemviz.trace.status import State
 from totemviz.units import SECOND
 
 if TYPE_CHECKING:
@@ -25,6 +26,9 @@ MAX_LISTED_STEPS = 40
 
 USUAL_WATCHDOG_MARGIN_S = 40
 """A larger margin means that no watchdog update was delayed by more than one HA round."""
+
+_RACY_STATES = frozenset({State.CUT_ONE_WAY, State.LOSSY, State.JOIN_STORM})
+"""The states in which the wait for a working membership varies widely from run to run."""
 
 SMALL_WATCHDOG_MARGIN_S = 2 * ROUND_S
 """The timing of a fault can cost one HA round at each end of an outage, so a smaller margin might not be enough."""
@@ -129,7 +133,8 @@ def _describe_watchdogs(outcome: Outcome) -> Iterator[str]:
     if not shown_s:
         return
     yield f"{name_nodes(shown_s)} survived with a margin of {format_time_range(shown_s.values())}."
-    if min(shown_s.values()) < SMALL_WATCHDOG_MARGIN_S:
+    depends_on_luck = bool(reduced_s) and not _RACY_STATES.isdisjoint(outcome.states_s)
+    if depends_on_luck or min(shown_s.values()) < SMALL_WATCHDOG_MARGIN_S:
         yield "With other timing, that might not be enough. Add --runs 10 to find out."
 
 

@@ -314,3 +314,4 @@ class Run(Recording):
         finally:
             job.close()
             self._session.seek_to_simulated_end()
+            self._session.history.update()  # The new events are still cached, so they don't have to be decoded.

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from totemviz.analysis import outcome_text as text
-from totemviz.analysis.measurements import MEASURED_EVENTS, WriteTimes, measure_watchdog_margins_s, measure_writes
+from totemviz.analysis.measurements import WriteTimes, measure_watchdog_margins_s, measure_writes
 from totemviz.analysis.outcome import Outcome, build_outcome
 from totemviz.narration.clauses import Phraser
 from totemviz.narration.formatting import name_nodes
@@ -21,8 +21,6 @@ from totemviz.units import SECOND
 
 SLOWDOWN_FACTOR = 10
 """The summary mentions writes if their median duration has grown by this factor."""
-
-_READ_EVENTS = MEASURED_EVENTS | {NotModeled}
 
 _PARTS_WITH_CONSEQUENCES = (Part.WATCHDOG, Part.HA, Part.TOKEN)
 """The parts whose timers bring a new consequence. Other timers only end an injected fault."""
@@ -74,13 +72,13 @@ def _add_measurements(outcome: Outcome, session: Simulation, since_ns: int) -> O
     """Add the figures that spans don't have. Waits are measured from `since_ns` on."""
     state = session.cursor.state
     now_ns = session.world.now_ns
-    events = [event for event in session.timeline if type(event.body) in _READ_EVENTS]
+    session.history.update(now_ns)
+    events = session.history.outcome_events
     margins_s = {
         state.nodes[nodeid].info.name: margin_s
         for nodeid, margin_s in sorted(measure_watchdog_margins_s(events, now_ns).items())
     }
     timeouts_s = {node.info.name: node.token_ms / 1000 for node in state.nodes.values()}
-    session.history.update(now_ns)
     return replace(
         outcome,
         not_modeled=tuple(event.body.subject for event in events if isinstance(event.body, NotModeled)),

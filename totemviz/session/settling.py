@@ -51,7 +51,7 @@ def _get_unreported_wait_ns(session: Simulation, problems: list[Span]) -> int:
     waits_ns = [
         (node.token_ms + state.get_timeout_ms(nodeid, "consensus")) * MS for nodeid, node in state.nodes.items()
     ]
-    if any(node.is_powered_off for node in state.nodes.values()):
+    if any(host.is_boot_scheduled for host in session.world.hosts.values()):
         waits_ns.append(session.scenario.ha.boot_time)
     if session.world.has_ha and not states.isdisjoint(_STATES_BEFORE_LOCK_EXPIRY):
         waits_ns.append(LOCK_TIMEOUT_S * SECOND)

@@ -118,7 +118,6 @@ class WriteProgress(msgspec.Struct):
         """Whether the write has ended without success, because it returned an error or because its node went down."""
         return self.finished_ns >= 0 and (self.result is None or self.result < 0)
 
-
     @property
     def is_only_temporary(self) -> bool:
         """Whether the client has created a temporary file, and hasn't asked to rename it to `path`."""

@@ -236,19 +236,29 @@ class CompressedTimeline(Timeline):
         return self._count - 2
 
     def _store(self, item: Event | CompactTokenRun, size: int) -> None:
-        items = self._open_block
-        if items and self._count - self._block_first_ids[-1] >= _EVENTS_PER_BLOCK:
-            block = [[stored for stored in items if isinstance(stored, kind)] for kind in (Event, CompactTokenRun)]
-            encoded = _MSGPACK_ENCODER.encode(block)
-            self._file.seek(self._block_offsets[-1])
-            self._block_offsets.append(self._block_offsets[-1] + self._file.write(self._compress(encoded)))
-            self._block_sizes.append(len(encoded))
-            self._open_block, self._events, self._expanded_count = (items := []), [], 0
-        if not items:
+        if self._open_block and self._count - self._block_first_ids[-1] >= _EVENTS_PER_BLOCK:
+            self._close_block()
+        if not self._open_block:
             self._block_first_ids.append(self._count)
             self._block_start_ns.append(item.time_ns)
-        items.append(item)
+        self._open_block.append(item)
         self._count += size
+
+    def _close_block(self) -> None:
+        """Compress the newest block, and start an empty one."""
+        events = [item for item in self._open_block if type(item) is Event]
+        runs = [item for item in self._open_block if type(item) is CompactTokenRun]
+        encoded = _MSGPACK_ENCODER.encode((events, runs))
+        if not runs:  # The events of a simulation are read right after they were written.
+            self._make_room_in_cache(len(encoded))
+            self._block_cache[len(self._block_sizes)] = events
+
+        self._file.seek(self._block_offsets[-1])
+        self._block_offsets.append(self._block_offsets[-1] + self._file.write(self._compress(encoded)))
+        self._block_sizes.append(len(encoded))
+        self._open_block = []
+        self._events = []
+        self._expanded_count = 0
 
     def _get_block_events(self, number: int) -> list[Event]:
         """Return the events of a block, using a cache of the most recently read blocks."""
@@ -290,7 +300,9 @@ class CompressedTimeline(Timeline):
                 events, _ = self._read_block(block)
             else:
                 events = [item for item in self._open_block if isinstance(item, Event)]
-            yield from (event for event in events if first <= event.id < end)
+            start = bisect_left(events, first, key=attrgetter("id"))
+            stop = bisect_left(events, end, key=attrgetter("id"))
+            yield from events[start:stop]
 
     def iter_stored(self) -> Iterator[Event | CompactTokenRun]:
         """Iterate over the whole timeline in order, without expanding the uneventful token visits into events."""

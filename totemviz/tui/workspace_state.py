@@ -449,11 +449,8 @@ class Workspace:
 
     def describe_event_limit(self) -> str:
         """Return the notice that the simulation has paused because it has produced `MAX_EVENTS_PER_PLAY` events."""
-        sentences = (
-            f"Paused after {MAX_EVENTS_PER_PLAY:,} events to limit memory use.",
-            f"Press {self.keymap.describe('play')} to continue.",
-        )
-        return " ".join(filter(None, sentences))
+        key = self.keymap.describe("play")
+        return f"Paused after {MAX_EVENTS_PER_PLAY:,} events to limit memory use. Press {key} to continue."
 
     def _play_frame(self) -> None:
         if not self.clock.playing:

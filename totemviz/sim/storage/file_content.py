@@ -49,12 +49,23 @@ class FileContent:
 
     def write(self, offset: int, data: bytes) -> None:
         """Write `data` at `offset`. If that is past the end of the file, the gap is filled with zeros."""
-        if offset > len(self):
-            self.write(len(self), bytes(offset - len(self)))
-        if data:
-            first, end = self._split(offset), self._split(min(offset + len(data), len(self)))
+        offsets = self._offsets
+        if offset > offsets[-1]:
+            self.write(offsets[-1], bytes(offset - offsets[-1]))
+        if not data:
+            return
+
+        end_offset = offset + len(data)
+        first = self._split(offset)
+        if offset == offsets[-1]:
+            self._pieces.append(data)
+            offsets.append(end_offset)
+        elif end_offset == offsets[first + 1]:  # SQLite usually replaces exactly what it wrote earlier.
+            self._pieces[first] = data
+        else:
+            end = self._split(min(end_offset, offsets[-1]))
             self._pieces[first:end] = [data]
-            self._offsets[first : end + 1] = offset, offset + len(data)
+            offsets[first : end + 1] = offset, end_offset
 
     def truncate(self, size: int) -> None:
         """Shorten the file to `size` bytes, or extend it with zeros."""
