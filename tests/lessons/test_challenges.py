@@ -60,7 +60,7 @@ def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Pat
     assert len(chain) > 1
     begins, ends = EXPECTED_CHAINS.get(name, ("", ""))
     assert begins in chain[0]
-    assert chain[-1].endswith(ends)
+    assert ends in chain[-1]
     assert "certainly" not in "".join(chain)
     cursor = Cursor(run.session.timeline)
     event_id = variant.find_intervention_events(run.session.timeline)[0].id

@@ -244,6 +244,14 @@ def locate(span: Span, edge: Edge) -> tuple[int, EventId]:
     return span.end_ns, span.end_id
 
 
+def skip_transition(spans: SpanLog, span: Span) -> Span:
+    """If a span was only a brief stage of another problem, as `separated` can be of `removed`, return that problem."""
+    if span.end_id is None or span.is_notable(span.end_ns or 0):
+        return span
+    successor = spans[span.end_id]
+    return span if successor.is_neutral else successor
+
+
 def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[tuple[int, EventId, Edge, EventId]]:
     """Yield (time, event ID, edge, span ID) for the moments at which a span became notable or its part recovered."""
     notable = [span for span in spans if span.is_notable(now_ns)]
@@ -285,15 +293,19 @@ class _CardBuilder:
         cards = []
         for span_id in span_ids:
             if span_id not in self._starts:
+                self._starts[span_id] = []  # The state that replaces a brief cause can depend on this span.
                 self._starts[span_id] = self._add_start(self._spans[span_id])
             cards += self._starts[span_id]
         return list(dict.fromkeys(cards))
 
     def _add_start(self, span: Span) -> list[Card]:
         causes = self._find_cards(span.causes)
+        settled = skip_transition(self._spans, span)
+        if settled is not span:
+            return self._find_cards([settled.id]) or causes
         has_ended = span.end_ns is not None and span.end_ns <= self._now_ns
         if has_ended and not span.is_notable(self._now_ns):
-            return self._starts.get(span.end_id or -1, causes)  # It might have been a stage of the next state.
+            return causes
         if span.row.card or not causes:
             return [self._place(Card(self._choose_wording(span), Edge.START, [span], causes))]
         for cause in causes:

@@ -15,8 +15,10 @@ from totemviz.totem import effects as totem
 from totemviz.totem import wire
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
+from totemviz.units import SECOND
 
 MAX_CAUSES = 4_000
+MIN_ROUND_NS = 4 * SECOND
 MAX_SEARCHED_EVENTS = 20_000
 """How far back to look for an earlier stage of a message."""
 
@@ -34,7 +36,7 @@ def trace_causes(timeline: Timeline, event_id: int) -> list[ev.Event]:
     visited: list[int] = []
     while len(path) < MAX_CAUSES and len(visited) <= MAX_ROUTINE_LAPS * len(set(visited)):
         cause_id = _find_cause(timeline, event)
-        if not 0 <= cause_id < event.id:
+        if not 0 <= cause_id < event.id or _is_previous_round(timeline[cause_id], event):
             break
         event = timeline[cause_id]
         path.append(event)
@@ -45,6 +47,12 @@ def trace_causes(timeline: Timeline, event_id: int) -> list[ev.Event]:
         elif isinstance(event.body, totem.TokenReceived):
             visited.append(event.node)
     return path[::-1]
+
+
+def _is_previous_round(cause: ev.Event, event: ev.Event) -> bool:
+    """Return whether a cause has only scheduled the next round of a daemon, which would have run anyway."""
+    is_lasting = isinstance(cause.body, ev.Intervened | ev.ProcessBlocked)
+    return event.time_ns - cause.time_ns > MIN_ROUND_NS and not is_lasting
 
 
 def _is_idle(body: ev.Body) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from itertools import takewhile
 from typing import NamedTuple, TypeAlias
 
-from totemviz.analysis.cards import SPREAD_NS, Card, Edge, list_outcomes, locate
+from totemviz.analysis.cards import Card, Edge, list_outcomes, locate, skip_transition
 from totemviz.analysis.counterfactuals import ActionEffect
 from totemviz.analysis.history import History
 from totemviz.analysis.packet_causes import trace_causes
@@ -30,6 +30,9 @@ DIRECT_EFFECT_NS = SECOND
 
 SAME_MOMENT_NS = 10 * MS
 """A new membership is reported by the first node that installs it, and the other nodes follow within this time."""
+
+SAME_LINE_NS = SECOND
+"""Nodes that reach a state within this time share a line of an explanation."""
 
 UNCOLLAPSED_FINAL_EVENTS = 3
 
@@ -112,6 +115,8 @@ def _is_report_of(change: Change, event: ev.Event) -> bool:
     span = change.span
     if isinstance(event.body, ev.GuestStarted | ev.GuestStopped):
         return span.status.name == event.body.guest
+    if isinstance(event.body, ev.HaStateChanged) and span.status.name == event.body.name:
+        return True
     is_related = event.node in (span.node, *span.status.peers)
     return is_related and (isinstance(event.body, Status) or is_milestone(event))
 
@@ -215,12 +220,8 @@ def find_card(history: History, change: Change) -> Card | None:
 
 
 def _list_causes(history: History, topic: Change) -> list[Span]:
-    """Return the topic's span, the same step on other nodes, whatever ended it if that is asked, and their causes."""
+    """Return the topic's span, whatever ended it if that is asked, and their causes."""
     targets = [topic.span]
-    card = find_card(history, topic)
-    if card is not None:
-        others = [span for span in card.spans if span.node != topic.span.node and not span.row.is_moment]
-        targets += [span for span in others if 0 <= topic.span.start_ns - span.start_ns <= SPREAD_NS]
     graph = CauseGraph(history.spans)
     if topic.edge is Edge.END:
         for span in (topic.span, *graph.list_ancestors(topic.span)):
@@ -235,7 +236,7 @@ def _group_spans(spans: list[Span]) -> list[list[Span]]:
     for _, span in sorted(by_id.items()):
         same = groups[span.state]
         is_unique = "{detail}" in span.row.text
-        if is_unique or not same or span.start_ns - same[-1][0].start_ns > SPREAD_NS:
+        if is_unique or not same or span.start_ns - same[-1][0].start_ns > SAME_LINE_NS:
             same.append([])
         same[-1].append(span)
     return sorted((group for same in groups.values() for group in same), key=lambda group: group[0].id)
@@ -244,12 +245,15 @@ def _group_spans(spans: list[Span]) -> list[list[Span]]:
 def _describe_spans(history: History, cursor: Cursor, spans: list[Span]) -> Reason:
     first = spans[0]
     event = history.timeline[first.id]
-    card = find_card(history, Change(first))
+    card = find_card(history, Change(skip_transition(history.spans, first)))
     if first.state is State.ACTION:
         return Reason(_to_sentence(history, describe_event(event, cursor.state)), event, card=card)
+    if card is not None and not first.row.is_moment:  # Otherwise, the other nodes would seem to be unaffected.
+        same = [span for span in card.spans if span.state is first.state]
+        spans = [*spans, *(span for span in same if abs(span.start_ns - first.start_ns) <= SAME_LINE_NS)]
     text = fill_wording(first.row.text, spans, history.format_nodes, history.end_ns) or first.row.labels[-1]
     if all(span.has_recovered for span in spans):
-        text += fill_wording(" ({duration})", spans, history.format_nodes, history.end_ns)
+        text += fill_wording(" (this lasts {duration})", spans, history.format_nodes, history.end_ns)
     mark = "≈ " if first.is_inferred else ""
     return Reason(mark + _to_sentence(history, text), event, first.row.meaning, card)
 

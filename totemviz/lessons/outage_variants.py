@@ -15,11 +15,11 @@ from typing import Any, Literal, TypeAlias
 import msgspec
 
 from totemviz.analysis.history import History
-from totemviz.analysis.why import Change, Topic, explain, find_topic
+from totemviz.analysis.why import Topic, explain, find_topic
 from totemviz.debugger.cursor import Cursor
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.repairs import Repair
-from totemviz.narration.formatting import format_wall_time
+from totemviz.narration.formatting import format_sentence, format_wall_time
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.trace.events import Event, Intervened
 from totemviz.trace.timeline import Timeline
@@ -117,9 +117,9 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         lines = {}
         for topic in self._list_topics(history):
             for reason in explain(history, cursor, topic):
-                if reason.event is not None and (reason.card is not None or not isinstance(topic, Change)):
+                if reason.event is not None and (reason.card is not None or reason.event is topic):
                     time = format_wall_time(cursor.state, reason.event.time_ns)[:8]
-                    lines[reason.event.id] = f"- {time} {reason.text}"
+                    lines[reason.event.id] = f"- {time} {format_sentence(reason.text, history.names.values())}"
         return "\n".join(line for _, line in sorted(lines.items()))
 
     def _list_topics(self, history: History) -> list[Topic]:

@@ -67,8 +67,10 @@ def format_repeats(card: Card) -> str:
 def draw_number(surface: RunCanvas, x: int, y: int, card: Card) -> None:
     """Draw a card's number in the card's color at a position of the canvas. A click on it selects the card."""
     tone = choose_card_tone(card)
-    colors = (tone, tint(tone, 0.2)) if card.time_ns > surface.cursor_ns else (Tone.INK, tone)
-    end = surface.canvas.put(x, y, str(card.number), *colors, bold=True)
+    if card.time_ns > surface.cursor_ns:
+        end = surface.canvas.put(x, y, str(card.number), tone, tint(tone, 0.2), bold=True)
+    else:
+        end = surface.canvas.put(x, y, str(card.number), Tone.INK, tone, bold=True)
     _add_hotspot(surface, Region(x, y, end - x, 1), card)
 
 

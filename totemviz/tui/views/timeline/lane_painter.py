@@ -21,6 +21,9 @@ _BAR_STYLES = {Severity.FAULT: (0.4, "█"), Severity.WARNING: (0.22, "▒")}
 _GRAY_STYLE = (0.16, "░")
 """The strength of a bar's color, and the character that replaces it if the terminal can't show shades."""
 
+_MIN_TIMER_COLUMNS = 16
+"""If the line to a deadline is shorter than this, the time that is left is written on the bar."""
+
 _MAX_POINTER_GAP = 3
 """The number of columns between a bar and a label that points to it, which leaves room for a card's number."""
 
@@ -71,8 +74,6 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
     unnamed = []
     named: set[State] = set()
     for segment in lane.problems:
-        if _format_time_left(surface, segment.span):
-            _extend_to_deadline(surface, y, segment)
         color = Tone.DIM if segment.columns.start > surface.cursor_column else Tone.HEAD
         if _label_inside(surface, y, segment, _list_labels(surface, lane, segment.span), color):
             named.add(segment.span.state)
@@ -89,6 +90,8 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
         if segment.span.state is State.OK and segment.columns.start not in pointer_columns:
             healthy_color = surface.shade(Tone.SUCCESS, 0.8, segment.columns.start)
             _label_inside(surface, y, segment, _list_labels(surface, lane, segment.span), healthy_color)
+    for segment in lane.problems[-1:]:
+        _draw_timer(surface, y, segment.span)
 
 
 def _list_labels(surface: RunCanvas, lane: Lane, span: Span) -> list[str]:
@@ -96,7 +99,8 @@ def _list_labels(surface: RunCanvas, lane: Lane, span: Span) -> list[str]:
         span = replace(span, status=replace(span.status, peers=()))
     mark = "≈ " if span.is_inferred and not span.is_neutral else ""
     labels = [mark + label for label in list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns)]
-    if time_left := _format_time_left(surface, span):
+    time_left = _format_time_left(surface, span)
+    if time_left and len(_find_timer_columns(surface, span)) < _MIN_TIMER_COLUMNS:
         return [*(f"{label}: {time_left} left" for label in labels), *labels]
     return labels
 
@@ -128,7 +132,17 @@ def _format_time_left(surface: RunCanvas, span: Span) -> str:
     return format_time_left([span], surface.cursor_ns) if is_running and span.row.timer else ""
 
 
-def _extend_to_deadline(surface: RunCanvas, y: int, segment: Segment) -> None:
-    end = min(surface.to_column(segment.span.status.deadline_ns or 0), surface.axis.width)
-    start = segment.columns.stop
-    surface.put(start, y, "┄" * (end - start), tint(choose_tone(segment.span), 0.6))
+def _find_timer_columns(surface: RunCanvas, span: Span) -> range:
+    return range(len(surface.edges_ns) - 1, min(surface.to_column(span.status.deadline_ns or 0), surface.axis.width))
+
+
+def _draw_timer(surface: RunCanvas, y: int, span: Span) -> None:
+    """If a span has a running timer, continue its bar with a dotted line up to the deadline."""
+    time_left = _format_time_left(surface, span)
+    if not time_left:
+        return
+    columns = _find_timer_columns(surface, span)
+    for room in surface.list_rooms(y, columns)[-1:]:
+        surface.put(room.start + 1, y, "┄" * (len(room) - 1), tint(choose_tone(span), 0.6))
+    if len(columns) >= _MIN_TIMER_COLUMNS:
+        surface.annotate(y, columns, [f"{time_left} left"], choose_tone(span))
