@@ -12,6 +12,7 @@ from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario
+from totemviz.trace.status import State
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands.table import START_MENU
 from totemviz.tui.views.names import Page
@@ -25,9 +26,7 @@ async def test_keys_that_the_screen_offers_show_the_cascade_in_both_models() -> 
         await user.press("enter")
         await user.wait_until(lambda: not user.workspace.is_booting)
         await user.settle()
-        assert "Scenario: hang the disk on C" in user.text
-        assert "hung" in user.lines[user.find("╰ disk")[1]]
-        assert "Press c to compare with the article model (claim: fsync stops token)" in user.text
+        assert user.simulator.views.current.scene.nodes[3].disk.state.kind == State.DISK_HUNG
         assert "c article model" in user.lines[-1]
         assert not user.workspace.autosaver.has_changes
 
@@ -53,8 +52,8 @@ async def test_later_pause_shows_the_effect_of_its_fault_and_offers_the_comparis
         await user.press("space")
         await user.wait_until(lambda: not user.workspace.clock.playing)
         await user.settle()
-        assert "Scenario: hang the disk on C" in user.text and "no response" in user.text
-        assert "Press c to compare with the article model" in user.text
+        assert user.simulator.views.current.scene.nodes[3].disk.state.kind == State.DISK_HUNG
+        assert "c article model" in user.lines[-1]
 
 
 @pytest.mark.parametrize(

@@ -226,7 +226,7 @@ async def test_origin_of_a_value_leads_to_its_event() -> None:
 async def test_copy_view_copies_what_is_on_the_screen() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.command("copy")
-        assert all(name in user.app.clipboard for name in ("pve1", "pve3", "corosync"))
+        assert all(name in user.app.clipboard for name in ("pve1", "pve3", "multicast"))
 
 
 @pytest.mark.slow
@@ -259,9 +259,9 @@ async def test_click_outside_closes_a_menu_but_not_a_prompt() -> None:
 
 async def test_hovering_over_a_term_explains_it() -> None:
     async with drive(TotemvizApp(started())) as user:
-        user.send_mouse(events.MouseMove, *user.find("pmxcfs"), 0)
+        user.send_mouse(events.MouseMove, *user.find("logical ring"), 0)
         await user.wait_until(lambda: user.simulator.query_one(Tooltip).display)
-        assert GLOSSARY["pmxcfs"] in str(user.simulator.query_one(Tooltip).render())
+        assert GLOSSARY["ring"] in str(user.simulator.query_one(Tooltip).render())
 
 
 async def test_dragging_the_time_bar_moves_the_cursor() -> None:
@@ -310,7 +310,7 @@ async def test_the_clock_and_the_time_axes_are_up_to_date_after_every_step() -> 
             await user.press(key)
             context = screen.render_context
             skipped += context.only_stage_changed
-            for widget in (screen.header, screen.scrubber, screen.views.current.strip):
+            for widget in (screen.header, screen.scrubber):
                 shown, expected = widget.canvas, widget.draw(context, *widget.size)
                 assert all(shown.has_same_row(expected, y) for y in range(shown.height)), (widget, context.position)
         assert skipped

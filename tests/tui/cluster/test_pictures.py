@@ -51,7 +51,8 @@ def get_context(situation: str) -> RenderContext:
 @pytest.mark.parametrize(
     ("situation", "size", "show"),
     [
-        *((situation, SMALL, "auto") for situation in ("idle", "write", "hung-disk", "partition", "lost-write")),
+        *((situation, SMALL, "auto") for situation in ("idle", "write", "hung-disk", "partition")),
+        ("lost-write", SMALL, "write"),
         *((situation, SMALL, "token") for situation in ("write", "request", "five-split")),
         *((situation, LARGE, "auto") for situation in ("write", "hung-disk", "article", "middle-isolated")),
         ("configurations", LARGE, "write"),
@@ -158,7 +159,7 @@ def test_broken_guarantee_is_shown_in_every_subject_and_the_others_are_hidden(su
 
 @pytest.mark.parametrize("size", [(200, 56), (120, 34), LARGE, (80, 19), PHONE], ids=str)
 def test_lost_write_and_differing_node_are_spelled_out_at_every_size(size):
-    assert re.search(r"✕ .*2048 is lost", render(get_context("lost-write"), size))
+    assert re.search(r"✕ .*2048 is lost", render(get_context("lost-write"), size, resolve_layers(["write"])))
     assert re.search(r"✕ (differs|memory: 8192|8192)", render(get_context("order-differs"), size))
 
 

@@ -295,8 +295,7 @@ class SimulatorScreen(WorkspaceScreen):
 
     def action_copy_view(self) -> None:
         view = self.views.current
-        drawn = view.children[0] if view.children else view
-        lines = [strip.text.rstrip() for strip in drawn.render_lines(Region(0, 0, *drawn.outer_size))]
+        lines = [strip.text.rstrip() for strip in view.render_lines(Region(0, 0, *view.outer_size))]
         self.workspace.copy_to_clipboard("\n".join(lines).strip("\n") + "\n")
         self.workspace.show_notice("The view has been copied to the clipboard, if your terminal allows that.")
 

@@ -136,7 +136,7 @@ class Card:
         x = self.x + indent
         y = self.y + line
         width = self.width - indent
-        if state.tone is Tone.PROBLEM and len(name) + len(state.wordings[-1]) >= width:
+        if state.tone in (Tone.PROBLEM, Tone.MEMBERSHIP) and len(name) + len(state.wordings[-1]) >= width:
             term = term or name
             name = ""
         room = width - len(name) - 1
