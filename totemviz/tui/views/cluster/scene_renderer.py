@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from textual.geometry import Region
 
+from totemviz.state.guarantees import Status
 from totemviz.state.rings import RingStatus
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.views.cluster.compact_node_rows import draw_node_rows
@@ -51,10 +52,12 @@ def _draw_cards(canvas: Canvas, scene: ClusterScene, layout: CardLayout, selecte
     if scene.qdevice:
         draw_qdevice(canvas, scene, layout)
     contents = [packet.content for packet in scene.marked_packets or ()]
-    has_marked_token = not all(contents)  # It can cover the captions.
+    has_marked_token = not all(contents)
+    is_broken = any(verdict.status is Status.BROKEN for verdict in scene.guarantees.values())
+    are_captions_covered = has_marked_token or (is_broken and LayoutRow.GUARANTEES not in layout.plan.rows)
     for ring in scene.rings:
         if scene.shows_ring and ring.status is not RingStatus.NONE:
-            draw_ring(canvas, scene, replace(ring, captions=()) if has_marked_token else ring, layout)
+            draw_ring(canvas, scene, replace(ring, captions=()) if are_captions_covered else ring, layout)
     if not any(contents):
         draw_network(canvas, scene, layout)
     draw_marked_packets(canvas, scene, layout)
