@@ -32,7 +32,7 @@ def write(seconds: float, node: int, memory: int) -> do.WriteFile:
 
 
 def edit(seconds: float, node: int, memory: int) -> do.WriteInPlace:
-    return do.WriteInPlace(at=at(seconds), node=node, path=PATH, content=f"memory: {memory}\n", replace=False)
+    return do.WriteInPlace(at=at(seconds), node=node, path=PATH, content=f"memory: {memory}\n")
 
 
 class Run:

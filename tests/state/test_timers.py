@@ -75,7 +75,8 @@ def test_derived_deadlines_match_daemons(world, names, least):
             for name in names:
                 real = host.processes.timers.get_deadline_ns("corosync", name) if host.daemon is not None else None
                 timer = derived.pop(name, None)
-                assert (timer.deadline_ns if timer is not None else None) == real, (now_ns, nodeid, name)
+                lateness_ns = 200_000 if name is TotemTimer.CONSENSUS else 0  # This timer fires slightly late.
+                assert (timer and timer.deadline_ns) == pytest.approx(real, abs=lateness_ns), (now_ns, nodeid, name)
                 seen[name] += real is not None
             assert set(derived) <= {*ALL_TIMERS}
     assert min(seen[name] for name in names) >= least

@@ -337,17 +337,12 @@ def test_an_fsync_is_red_only_if_it_stalls(is_hung: bool):
     assert colors and (Tone.PROBLEM in colors) == is_hung
 
 
-@pytest.mark.parametrize("is_hung", [False, True])
-@pytest.mark.parametrize(
-    "wait", [ev.FsyncStarted("pmxcfs", "config.db"), ev.ProcessBlocked(("pmxcfs",), "writing", "fails")]
-)
-def test_a_disk_wait_has_the_color_of_its_lifeline(wait: ev.Body, is_hung: bool):
+def test_a_lifeline_is_stalled_from_the_row_of_a_pause_to_the_row_of_its_end():
     builder = RowBuilder(ClusterState())
-    builder.add_events(simulate(2).timeline)
-    for body in [ev.DiskFaulted("stuck")] * is_hung + [wait]:
-        builder.add_events([ev.Event(id=builder.end, time_ns=2 * SECOND, node=2, cause=ev.NO_CAUSE, body=body)])
-    row = builder.rows[-1]
-    assert (row.tone is Tone.PROBLEM) == row.lifelines[2].is_stalled == is_hung
+    builder.add_events(simulate(4, do.PauseProcess(at=at(2), node=2, process="pmxcfs", duration=at(1))).timeline)
+    stalled = {type(row.event.body): row.lifelines[2].is_stalled for row in builder.rows if row.event.time_ns >= at(2)}
+    assert stalled[ev.ProcessBlocked]
+    assert not stalled[ev.ProcessResumed]
 
 
 def test_a_hidden_message_follows_the_folded_laps_that_precede_it() -> None:
