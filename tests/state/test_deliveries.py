@@ -116,8 +116,7 @@ def test_capture_shows_the_deliveries_and_the_written_line():
 def test_capture_shows_the_configurations_of_a_partition():
     session = open_files(TESTS / "recording/data/partition-pmxcfs-pve3.pcap.gz")
     session.cursor.move_to(len(session.timeline) - 1)
-    assert summarize(session.cursor.state, 3)[-5:] == [
-        "transitional (3,)",
+    assert summarize(session.cursor.state, 3)[-4:] == [
         "regular (3,)",
         "3: mkdir nodes",
         "transitional (3,)",

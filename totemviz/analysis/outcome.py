@@ -79,7 +79,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         qdevice_votes_for: The nodes that have the QDevice's vote at the end, or None if there is no QDevice.
         watchdog_margin_s: The least time that the watchdog of a surviving node had left before it would have expired.
             It is about 50 s in a healthy cluster, and None if no node survived with an armed watchdog.
-        watchdog_margins_s: That time for each node whose watchdog was armed. It is 0 if the watchdog expired.
+        watchdog_margins_s: That time for each surviving node, and 0 for each node whose watchdog expired.
         writes: How long writes to /etc/pve took, or None if there were none.
         longest_token_wait_s: The longest time that a node waited for the token. Below the token timeout, this is
             usually an idle pause. Above it, the node couldn't write for at least that long.

@@ -17,6 +17,9 @@ from totemviz.trace.status import Part, State
 MAX_ORIGINS = 2
 """How many kinds of faults a sentence names as causes."""
 
+_OBVIOUS_STEPS = (State.WATCHDOG_EXPIRED, State.SEPARATED, State.KNET_DOWN)
+"""The states that explain nothing between a fault and its effect, because they only restate one of the two."""
+
 _INTERNAL_PARTS = (Part.FSYNC, Part.TOKEN, Part.LOCK, Part.WATCHDOG)
 """The parts whose states can explain an effect, but aren't worth naming as a second effect."""
 
@@ -39,11 +42,7 @@ def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[s
     graph = CauseGraph(log)
     causes = _find_causes(graph, worst, periods)
     others = _list_other_effects(periods, worst, causes)
-    # The sentence about the cause must also be true of the second effect.
-    explained = {
-        effect.id for origin in _find_origins(log, causes) or worst[:1] for effect in graph.list_effects(origin)
-    }
-    related = [period for period in others if period.id in explained and period.row.severity is Severity.FAULT]
+    related = _select_effects_of(graph, [*_find_origins(log, causes), worst[0]], others)
     effects = phraser.describe_fully(worst)
     if related:
         effects += f", and {phraser.describe_fully(group_by_state(related)[0], follows=worst)}"
@@ -82,6 +81,12 @@ def _list_other_effects(periods: Sequence[Span], worst: Sequence[Span], causes: 
     ]
 
 
+def _select_effects_of(graph: CauseGraph, causes: Sequence[Span], periods: Sequence[Span]) -> list[Span]:
+    """Return the faults among `periods` that `causes` have led to, so that the same explanation is true of them."""
+    explained = {effect.id for cause in causes for effect in graph.list_effects(cause)}
+    return [period for period in periods if period.id in explained and period.row.severity is Severity.FAULT]
+
+
 def _choose_addition(
     periods: Sequence[Span], worst: Sequence[Span], others: Sequence[Span], related: Sequence[Span]
 ) -> list[Span]:
@@ -103,8 +108,7 @@ def _explain(log: SpanLog, causes: Sequence[Span], phraser: Phraser) -> str:
     first_causes = _find_origins(log, causes)
     origins = group_by_state(first_causes)[:MAX_ORIGINS]
     text = " and ".join(map(phraser.describe_past, origins))
-    # Every fenced node's watchdog has expired, so that step explains nothing.
-    covered = {State.WATCHDOG_EXPIRED, *(cause.state for cause in first_causes)}
+    covered = {*_OBVIOUS_STEPS, *(cause.state for cause in first_causes)}
     steps = group_by_state(cause for cause in causes if cause.state not in covered)
     if not steps or len(origins) > 1:
         return text

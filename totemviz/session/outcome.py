@@ -77,6 +77,7 @@ def _add_measurements(outcome: Outcome, session: Simulation, since_ns: int) -> O
     margins_s = {
         state.nodes[nodeid].info.name: margin_s
         for nodeid, margin_s in sorted(measure_watchdog_margins_s(events, now_ns).items())
+        if margin_s == 0 or not state.nodes[nodeid].is_powered_off
     }
     timeouts_s = {node.info.name: node.token_ms / 1000 for node in state.nodes.values()}
     return replace(

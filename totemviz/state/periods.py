@@ -29,7 +29,12 @@ def list_periods(spans: SpanLog, now_ns: int) -> list[Span]:
         periods[period.id] = period
         if span.next_state is span.state:
             continued[span.end_id] = period
-    return [period for period in periods.values() if period.is_notable(now_ns)]
+    return [period for period in periods.values() if period.is_notable(now_ns) and not _is_interim(period)]
+
+
+def _is_interim(span: Span) -> bool:
+    """Return whether a part was in a state only between two simultaneous interventions."""
+    return span.next_state is not None and span.end_ns == span.start_ns and span.status.action is not None
 
 
 def is_part_of(span: Span, period: Span) -> bool:

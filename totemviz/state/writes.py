@@ -400,7 +400,7 @@ class WriteTracker:
         if entry is None:
             if write.operation in REMOVING_OPERATIONS:
                 self._record_copied(event, write.write)
-            elif write.changes[-1].operation not in REMOVING_OPERATIONS:
+            elif write.changes[-1].operation != "delete":
                 self._record_lost(event, write.write, kept=())
             return
         # The entry comes from this operation. A later operation might only have deleted a lock.
