@@ -20,7 +20,7 @@ KEY_PRESSES = 100
 IDLE_S = 5.0
 BOOT_QUIET_S = 0.6
 """A pause in the output that is longer than the gap between two frames during the boot."""
-FIRST_FRAME_TEXT, BOOTED_TEXT, FIRST_RUN_TEXT = "uit", " lap ", "How a cluster stays in sync"
+FIRST_FRAME_TEXT, BOOTED_TEXT, FIRST_RUN_TEXT = "uit", " the token", "How a cluster stays in sync"
 """Text that identifies the first full frame (the quit key in the footer), a booted cluster, and the start screen."""
 RIGHT_ARROW = "\x1b[C"
 

@@ -75,6 +75,8 @@ def test_derived_deadlines_match_daemons(world, names, least):
             for name in names:
                 real = host.processes.timers.get_deadline_ns("corosync", name) if host.daemon is not None else None
                 timer = derived.pop(name, None)
+                if name is TotemTimer.HOLD_RETRANSMIT and node.state != "OPERATIONAL":
+                    continue  # The timer of the old ring can still be running, but isn't shown.
                 lateness_ns = 200_000 if name is TotemTimer.CONSENSUS else 0  # This timer fires slightly late.
                 assert (timer and timer.deadline_ns) == pytest.approx(real, abs=lateness_ns), (now_ns, nodeid, name)
                 seen[name] += real is not None

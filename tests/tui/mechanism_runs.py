@@ -10,7 +10,7 @@ PATH = "nodes/pve1/qemu-server/100.conf"
 
 
 def write(seconds: float, node: int, memory: int) -> do.WriteFile:
-    return do.WriteFile(at=at(seconds), node=node, path=PATH, content=f"memory: {memory}\n")
+    return do.WriteFile(at=at(seconds), node=node, path=PATH, content=f"memory: {memory}\n", replace=False)
 
 
 def lose_a_message(nodes: int = 3, *, ha: bool = False) -> Session:

@@ -195,6 +195,8 @@ def _describe_ending(outcomes: Sequence[Outcome]) -> list[str]:
         if not names:
             return []
         subject = f"{len(names)} of {len(first.letters)} nodes" if others else name_nodes(names)
+        if len(names) == len(first.letters) > 2:
+            subject = f"all {len(names)} nodes"
         return [f"{subject} {pluralize(names, singular, plural or singular)}"]
 
     broken = list_broken_guarantees(first)

@@ -94,7 +94,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
 
     def is_notable(self, now_ns: int) -> bool:
         """Return whether the span is known by `now_ns` to be more than routine."""
-        if self.is_neutral or now_ns < self.start_ns:
+        if self.status.state in NEUTRAL_STATES or now_ns < self.start_ns:
             return False
         return self.get_duration_ns(now_ns) >= self.row.after
 
@@ -114,6 +114,8 @@ class SpanLog:
         self.event_id: EventId = -1
         self._spans: dict[EventId, Span] = {}
         self._current: dict[PartKey, EventId] = {}
+        self._abnormal: dict[PartKey, EventId] = {}
+        """The entries of `_current` that aren't neutral. Views ask for them in every frame."""
         self._latest: dict[State, dict[PartKey, EventId]] = {}
         """Each part's latest span in each state. Only these spans can become causes."""
 
@@ -134,6 +136,7 @@ class SpanLog:
         clone = copy.copy(self)
         clone._spans = self._spans.copy()
         clone._current = self._current.copy()
+        clone._abnormal = self._abnormal.copy()
         clone._latest = {state: by_part.copy() for state, by_part in self._latest.items()}
         return clone
 
@@ -155,7 +158,8 @@ class SpanLog:
 
     def list_problems(self, now_ns: int) -> list[Span]:
         """Return the open spans that are notable at `now_ns`, with the worst first."""
-        notable = [span for span in self.list_current() if span.is_notable(now_ns)]
+        spans = (self._spans[span_id] for span_id in self._abnormal.values())
+        notable = [span for span in spans if span.is_notable(now_ns)]
         return sorted(notable, key=lambda span: (span.rank, span.id))
 
     def find_matches(self, span: Span, patterns: StatePatterns, since_ns: int) -> list[Span]:
@@ -203,6 +207,10 @@ class SpanLog:
                 return
             self._end(previous, span)
         self._current[span.key] = span.id
+        if span.is_neutral:
+            self._abnormal.pop(span.key, None)
+        else:
+            self._abnormal[span.key] = span.id
         self._add(span)
 
     def _add(self, span: Span) -> None:

@@ -17,7 +17,6 @@ from typing import Any, NamedTuple
 
 from textual.app import App
 
-from totemviz.session.serialize import describe_private_data, encode_share_string, serialize_session
 from totemviz.tui.workspace_state import Workspace
 
 EXIT_SIGNALS = ("SIGHUP", "SIGTERM", "SIGINT")
@@ -128,10 +127,12 @@ async def run_with_shutdown_guard(app: App[Any], workspace: Workspace) -> ExitRe
             "Your session is saved. To continue it, run `totemviz --resume`." if workspace.has_autosaved else ""
         )
         return ExitResult(code, f"{workspace.exit_message}\n{resume_hint}")
-    session = serialize_session(autosaver.session)
+    from totemviz.session import serialize  # noqa: PLC0415 - the simulator isn't needed for the first frame
+
+    session = serialize.serialize_session(autosaver.session)
     warning = (
         f"Your session couldn't be saved. {autosaver.error}. To restore it from this string, run `totemviz run STRING`."
     )
-    private = describe_private_data(session)
+    private = serialize.describe_private_data(session)
     privacy_note = f"\nThe string contains {private}. Share it only with people you trust." if private else ""
-    return ExitResult(code, encode_share_string(session), warning + privacy_note)
+    return ExitResult(code, serialize.encode_share_string(session), warning + privacy_note)
