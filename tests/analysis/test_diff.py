@@ -118,4 +118,4 @@ def test_an_unknown_value_is_not_a_difference() -> None:
 def test_compared_nodes_show_a_disk_stall_and_no_counters_of_a_dead_corosync() -> None:
     session = simulate(4, CutPower(at=at(3), node=1), StallDisk(at=at(3), node=2, duration=at(9)), nodes=2)
     rows = {row.label: row for row in compare_nodes(session.cursor.state, 1, 2)}
-    assert (rows["aru"].first, rows["disk"].second) == ("–", "nvme stalled")
+    assert (rows["aru"].first, rows["disk"].second) == ("–", "stalls")

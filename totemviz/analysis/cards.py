@@ -188,6 +188,7 @@ class Incident:
             roots[:1],
             [card for card in outcomes if card not in writes],
             roots,
+            self.cards[:1],
             actions[-1:],
             self._list_recoveries(outcomes[:1]),
             sorted([*ancestors, *self._list_motives(roots)], key=_prefer_early_faults),

@@ -110,19 +110,17 @@ class PlotSeries:
             case Status(Part.COROSYNC) if not get_row(status.state).is_moment:
                 self._stopped.add(node)
                 self.token_waits.stop(node, event.time_ns)
-            case Status(Part.TOKEN, State.TOKEN_LATE | State.TOKEN_TIMEOUT, since_ns=int(since_ns)):
-                self._add_reported_wait(event, since_ns)
+            case Status(Part.TOKEN, State.TOKEN_TIMEOUT):
+                self._add_timed_out_wait(event)
             case Status(Part.PMXCFS, State.INACTIVE):
                 self.fsync_waits.stop(node, event.time_ns)
 
-    def _add_reported_wait(self, event: ev.Event, since_ns: int) -> None:
-        """Record a wait that a node reports, if the timeline has no tokens from which to measure it."""
-        if self._highest_seqs:
-            return
-        self.token_waits.add_wait(since_ns, event.time_ns)
-        assert isinstance(event.body, Status)
-        if event.body.state is State.TOKEN_TIMEOUT:  # The wait lasts until the next membership.
-            self.token_waits.open_waits[event.node] = since_ns
+    def _add_timed_out_wait(self, event: ev.Event) -> None:
+        """Record the wait that a timeout implies, if the timeline has no tokens from which to measure it."""
+        token_ns = self.get_timeouts(event.time_ns).token_ns
+        if token_ns and not self._highest_seqs:
+            since_ns = self.token_waits.open_waits.setdefault(event.node, event.time_ns - token_ns)
+            self.token_waits.add_wait(since_ns, event.time_ns)
 
     def _on_token_received(self, event: ev.Event, body: totem.TokenReceived) -> None:
         if event.node not in self._stopped:

@@ -57,7 +57,7 @@ _UPGRADES = (
 )
 """The improvements of the smallest picture, from the most to the least useful. Each is made as far as it fits."""
 
-_FILLERS = (("connector_height", 3), ("token_height", 12), ("plot_height", 6), ("section_gap", 2), ("token_height", 40))
+_FILLERS = (("connector_height", 3), ("token_height", 12), ("plot_height", 6), ("token_height", 44))
 """The changes that only use up the rows of a tall terminal."""
 
 
