@@ -30,7 +30,7 @@ def test_write_stages_and_links_are_traced_to_events():
     value_origins = [*iter_cluster_wide_value_origins(cursor)]
     assert all(origin.event is not None for origin in value_origins)
     kinds = {(origin.name, origin.value): get_event_kind(origin.event.body) for origin in value_origins}
-    assert kinds["write 1 ordered", "seq 43"] == "message_ordered"
+    assert {kind for (name, _), kind in kinds.items() if name == "write 1 ordered"} == {"message_ordered"}
     assert kinds["write 1 applied", "C"] == "change_applied"
     assert kinds["write 2 caller", "Permission denied (EACCES)"] == "write_finished"
     assert kinds["C → A", "cut"] == "link_changed"

@@ -68,7 +68,7 @@ def test_events_can_be_listed_and_explained(isolated: totemviz.Run) -> None:
     assert isolated.why(lost) == isolated.why("quorum_changed", node=3)
     assert "isolate" in isolated.why(lost).splitlines()[0]
     assert "token_received" not in {event.kind for event in isolated.events()}
-    assert [step.nodes for step in isolated.chain() if step.kind == "quorum_lost"] == [("pve3",)]
+    assert [step.nodes for step in isolated.chain() if step.kind == "no_quorum"] == [("pve3",)]
     assert "broken" not in isolated.guarantees().values()
 
 

@@ -87,8 +87,8 @@ def test_command_line_writes_the_timeline_and_an_animation(tmp_path: Path) -> No
     animation = (tmp_path / "a.svg").read_text()
     assert 'width="900" height="432"' in animation
     assert "all data is up to date" in read_screen(animation)
-    assert "cluster continues without C" in read_screen(animation)
-    assert "cluster continues without C" not in read_screen(animation, 0)
+    assert "C is out of the membership" in read_screen(animation)
+    assert "C is out of the membership" not in read_screen(animation, 0)
     assert "quit" not in read_screen(animation)
 
 
