@@ -156,7 +156,15 @@ class _Narrator:
         return [f"Earlier, {self._phraser.describe_fully(group)}." for group in group_by_state(guests or worse)[:1]]
 
     def _describe_outcome(self) -> list[str]:
-        return list(_summarize_last_incident(self._state, self._state.spans.event_id, self._topics.parts))
+        """Summarize the last incident, unless the user has moved on to a new write."""
+        arguments = (self._state, self._state.spans.event_id, self._topics.parts)
+        end_ns = max((span.end_ns or 0 for span in _list_last_incident(*arguments)), default=0)
+        action = self._state.last_intervention
+        is_user_action = action is not None and isinstance(action.body, ev.Intervened) and not action.body.is_scripted
+        has_new_write = self._write is not None and end_ns < self._state.last_intervention_ns <= self._write.started_ns
+        if is_user_action and has_new_write:
+            return []
+        return list(_summarize_last_incident(*arguments))
 
     # A healthy cluster
 
