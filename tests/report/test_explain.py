@@ -23,6 +23,7 @@ UPDATE = "watchdog-mux[7]: client (PID 9) watchdog was updated before expiring"
 EXPIRY = "watchdog-mux[7]: client (PID 9) watchdog expired - disable watchdog updates"
 BOOT = "kernel: Linux version 6.8.12-4-pve"
 REBOOT = "systemd-logind[5]: System is rebooting."
+MUX_START = "watchdog-mux[2]: Watchdog driver 'Software Watchdog', version 0"
 CRON = "CRON[3]: (root) CMD (true)"
 
 
@@ -44,6 +45,7 @@ def explain(*logs: str) -> dict[str, Any]:
         pytest.param({0: EXPIRY}, "fenced", id="the log ends at the expiry"),
         pytest.param({0: EXPIRY, 8: CRON, 90: BOOT}, "fenced", id="a boot follows the expiry"),
         pytest.param({0: WARNING, 90: BOOT}, "fenced", id="a boot follows the warning"),
+        pytest.param({0: WARNING, 90: MUX_START}, "fenced", id="only watchdog-mux shows the boot"),
         pytest.param({0: WARNING}, None, id="the log ends at the warning"),
         pytest.param({0: EXPIRY, 40: CRON}, None, id="the node outlives its watchdog"),
         pytest.param({0: WARNING, 5: UPDATE, 90: BOOT}, "restarted", id="the watchdog was updated"),

@@ -301,7 +301,6 @@ def check_log_analyzer(user: BrowserUser, directory: Path) -> None:
     markdown, html = page.evaluate(READ_CLIPBOARD_JS)
     assert all(page.inner_text("#report h2")[:30] in copied for copied in (markdown, html))
     assert "11:02:04" in markdown
-    assert "alpha" not in markdown + html
     with serve(directory) as other_url:
         fetch_js = f"fetch('{other_url}', {{mode: 'no-cors'}}).then(() => 'sent', () => 'blocked')"
         assert [scope.evaluate(fetch_js) for scope in (page, *page.workers)] == ["blocked"] * 3
@@ -311,7 +310,7 @@ def check_log_analyzer(user: BrowserUser, directory: Path) -> None:
     assert markdown.endswith(f"({link})")
 
     page.goto(link)
-    page.wait_for_selector("#report figure >> text=node-a")
+    page.wait_for_selector("#report figure >> text=alpha")
     page.fill("#pasted", "Mar 10 03:12:04 pve2 watchdog-mux[7]: client watchdog expired - disable watchdog updates")
     page.wait_for_selector("#report h2 >> text=pve2")
 

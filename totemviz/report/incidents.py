@@ -83,13 +83,13 @@ class RecordedIncidents:
         arrows = incident.list_arrows(cards)
         day = format_day(self._epoch_ns + cards[0].time_ns)
         items = []
-        for number, card in enumerate(cards, 1):
+        for card in cards:
             text = self._phraser.to_sentence(self._describe(card) + self._describe_repeats(card, day))
-            causes = sorted(cards.index(cause) + 1 for cause, effect in arrows if effect is card)
+            causes = sorted(cause.number for cause, effect in arrows if effect is card)
             if causes:
                 text += f" ← {', '.join(map(str, causes))}"
             mark = "≈" if self._recording.timeline[card.event_id].inferred else " "
-            prefix = f"{number:2}  {format_time(self._epoch_ns + card.time_ns, day)} {mark}"
+            prefix = f"{card.number:2}  {format_time(self._epoch_ns + card.time_ns, day)} {mark}"
             items.append(ReportItem(text, prefix, tuple(map(quote_line, self._find_lines(card)[:1]))))
         title = f"What happened on {day}" if day else "What happened"
         return ReportSection(f"{title} (≈ inferred, ← likely cause)", tuple(items))
@@ -102,13 +102,12 @@ class RecordedIncidents:
     def build_hints_section(self, incident: Incident) -> ReportSection:
         """Say what to check about the first steps of the chain that ends in the worst step."""
         worst = _find_worst_card(incident)
-        steps = _select_steps(incident)
         firsts = [*_list_earlier_host_problems(incident), *(worst.roots or [worst])]
         hints: dict[str, str] = {}
-        for number, card in enumerate(steps, 1):
+        for card in _select_steps(incident):
             hint = card.span.row.hint
             if hint and card in firsts:
-                hints.setdefault(hint, f"Step {number}: {self._fill(hint, card.spans)}")
+                hints.setdefault(hint, f"Step {card.number}: {self._fill(hint, card.spans)}")
         return make_bullet_section("What to check next", list(hints.values())[:_MAX_HINTS], "hints")
 
     def build_guests_section(self, incident: Incident) -> ReportSection:
@@ -187,4 +186,4 @@ def _list_unrelated_problems(incident: Incident) -> list[Card]:
 
 def _select_steps(incident: Incident) -> list[Card]:
     cards = {*incident.main_chain(MAX_STEPS), *_list_earlier_host_problems(incident)}
-    return sorted(cards, key=lambda card: (card.time_ns, card.number))
+    return sorted(cards, key=lambda card: card.number)

@@ -51,9 +51,13 @@ def _update_alarm(alarm: LogLine | None, line: LogLine) -> LogLine | None:
 
 
 def _starts_with_boot(lines: list[LogLine], alarm: LogLine) -> bool:
-    """Return whether the lines after an alarm are from a new boot. After an expiry, a starting daemon is enough."""
-    signs = {LogEvent.BOOTED}
-    if alarm.event is LogEvent.WATCHDOG_ABANDONED:
-        signs.add(LogEvent.DAEMON_STARTED)
+    """Return whether the lines after an alarm are from a new boot."""
     until_ns = lines[0].time_ns + _EARLY_BOOT_NS
-    return any(line.event in signs and line.time_ns <= until_ns for line in lines)
+    return any(_shows_boot(line, alarm) for line in lines if line.time_ns <= until_ns)
+
+
+def _shows_boot(line: LogLine, alarm: LogLine) -> bool:
+    if line.event is LogEvent.DAEMON_STARTED:
+        # watchdog-mux can't be restarted while it has a client. After an expiry, any starting daemon is enough.
+        return line.program == "watchdog-mux" or alarm.event is LogEvent.WATCHDOG_ABANDONED
+    return line.event is LogEvent.BOOTED
