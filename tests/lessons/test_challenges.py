@@ -70,7 +70,6 @@ def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Pat
         event_id = next(event.id for event in run.session.timeline[event_id:] if EventMatcher(end).matches(event)) + 1
     paths = write_logs(run.session.timeline, tmp_path, run.lesson.scenario.start.epoch_s, since_ns=STARTUP_NS)
     report = build_explain_report(open_logs(*(path.read_bytes() for path in paths)))
-    print("HEAD", name, report.headline, list(report.json_fields["outcome"]["states_s"]))
     assert EXPECTED_STATES[name] in report.json_fields["outcome"]["states_s"]
     if name in FIXES:
         run.start_free_play()

@@ -25,7 +25,7 @@ from totemviz.web.build import RELEASE_GLOB
 pytestmark = BROWSER_TEST
 
 EXAMPLE_LOGS = Path(__file__).parents[1] / "recording" / "logs" / "data"
-SWITCH_OUTAGE_LOG = Path(__file__).parents[1] / "diagnosis/cases/log-switch-outage-two-fenced/journal.txt"
+SWITCH_OUTAGE_LOG = Path(__file__).parents[1] / "report/cases/log-switch-outage-two-fenced.txt"
 MIN_TAP_SIZE_PX = 44
 FREE_PLAY_SELECTOR = ".running:not(:has(#lesson > *)) #toolbar"
 
@@ -300,7 +300,7 @@ def check_log_analyzer(user: BrowserUser, directory: Path) -> None:
     page.wait_for_selector("text=Copied")
     markdown, html = page.evaluate(READ_CLIPBOARD_JS)
     assert all(page.inner_text("#report h2")[:30] in copied for copied in (markdown, html))
-    assert "11:02:04" in markdown
+    assert "11:02:08" in markdown
     with serve(directory) as other_url:
         fetch_js = f"fetch('{other_url}', {{mode: 'no-cors'}}).then(() => 'sent', () => 'blocked')"
         assert [scope.evaluate(fetch_js) for scope in (page, *page.workers)] == ["blocked"] * 3

@@ -129,7 +129,7 @@ class RecordedIncidents:
 
     def _list_periods(self, incident: Incident) -> list[Span]:
         span_ids = {span.id for card in incident.cards for span in card.spans}
-        return [period for period in self._periods if not span_ids.isdisjoint((period.id, *period.causes))]
+        return [period for period in self._periods if period.id in span_ids]
 
     def _is_brief_aftermath(self, period: Span, worst: Card) -> bool:
         """Return whether a part only passed through a state after the worst step, as nodes do that rejoin in turn."""
