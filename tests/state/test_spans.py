@@ -12,6 +12,7 @@ from totemviz.sim.interventions import INTERVENTION_TYPES
 from totemviz.state import state_table
 from totemviz.state.causes import CauseGraph, trace_wait
 from totemviz.state.spans import SpanLog
+from totemviz.trace.membership_status import MembershipStatuses
 from totemviz.trace.status import Part, State, Status
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
@@ -88,3 +89,11 @@ def test_a_mistake_in_the_table_is_refused(old, new):
 def test_the_table_names_only_real_actions():
     names = {name for row in state_table.load_table().states.values() for _, name in row.actions}
     assert names <= INTERVENTION_TYPES.keys()
+
+
+def test_a_minority_that_boots_again_has_not_rejoined():
+    memberships = MembershipStatuses()
+    memberships.install((1, 2, 3, 4, 5), left=())
+    assert set(memberships.install((1, 2, 3), left=(4, 5))) == {4, 5}
+    assert memberships.install((4, 5), left=(), stopped=(1, 2, 3)) == {}
+    assert memberships.install((3, 4, 5), left=(), stopped=(1, 2))[4].state is State.OK

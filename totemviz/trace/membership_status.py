@@ -32,6 +32,9 @@ class MembershipStatuses:
         absent = sorted({*self._states, *left}.difference(members))
         other_side = tuple(nodeid for nodeid in absent if nodeid not in stopped)
         is_larger_side = len(members) > len(other_side)
+        were_all_removed = all(self._states.get(nodeid) is State.REMOVED for nodeid in members)
+        if were_all_removed and len(members) <= len(absent):  # These nodes have only found each other.
+            return {}
 
         statuses = {}
         for nodeid in absent:

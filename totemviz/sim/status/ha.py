@@ -90,7 +90,8 @@ class MasterReporter(Reporter):
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
         self._last_master = 0
-        self._node_states: dict[str, State] = {}
+        self._views: dict[int, dict[str, State]] = {0: {}}
+        """What each master thinks of the nodes, by their names. A forced quorum can lead to a second master."""
         board.watch_cluster(self._report_master, ev.HaStateChanged, ev.ClockSet, ev.WatchdogFed, DfsmModeChanged)
         board.listen(self._on_state_changed, ev.HaStateChanged)
         board.listen(self._on_command_ignored, ev.HaCommandIgnored)
@@ -100,10 +101,11 @@ class MasterReporter(Reporter):
             case "crm" if body.new == "master":
                 if self._last_master not in (0, node):
                     self._board.report_moment(node, Status(Part.HA, State.NEW_MASTER, peers=(self._last_master,)))
+                self._views[node] = self._views[self._last_master].copy()
                 self._last_master = node
             case "node":
                 has_taken_lock = body.old == HaNodeState.FENCE and body.new == HaNodeState.UNKNOWN
-                self._node_states[body.name] = State.INACTIVE if has_taken_lock else _NODE_STATES[HaNodeState(body.new)]
+                self._views[node][body.name] = State.INACTIVE if has_taken_lock else _NODE_STATES[HaNodeState(body.new)]
             case "service" if ServiceState.ERROR in (body.old, body.new):
                 state = State.GUEST_ERROR if body.new == ServiceState.ERROR else State.INACTIVE
                 self._board.report(ev.WORLD, Status(Part.HA, state, body.name))
@@ -114,7 +116,8 @@ class MasterReporter(Reporter):
         self._board.report_moment(node, Status(Part.HA, State.COMMAND_IGNORED, detail=body.command))
 
     def _report_master(self, _: int) -> None:
-        master = self._world.hosts.get(self._last_master)
+        masters = [host for host in self._world.hosts.values() if host.ha.is_master]
+        master = max(masters, key=self._rank_master, default=self._world.hosts.get(self._last_master))
         if master is None:
             return
         for host in self._world.hosts.values():
@@ -126,8 +129,13 @@ class MasterReporter(Reporter):
                 status = Status(Part.HA, State.INACTIVE)
             self._board.report(host.nodeid, status)
 
+    def _rank_master(self, host: Host) -> tuple[bool, bool]:
+        """Prefer a master on the larger side of a partition, and then the newer one."""
+        is_member = self._board.get_state(host.nodeid, Part.MEMBERSHIP) is State.OK
+        return is_member, host.nodeid == self._last_master
+
     def _read_node(self, master: Host, host: Host) -> Status:
-        state = self._node_states.get(host.info.name, State.INACTIVE)
+        state = self._views[master.nodeid].get(host.info.name, State.INACTIVE)
         if state not in (State.HA_MISSING, State.AWAITING_LOCK):
             return Status(Part.HA, state)
         return Status(Part.HA, state, deadline_ns=_get_lock_deadline_ns(master, f"ha_agent_{host.info.name}_lock"))
