@@ -47,6 +47,11 @@ class MembershipStatuses:
                 statuses[nodeid] = Status(Part.MEMBERSHIP, State.SEPARATED, peers=other_side)
         return self._keep_changes(statuses)
 
+    def remove(self, nodeids: Collection[int], majority: Collection[int]) -> dict[int, Status]:
+        """Note that some nodes have left a `majority` that stays together. The result is as for `install`."""
+        removed = Status(Part.MEMBERSHIP, State.REMOVED, peers=tuple(majority))
+        return self._keep_changes(dict.fromkeys(nodeids, removed))
+
     def change(self, nodeid: int, joined: Collection[int], gone: Collection[int]) -> dict[int, Status]:
         """Apply a membership of which the log of `nodeid` shows only the changes. The result is as for `install`."""
         statuses = {peer: Status(Part.MEMBERSHIP, State.UNKNOWN) for peer in joined if peer != nodeid}

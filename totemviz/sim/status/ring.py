@@ -141,9 +141,20 @@ class RingReporter(Reporter):
 
     def _on_membership(self, node: int, body: totem.MembershipInstalled) -> None:
         stopped = [host.nodeid for host in self._world.hosts.values() if host.daemon is None or _is_stalled(host)]
-        for member, status in self._memberships.install(body.members, body.left, stopped).items():
+        others = [peer for peer in body.left if peer not in stopped]
+        if self._is_cut_off_minority(body.members, others):
+            changes = self._memberships.remove(body.members, others)
+        else:
+            changes = self._memberships.install(body.members, body.left, stopped)
+        for member, status in changes.items():
             self._board.report(member, status)
             self._board.refresh(self._report_token, member)
+
+    def _is_cut_off_minority(self, members: tuple[int, ...], others: list[int]) -> bool:
+        """Return whether a cut has split `members` from a larger side, which might install its membership later."""
+        is_cut_off = self._board.get_state(members[0], Part.NETWORK) in (State.ISOLATED, State.CUT)
+        are_others_connected = all(self._board.get_state(peer, Part.NETWORK) is State.OK for peer in others)
+        return is_cut_off and are_others_connected and len(others) > len(members)
 
     def _on_quorum(self, node: int, body: QuorumChanged) -> None:
         observed = self._observed[node]
