@@ -32,7 +32,7 @@ title = "A failure"
 text = "This takes almost seven seconds."
 speed = 1
 task = "Press {key:play}."
-meanwhile = [{ action = "kill", node = 3 }]
+meanwhile = [{ action = "kill_permanently", node = 3 }]
 check = [{ event = "membership_installed" }]
 """
 LATER_CHECK = '{ event = "change_committed", count = 12, name = "last" },'

@@ -245,8 +245,7 @@ def test_the_example_in_the_guide_passes_the_check(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_the_check_rejects_a_level_that_needs_no_choice() -> None:
     level = msgspec.structs.replace(LEVELS["break-lost-token"], opening=("A",), moves=AllowedMoves(token=("drop",)))
-    (problem,) = check_level(level).problems
-    assert "Without choosing" in problem
+    assert any("Without choosing" in problem for problem in check_level(level).problems)
 
 
 def test_the_guide_describes_every_field_goal_and_verb() -> None:

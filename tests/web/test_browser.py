@@ -207,6 +207,7 @@ def check_puzzle_on_a_phone(user: BrowserUser) -> None:
     user.wait_for_text("defeats your attack")
     page.goto(link)
     tap("watch the solution")
+    tap("see the result")
     user.wait_for_text("Solved in 1 move.")
 
 

@@ -35,7 +35,9 @@ def _draw_lane(canvas: Canvas, scene: ClusterScene, layout: CardLayout, packet: 
     y = rows[LayoutRow.NETWORK] + lane
     top = rows.get(LayoutRow.STEMS, rows[LayoutRow.NETWORK])
     direction = 1 if layout.columns[packet.target] > layout.columns[packet.source] else -1
-    start = layout.find_middle(packet.source) - direction * LANE_SPACING * (lane + 1)
+    sends_both_ways = min(layout.columns.values()) < layout.columns[packet.source] < max(layout.columns.values())
+    offset = 1 if sends_both_ways else -LANE_SPACING * (lane + 1)
+    start = layout.find_middle(packet.source) + direction * offset
     end = layout.find_middle(packet.target) + direction * lane
     left, right = sorted((start, end))
     tone = scene.get_sender_tone(packet.source)
