@@ -153,7 +153,8 @@ class _Ending(NamedTuple):
 
 def _classify(outcome: Outcome) -> _Ending:
     """Return how a run ended. Once a node is fenced, the lesser consequences don't distinguish runs."""
-    lesser = outcome.pending_resets_s, outcome.inquorate, outcome.without_quorum_s, outcome.removed
+    removed = () if outcome.without_quorum_s else outcome.removed  # Partitions can merge in any order.
+    lesser = outcome.pending_resets_s, outcome.inquorate, outcome.without_quorum_s, removed
     counts = [0 if outcome.fenced else len(nodes) for nodes in lesser]
     return _Ending(list_broken_guarantees(outcome), "split_brain" in outcome.states_s, len(outcome.fenced), *counts)
 
