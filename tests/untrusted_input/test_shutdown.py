@@ -105,7 +105,7 @@ def test_failed_autosave_warns_and_prints_share_string(tmp_path, options):
         with suppress(OSError):
             (tmp_path / "state" / "filler").write_bytes(bytes(65536))
         with PtyProcess() as terminal:
-            terminal.wait_until_shown(" lap ")
+            terminal.wait_until_shown("measured model")
             terminal.wait_until_hidden(BOOTING_NOTICE)
             terminal.press("w")
             terminal.wait_until_shown("Path in /etc/pve")

@@ -96,7 +96,10 @@ def has_occurred(truth: list[Span], span: Span, node: NodeInfo | None, shift_ns:
         is_same_guest = span.status.part is not Part.GUEST or actual.status.name == span.status.name
         has_begun = actual.start_ns <= end_ns + shift_ns + TOLERANCE_NS
         has_ended = actual.end_ns is not None and actual.end_ns < since_ns + shift_ns - TOLERANCE_NS
-        if actual.node == nodeid and actual.state in states and is_same_guest and has_begun and not has_ended:
+        # A node is also separated from a peer that was removed.
+        is_lost_peer = span.state is State.SEPARATED and actual.node in span.status.peers
+        is_same_node = actual.node == nodeid or is_lost_peer
+        if is_same_node and actual.state in states and is_same_guest and has_begun and not has_ended:
             return True
     return False
 

@@ -50,12 +50,15 @@ def parse_members(line: LogLine) -> tuple[int, ...]:
 def read_membership(lines: list[LogLine], index: int) -> MembershipInstalled:
     """Return the membership that `lines[index]` announces. Its `members` are () if no adjacent line lists them."""
     line = lines[index]
-    before = reversed(lines[max(0, index - _MAX_DISTANCE) : index])
+    before = lines[max(0, index - _MAX_DISTANCE) : index][::-1]
     after = lines[index + 1 : index + _MAX_DISTANCE]
     joined, left = parse_changes(line)
 
-    listing = _find_adjacent(line, before, LogEvent.MEMBERS_SYNCING)
-    listing = listing or _find_adjacent(line, after, LogEvent.MEMBERS_LISTED)
+    # The list after the change can belong to a later membership, so it is used only for older versions of corosync.
+    if any(other.event is LogEvent.MEMBERS_SYNCING for other in (*before, *after)):
+        listing = _find_adjacent(line, before, LogEvent.MEMBERS_SYNCING)
+    else:
+        listing = _find_adjacent(line, after, LogEvent.MEMBERS_LISTED)
     members = parse_members(listing) if listing else ()
     is_consistent = {*joined, *left}.intersection(members) == set(joined)
 
