@@ -18,7 +18,6 @@ from totemviz.trace.timeline import Timeline
 MAX_NODES_WIDTH = 10
 """On a card, several nodes whose labels need more characters than this are only counted."""
 
-_OUTCOME_EVENTS = MEASURED_EVENTS | {ev.NotModeled}
 _INDEXED_EVENTS = frozenset({Status, ev.Intervened, ev.NodeAdded, Log})
 
 
@@ -34,7 +33,7 @@ class History(IncrementalIndex):
         spans: The states of all parts.
         series: The measurements for the plots.
         log_event_ids: The event IDs of a recording's log lines.
-        outcome_events: The events from which the outcome of a simulation takes what the spans don't have.
+        measured_events: The events of a simulation that `measurements` reads.
         end_ns: The virtual time up to which the history is known.
     """
 
@@ -49,7 +48,7 @@ class History(IncrementalIndex):
         self.spans = SpanLog()
         self.series = PlotSeries(includes_open_waits=self.is_simulation)
         self.log_event_ids: list[int] = []
-        self.outcome_events: list[ev.Event] = []
+        self.measured_events: list[ev.Event] = []
         self.end_ns = 0
         self._incidents: list[Incident] = []
         self._incidents_version = (-1, 0)
@@ -62,8 +61,8 @@ class History(IncrementalIndex):
                 handlers[kind](event, event.body)
             if kind in _INDEXED_EVENTS:
                 self._add_event(event)
-            elif kind in _OUTCOME_EVENTS and self.is_simulation:
-                self.outcome_events.append(event)
+            elif kind in MEASURED_EVENTS and self.is_simulation:
+                self.measured_events.append(event)
         self.end_ns = max(self.end_ns, timeline[end - 1].time_ns)
 
     def _add_event(self, event: ev.Event) -> None:

@@ -13,6 +13,7 @@ from totemviz.corosync.effects import QuorumChanged
 from totemviz.narration import membership_text, token_text, write_text
 from totemviz.narration.clauses import Phraser
 from totemviz.narration.event_text import describe_event
+from totemviz.narration.formatting import join_with_and
 from totemviz.narration.problem_text import describe_problems
 from totemviz.narration.summary import summarize
 from totemviz.state.cluster import ClusterState
@@ -75,7 +76,10 @@ def list_sentences(state: ClusterState, now_ns: int = 0, topics: Topics = ALL_TO
     """
     if state.last_event is None:
         return ["Nothing has happened yet.", "Step forward or run the simulation."]
-    return _Narrator(state, state.last_event, max(now_ns, state.time_ns), topics).narrate()
+    sentences = _Narrator(state, state.last_event, max(now_ns, state.time_ns), topics).narrate()
+    if state.not_modeled:
+        return [*sentences, f"The simulator ignores {join_with_and(state.not_modeled)}."]
+    return sentences
 
 
 class _Narrator:

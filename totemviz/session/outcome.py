@@ -15,7 +15,6 @@ from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario_limits import READY_TIME
 from totemviz.state.cluster import ClusterState
 from totemviz.state.periods import group_by_state
-from totemviz.trace.events import NotModeled
 from totemviz.trace.status import Part, State
 from totemviz.units import SECOND
 
@@ -73,7 +72,7 @@ def _add_measurements(outcome: Outcome, session: Simulation, since_ns: int) -> O
     state = session.cursor.state
     now_ns = session.world.now_ns
     session.history.update(now_ns)
-    events = session.history.outcome_events
+    events = session.history.measured_events
     margins_s = {
         state.nodes[nodeid].info.name: margin_s
         for nodeid, margin_s in sorted(measure_watchdog_margins_s(events, now_ns).items())
@@ -82,7 +81,7 @@ def _add_measurements(outcome: Outcome, session: Simulation, since_ns: int) -> O
     timeouts_s = {node.info.name: node.token_ms / 1000 for node in state.nodes.values()}
     return replace(
         outcome,
-        not_modeled=tuple(event.body.subject for event in events if isinstance(event.body, NotModeled)),
+        not_modeled=state.not_modeled,
         has_ha=session.world.has_ha,
         downtime_s=dict.fromkeys(sorted(state.guests), 0.0) | outcome.downtime_s,
         watchdog_margin_s=min(filter(None, margins_s.values()), default=None),

@@ -38,6 +38,8 @@ class ClusterData:
     """Whether the state was read from logs alone, which show neither the token nor the messages."""
     are_timeouts_assumed: bool = False
     """Whether the recording doesn't state the timeouts in `run`."""
+    not_modeled: tuple[str, ...] = ()
+    """The settings and changes that the simulation has ignored so far."""
     missing_rules: tuple[str, ...] = ()
     """The rules that the simulation runs without, by their names in `totem.config.Rules`."""
     last_intervention: ev.Event | None = None

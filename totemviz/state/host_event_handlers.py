@@ -32,6 +32,11 @@ def on_rules_switched_off(state: ClusterData, event: ev.Event, body: ev.RulesSwi
     state.missing_rules = body.rules
 
 
+def on_not_modeled(state: ClusterData, event: ev.Event, body: ev.NotModeled) -> None:
+    """Record something that the simulation ignores."""
+    state.not_modeled += (body.subject,)
+
+
 def on_node_added(state: ClusterData, event: ev.Event, body: ev.NodeAdded) -> None:
     """Add a node that joins the configuration during the run."""
     if event.inferred and event.node in state.nodes:
