@@ -45,7 +45,7 @@ class HarnessProcess:
 
     def log(self, level: str, text: str) -> None:
         row = match_line(f"pve-ha-{self.kind}", text)
-        if row is not None and row.template.source.startswith("Env/PVE2.pm"):
+        if row is not None and row.message.source.startswith("Env/PVE2.pm"):
             return
         # The daemon repeats this whenever resources.cfg changes, but Proxmox VE's harness has no such file.
         if text.startswith("Drop rule"):

@@ -104,7 +104,12 @@ def _scenarios() -> dict[str, ScenarioSpec]:
     return {
         "idle": (30, (), 3, _LAN_DELAY_S),
         "idle, 5 nodes": (40, (), 5, _LAN_DELAY_S),
-        "lone message": (12, (do.WriteFile(at=seconds(5), node=2, path="x", content=""),), 3, _LAN_DELAY_S),
+        "lone message": (
+            12,
+            (do.WriteFile(at=seconds(5), node=2, path="x", content="", replace=False),),
+            3,
+            _LAN_DELAY_S,
+        ),
         "kill": (
             40,
             (do.KillPermanently(at=seconds(_kill_s()), node=3), do.StartNode(at=seconds(30), node=3)),
@@ -114,7 +119,7 @@ def _scenarios() -> dict[str, ScenarioSpec]:
         "partition": (40, (do.CutLinks(at=seconds(5), nodes=(3,)), do.RestoreLinks(at=seconds(25))), 3, _LAN_DELAY_S),
         "lost message": (
             12,
-            (do.DropMessage(at=seconds(5), target=3), do.WriteFile(at=seconds(5.5), node=1, path="x")),
+            (do.DropMessage(at=seconds(5), target=3), do.WriteFile(at=seconds(5.5), node=1, path="x", replace=False)),
             3,
             _LAN_DELAY_S,
         ),
