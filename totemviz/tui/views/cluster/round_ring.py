@@ -185,7 +185,9 @@ class RoundRing:
     def _draw_notes(self, node: NodeScene) -> None:
         """Write what is unusual about a node next to it."""
         state, activity, queue = node.corosync
-        notes = [node.problem or node.link, queue]
+        captions = self._scene.find_ring(node.nodeid).captions
+        repeats_caption = any(caption.wordings[-1] in node.problem.wordings for caption in captions)
+        notes = [node.problem if node.problem and not repeats_caption else node.link, queue]
         if node.is_forming:
             notes.append(state)
         elif not node.has_turn:
@@ -208,10 +210,8 @@ class RoundRing:
     def _draw_captions(self, ring: RingScene) -> None:
         """Write the captions inside a loop, or next to a node that is alone."""
         if len(ring.nodeids) == 1 < len(self._places):
-            note = self._scene.nodes[ring.nodeids[0]].problem
             for caption in ring.captions[:1]:
-                if caption.wordings[-1] not in note.wordings:
-                    self._draw_note(caption, self._boxes[ring.nodeids[0]])
+                self._draw_note(caption, self._boxes[ring.nodeids[0]])
             return
         points = [find_point(hop, 0.5) for hop in self._trace_hops(ring).values()]
         middle = Point(fmean(point.x for point in points), fmean(point.y for point in points))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guarantees import Guarantee, Status, check_guarantees
 from totemviz.state.node import FORMING_STATES
+from totemviz.state.spans import Span
 from totemviz.state.state_table import Severity
 from totemviz.trace.events import Event, Intervened
 from totemviz.trace.status import State
@@ -23,21 +24,30 @@ def suggest_subject(state: ClusterState, now_ns: int) -> Subject:
     event = state.last_intervention
     if event is None or not isinstance(event.body, Intervened):
         return Subject.FAULT if problems else _suggest_from_history(state, now_ns)
-    has_new_fault = any(span.id > event.id and span.row.severity is Severity.FAULT for span in problems)
-    if event.body.action in _PACKET_ACTIONS and not has_new_fault:
+    if any(span.id > event.id and _is_fault(span, now_ns) for span in state.spans):
+        return Subject.FAULT
+    return _suggest_for_action(event.body, has_problem=bool(problems))
+
+
+def _is_fault(span: Span, now_ns: int) -> bool:
+    return span.is_notable(now_ns) and span.row.severity is Severity.FAULT
+
+
+def _suggest_for_action(intervention: Intervened, *, has_problem: bool) -> Subject:
+    if intervention.action in _PACKET_ACTIONS:
         return Subject.TOKEN
-    is_background = event.body.is_scripted and bool(problems)
-    if event.body.action in _WRITE_ACTIONS and not (has_new_fault or is_background):
+    is_repeated = intervention.arguments.get("count", 1) > 1
+    is_background = is_repeated or (intervention.is_scripted and has_problem)
+    if intervention.action in _WRITE_ACTIONS and not is_background:
         return Subject.WRITE
     return Subject.FAULT
 
 
 def _suggest_from_history(state: ClusterState, now_ns: int) -> Subject:
     """Return the subject for a healthy cluster without any actions. Logs show neither the token nor writes."""
-    notable = [span for span in state.spans if span.is_notable(now_ns)]
-    if state.is_from_logs or any(span.row.severity is Severity.FAULT for span in notable):
+    if state.is_from_logs or any(_is_fault(span, now_ns) for span in state.spans):
         return Subject.FAULT
-    return Subject.WRITE if any(span.state is State.FILE_WRITTEN for span in notable) else Subject.TOKEN
+    return Subject.WRITE if any(span.state is State.FILE_WRITTEN for span in state.spans) else Subject.TOKEN
 
 
 def _find_user_action(state: ClusterState) -> Event | None:
