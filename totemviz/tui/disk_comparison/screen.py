@@ -26,7 +26,6 @@ from totemviz.session.disk_comparison import DiskComparison
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario
 from totemviz.sim.storage.disk_profiles import MAX_FSYNCS_PER_SECOND, DiskProfile, find_profile_error, infer_disk_type
-from totemviz.tui.commands.key_actions import format_action
 from totemviz.tui.disk_comparison.renderer import VERDICT_TONES, draw_comparison, place_cards
 from totemviz.tui.disk_comparison.text import ADVICE, NOTES, describe_progress, judge_selection
 from totemviz.tui.disk_comparison.trial_processes import count_spare_cpus, run_trials_in_process
@@ -237,15 +236,15 @@ class DiskScreen(Screen[Scenario | None]):
         self.dismiss(worst.create_scenario())
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("left", format_action(action_select, -1), "Previous disk", priority=True),
-        Binding("right", format_action(action_select, 1), "Next disk", priority=True),
-        Binding("up,pageup", format_action(action_scroll, -1), "Scroll up"),
-        Binding("down,pagedown", format_action(action_scroll, 1), "Scroll down"),
-        Binding("b,tab", format_action(action_next_chart), "Plot fsyncs when idle or during a backup"),
-        Binding("m", format_action(action_toggle_model), "Switch between the measured and the article model"),
-        Binding("f", format_action(action_enter_rate), "Enter your disk's FSYNCS/SECOND"),
-        Binding("enter", format_action(action_run_cluster), "Run a cluster on this disk"),
-        Binding("escape", format_action(Screen.action_dismiss), "Go back"),
+        Binding("left", "select(-1)", "Previous disk", priority=True),
+        Binding("right", "select(1)", "Next disk", priority=True),
+        Binding("up,pageup", "scroll(-1)", "Scroll up"),
+        Binding("down,pagedown", "scroll(1)", "Scroll down"),
+        Binding("b,tab", "next_chart", "Plot fsyncs when idle or during a backup"),
+        Binding("m", "toggle_model", "Switch between the measured and the article model"),
+        Binding("f", "enter_rate", "Enter your disk's FSYNCS/SECOND"),
+        Binding("enter", "run_cluster", "Run a cluster on this disk"),
+        Binding("escape", "dismiss", "Go back"),
     ]
 
 

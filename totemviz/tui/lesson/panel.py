@@ -17,7 +17,6 @@ from textual.widgets import Input
 from totemviz.lessons.quiz import CHOICE_KEYS, parse_typed_duration
 from totemviz.narration.formatting import format_sentence
 from totemviz.narration.glossary import GLOSSARY
-from totemviz.tui.commands.key_actions import AppActions, format_app_action
 from totemviz.tui.lesson.text import LessonText, Paragraph
 from totemviz.tui.widgets.messages import CommandRequested, LessonOverflowChanged, QuestionAnswered
 
@@ -88,7 +87,7 @@ class ParagraphList(Widget):
         elif paragraph is not None and paragraph.command_id:
             self.post_message(CommandRequested(paragraph.command_id))
         elif term := event.style.meta.get("term"):
-            await self.run_action(format_app_action(AppActions.action_help, term))
+            await self.run_action(f"app.help({term!r})")
 
 
 class LessonHeading(Widget):

@@ -19,7 +19,6 @@ from textual.widgets import Input, Label, OptionList, ProgressBar, Static
 from textual.widgets.option_list import Option
 
 from totemviz.session.jobs import Job
-from totemviz.tui.commands.key_actions import format_action
 from totemviz.tui.commands.table import format_key
 
 T = TypeVar("T")
@@ -98,9 +97,7 @@ class Dialog(ModalScreen[ScreenResultType]):
         if self.CLOSES_ON_OUTSIDE_CLICK and event.widget is self and event.chain == 1:
             self.action_cancel()
 
-    BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("escape,q,ctrl+c", format_action(action_cancel), "Close", show=False)
-    ]
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("escape,q,ctrl+c", "cancel", "Close", show=False)]
 
 
 class PromptField(NamedTuple):
@@ -269,9 +266,7 @@ class TextDialog(Dialog[None]):
     """
 
     AUTO_FOCUS = "VerticalScroll"
-    BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("enter,space", format_action(Dialog.action_cancel), "Close", show=False)
-    ]
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("enter,space", "cancel", "Close", show=False)]
     CHROME_WIDTH = 7
     """The columns that the border, the padding, and the scrollbar need."""
 

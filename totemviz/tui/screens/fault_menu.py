@@ -21,7 +21,6 @@ from totemviz.sim.interventions import Intervention
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 from totemviz.state.node import NodeSnapshot
 from totemviz.tui.commands.faults import FaultInputError, FaultMenuEntry, contains_search_terms
-from totemviz.tui.commands.key_actions import format_action
 from totemviz.tui.drawing.node_glyphs import get_node_letter
 from totemviz.tui.screens.dialogs import Dialog, MenuItem, PromptDialog, PromptField, build_menu_options
 
@@ -224,10 +223,10 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         return tuple(possible or candidates[:1])
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("left,shift+tab", format_action(action_cycle_node, -1), "Previous node", show=False, priority=True),
-        Binding("right,tab", format_action(action_cycle_node, 1), "Next node", show=False, priority=True),
-        Binding("up", format_action(action_move, -1), "Previous fault", show=False),
-        Binding("down", format_action(action_move, 1), "Next fault", show=False),
-        Binding("pageup", format_action(action_move, -10), "Page up", show=False),
-        Binding("pagedown", format_action(action_move, 10), "Page down", show=False),
+        Binding("left,shift+tab", "cycle_node(-1)", "Previous node", show=False, priority=True),
+        Binding("right,tab", "cycle_node(1)", "Next node", show=False, priority=True),
+        Binding("up", "move(-1)", "Previous fault", show=False),
+        Binding("down", "move(1)", "Next fault", show=False),
+        Binding("pageup", "move(-10)", "Page up", show=False),
+        Binding("pagedown", "move(10)", "Page down", show=False),
     ]

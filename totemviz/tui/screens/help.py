@@ -15,7 +15,6 @@ from textual.content import Content
 from textual.widgets import Input, Static
 
 from totemviz.narration.glossary import GLOSSARY
-from totemviz.tui.commands.key_actions import format_action
 from totemviz.tui.commands.table import CommandGroup, Keymap
 from totemviz.tui.screens.dialogs import Dialog
 
@@ -146,9 +145,9 @@ class HelpDialog(Dialog[None]):
         self.query_one(VerticalScroll).scroll_relative(y=lines, animate=False)
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("down", format_action(action_scroll_text, 2), show=False),
-        Binding("up", format_action(action_scroll_text, -2), show=False),
-        Binding("pagedown", format_action(action_scroll_text, 12), show=False),
-        Binding("pageup", format_action(action_scroll_text, -12), show=False),
-        Binding("enter,f1", format_action(Dialog.action_cancel), show=False, priority=True),
+        Binding("down", "scroll_text(2)", show=False),
+        Binding("up", "scroll_text(-2)", show=False),
+        Binding("pagedown", "scroll_text(12)", show=False),
+        Binding("pageup", "scroll_text(-12)", show=False),
+        Binding("enter,f1", "cancel", show=False, priority=True),
     ]

@@ -13,7 +13,6 @@ from textual.widgets import Static
 
 from totemviz.report.document import Report
 from totemviz.report.renderers import ReportLineType, render_lines_with_roles
-from totemviz.tui.commands.key_actions import format_action
 from totemviz.tui.screens.dialogs import Dialog, TextDialog
 
 _LINE_STYLES = {
@@ -38,8 +37,8 @@ class ReportDialog(Dialog[None]):
         self.toggle_class("docked")
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("enter,space", format_action(Dialog.action_cancel), "Close", show=False),
-        Binding("z", format_action(action_toggle_size), "Resize", show=False),
+        Binding("enter,space", "cancel", "Close", show=False),
+        Binding("z", "toggle_size", "Resize", show=False),
     ]
 
     def __init__(self, report: Report, *, docked: bool = False) -> None:

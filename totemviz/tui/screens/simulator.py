@@ -9,7 +9,6 @@ from textual.binding import Binding, BindingType
 from textual.geometry import Region
 
 from totemviz.debugger.step_sizes import STEP_DESCRIPTIONS, StepSize
-from totemviz.tui.commands.key_actions import AppActions, SimulatorActions, format_action, format_app_action
 from totemviz.tui.commands.table import build_bindings
 from totemviz.tui.drawing.context import choose_displayed_node
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
@@ -41,10 +40,7 @@ class SimulatorScreen(WorkspaceScreen):
 
     BINDINGS: ClassVar[list[BindingType]] = [
         *build_bindings(is_global=False),
-        *(
-            Binding(key, format_action(SimulatorActions.action_answer, index), show=False, priority=True)
-            for index, key in enumerate(ANSWER_KEYS)
-        ),
+        *(Binding(key, f"answer({index})", show=False, priority=True) for index, key in enumerate(ANSWER_KEYS)),
     ]
 
     # What is allowed now
@@ -392,11 +388,8 @@ class SimulatorScreen(WorkspaceScreen):
         if self._allow("" if levels else "No puzzle belongs to this screen. All puzzles are on the start screen."):
             self.workspace.save_progress()
             name = min(levels, key=self.workspace.progress.finished_names.__contains__)
-            await self.run_action(format_app_action(AppActions.action_open_lesson, name))
+            await self.run_action(f"app.open_lesson({name!r})")
 
     def action_toggle_free_play(self) -> None:
         if self._allow("" if self.workspace.lesson else "You aren't in a lesson, so all commands are available."):
             self.lessons.toggle_free_play()
-
-
-_: type[SimulatorActions] = SimulatorScreen  # This makes mypy check that the screen has every action.

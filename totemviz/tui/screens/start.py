@@ -18,7 +18,6 @@ from textual.widgets import OptionList, Static
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.session.jobs import Job
 from totemviz.session.simulation import Simulation
-from totemviz.tui.commands.key_actions import format_action
 from totemviz.tui.commands.table import Command, Keymap
 from totemviz.tui.delayed_call import call_after_delay
 from totemviz.tui.drawing.context import RenderContext
@@ -181,4 +180,4 @@ class StartScreen(Screen[None]):
         if self._can_return and self.is_active:
             self.dismiss()
 
-    BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", format_action(action_back), "Continue", show=False)]
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "back", "Continue", show=False)]
