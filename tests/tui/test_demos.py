@@ -26,7 +26,7 @@ async def test_keys_that_the_screen_offers_show_the_cascade_in_both_models() -> 
         await user.press("enter")
         await user.wait_until(lambda: not user.workspace.is_booting)
         await user.settle()
-        assert user.simulator.views.current.scene.nodes[3].disk.state.kind == State.DISK_HUNG
+        assert user.simulator.views.visible_content.scene.nodes[3].disk.state.kind == State.DISK_HUNG
         assert "c article model" in user.lines[-1]
         assert not user.workspace.autosaver.has_changes
 
@@ -52,7 +52,7 @@ async def test_later_pause_shows_the_effect_of_its_fault_and_offers_the_comparis
         await user.press("space")
         await user.wait_until(lambda: not user.workspace.clock.playing)
         await user.settle()
-        assert user.simulator.views.current.scene.nodes[3].disk.state.kind == State.DISK_HUNG
+        assert user.simulator.views.visible_content.scene.nodes[3].disk.state.kind == State.DISK_HUNG
         assert "c article model" in user.lines[-1]
 
 

@@ -200,10 +200,10 @@ async def test_filter_takes_letters_and_escape_clears_it() -> None:
         await user.command("filter")
         await user.submit("B quorum_changed")
         assert user.simulator.page is Page.EVENTS
-        index = user.simulator.views.current.index
+        index = user.simulator.views.visible_content.index
         assert {user.workspace.session.timeline[index.get_event_id(row)].node for row in range(len(index))} == {2}
         await user.press("escape")
-        assert len(user.simulator.views.current.index) == len(user.workspace.session.timeline)
+        assert len(user.simulator.views.visible_content.index) == len(user.workspace.session.timeline)
 
 
 async def test_event_list_is_browsed_without_moving_until_enter() -> None:
@@ -289,12 +289,12 @@ async def test_escape_clears_the_selection_before_it_leaves() -> None:
 async def test_details_pages_scroll_with_the_keys_and_the_wheel() -> None:
     async with drive(TotemvizApp(started()), (80, 16)) as user:
         await user.command("tab.node")
-        page, before = user.simulator.views.current, user.lines
+        page, before = user.simulator.views.visible_content, user.lines
         y = page.region.y
         await user.press("down", "down")
         assert page.show_vertical_scrollbar and user.lines[y][:60] == before[y + 2][:60]
         await user.command("tab.events")
-        page, before = user.simulator.views.current, user.lines
+        page, before = user.simulator.views.visible_content, user.lines
         user.send_mouse(events.MouseScrollUp, 10, y + 1, 0)
         await user.wait_until(lambda: page.scroll_y < page.max_scroll_y)
         await user.settle()

@@ -23,7 +23,7 @@ async def test_subject_follows_the_user_and_a_chosen_one_stays_until_the_next_ac
         assert subjects.subject is Subject.TOKEN
         await user.press("w", "enter")
         assert subjects.subject is Subject.WRITE
-        _, activity, queue = user.simulator.views.current.scene.nodes[1].corosync
+        _, activity, queue = user.simulator.views.visible_content.scene.nodes[1].corosync
         assert queue and activity, "the write is in the queue, and the card says why it waits"
         await user.press("v", "v", "v", "right")
         assert subjects.subject is Subject.TOKEN

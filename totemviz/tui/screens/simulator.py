@@ -191,7 +191,7 @@ class SimulatorScreen(WorkspaceScreen):
 
     def action_move(self, rows: int) -> None:
         """Move down by `rows` in the current view, or up if negative. A view without rows selects another node."""
-        if isinstance(view := self.views.current, Navigable):
+        if isinstance(view := self.views.visible_content, Navigable):
             view.move(rows)
         else:
             self.action_cycle_node(rows)
@@ -199,7 +199,7 @@ class SimulatorScreen(WorkspaceScreen):
     def action_move_page(self, pages: int) -> None:
         if self.lesson_panel is not None and self.lesson_panel.can_scroll:
             self.lesson_panel.scroll_text(pages)
-        elif isinstance(view := self.views.current, Navigable):
+        elif isinstance(view := self.views.visible_content, Navigable):
             view.move_page(pages)
 
     def action_change_subject(self) -> None:
@@ -211,7 +211,7 @@ class SimulatorScreen(WorkspaceScreen):
             self.workspace.show_notice(f"Subject: {' · '.join(names)}")
 
     def action_zoom(self) -> None:
-        if isinstance(view := self.views.current, Navigable) and (notice := view.zoom()):
+        if isinstance(view := self.views.visible_content, Navigable) and (notice := view.zoom()):
             self.workspace.show_notice(notice)
 
     def action_toggle_all_steps(self) -> None:
@@ -290,7 +290,8 @@ class SimulatorScreen(WorkspaceScreen):
             self.interventions.show_link_menu(self.selected_node, 0)
 
     def action_copy_view(self) -> None:
-        view = self.views.current
+        view = self.views.visible_content
+        assert view is not None
         lines = [strip.text.rstrip() for strip in view.render_lines(Region(0, 0, *view.outer_size))]
         self.workspace.copy_to_clipboard("\n".join(lines).strip("\n") + "\n")
         self.workspace.show_notice("The view has been copied to the clipboard, if your terminal allows that.")
@@ -359,7 +360,7 @@ class SimulatorScreen(WorkspaceScreen):
         A lesson has priority if it is waiting for Enter, or if it is showing the Timeline view. Otherwise, a view with
         rows activates its current row. In the Cluster view, Enter returns to a lesson that the user has left.
         """
-        view, run = self.views.current, self.workspace.lesson
+        view, run = self.views.visible_content, self.workspace.lesson
         is_guided = run is not None and not run.in_free_play
         # Activating the Timeline view would leave the page that the step is about.
         is_continuing = is_guided and (self.lessons.can_advance or self.page is Page.TIMELINE)

@@ -1,4 +1,7 @@
-"""The header with the views and the clock, and the row of tabs in the Details view."""
+"""The header with the views and the clock, and the row of tabs in the Details view.
+
+Textual's `Tabs` would take a second row and the arrow keys, and doesn't shorten its labels on a narrow screen.
+"""
 
 from __future__ import annotations
 

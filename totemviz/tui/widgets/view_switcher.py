@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, cast
 
-from textual.containers import Container
 from textual.reactive import var
 from textual.widget import Widget
+from textual.widgets import ContentSwitcher
 
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Palette
@@ -51,7 +51,11 @@ def _create_view(page: Page) -> Widget:
     return widgets[page]()
 
 
-class ViewSwitcher(Container):
+def _get_view_id(page: Page) -> str:
+    return f"{page}-view"
+
+
+class ViewSwitcher(ContentSwitcher):
     """The container for the views, which shows the one that is assigned to `page` and creates it on first use.
 
     Only the visible view is redrawn, so hidden views cost nothing.
@@ -62,25 +66,22 @@ class ViewSwitcher(Container):
     page = var(Page.CLUSTER, init=False)
 
     def __init__(self) -> None:
-        self._views = {Page.CLUSTER: _create_view(Page.CLUSTER)}
-        super().__init__(*self._views.values())
-
-    @property
-    def current(self) -> Widget:
-        """The widget of the current page."""
-        return self._views[self.page]
+        view = _create_view(Page.CLUSTER)
+        view.id = _get_view_id(Page.CLUSTER)
+        super().__init__(view, initial=view.id)
 
     @property
     def timeline(self) -> TimelineView | None:
         """The widget of the current page if that belongs to the Timeline view, and otherwise None."""
-        return cast("TimelineView", self.current) if self.page.view == Page.TIMELINE else None
+        return cast("TimelineView", self.visible_content) if self.page.view == Page.TIMELINE else None
 
-    def watch_page(self, previous: Page, page: Page) -> None:
-        self._views[previous].display = False
-        if page not in self._views:
-            self._views[page] = _create_view(page)
-            self.mount(self._views[page])
-        self._views[page].display = True
+    def watch_page(self, page: Page) -> None:
+        view_id = _get_view_id(page)
+        if not self.query_children(f"#{view_id}"):
+            view = _create_view(page)
+            view.id = view_id
+            self.mount(view)  # `add_content` would add the view later, but the screen draws it right away.
+        self.current = view_id
         if self.timeline is not None:
             self.timeline.fit()
 
@@ -95,7 +96,7 @@ class ViewSwitcher(Container):
             revealed: The kinds of detail (layers) that the Cluster view shows.
             phase: The wall-clock time in seconds, which moves the token during fast playback.
         """
-        view = self.current
+        view = self.visible_content
         if isinstance(view, ClusterView):
             view.revealed = revealed
             view.selected_node = context.selected_node
