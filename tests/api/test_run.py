@@ -57,7 +57,7 @@ def test_write_is_replicated_and_fails_without_quorum() -> None:
     with pytest.raises(FileNotFoundError):
         run.read(3, "notes")
     with pytest.raises(OSError, match="pmxcfs isn't running"):
-        run.inject("power_loss", node=3).read(3, "notes")
+        run.inject("power_loss node=c").read(3, "notes")
     writes = run.outcome().writes
     assert (writes.by_ha, writes.succeeded, writes.failed) == (False, 2, 1)
 
@@ -83,7 +83,7 @@ def test_events_can_be_listed_and_explained(isolated: totemviz.Run) -> None:
         (lambda run: run.run_until("node(9).quorate"), "9"),
         (lambda run: run.run_until("node_fenced", limit=60), "with a unit"),
         (lambda run: run.inject("power_loss", node=9), "no node 9; the cluster has 1, 2, 3"),
-        (lambda run: run.inject("power_loss", node="pve9"), "no node 'pve9'"),
+        (lambda run: run.inject("power_loss", node="pve9"), "no node “pve9”"),
         (lambda run: run.inject("power_loss"), "needs a value for node"),
         (lambda run: run.inject("power_los", node=1), "power_loss"),
         (lambda run: run.inject("power_loss", node=1, after_step=3), "has no field 'after_step'"),

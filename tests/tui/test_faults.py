@@ -7,6 +7,7 @@ import pytest
 from tests.tui.harness import drive
 from tests.tui.sessions import started
 from totemviz.debugger.step_sizes import StepSize
+from totemviz.errors import UserError
 from totemviz.pmxcfs.corosync_conf import HOST_PATH
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
@@ -15,7 +16,7 @@ from totemviz.sim.interventions import Intervention
 from totemviz.state.node import NodeSnapshot
 from totemviz.trace.events import NodeInfo
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.commands.faults import ALL_FAULTS, FaultInputError
+from totemviz.tui.commands.faults import ALL_FAULTS
 from totemviz.units import SECOND, Duration, SignedDuration
 
 NODES = [NodeSnapshot(NodeInfo(index + 1, f"pve{index + 1}", 1, letter="ABC"[index]), 1000) for index in range(3)]
@@ -37,10 +38,11 @@ def list_applied(session: Simulation) -> list[Intervention]:
         ("clock", "-70s", do.SkewClock(node=3, offset=SignedDuration(-70 * SECOND))),
         ("Edit", "totem.token=2000", do.EditConf(node=3, key="totem.token", value="2000")),
         ("Edit", "quorum.two_node= here", do.EditConf(node=3, key="quorum.two_node", file=HOST_PATH)),
-        ("any", "action=create_guest vmid=7 config='memory: 1'", do.CreateGuest(node=3, vmid=7, config="memory: 1")),
-        ("any", "action=partition nodes=a,C", do.CutLinks(nodes=(1, 3))),
-        ("any", "action=kill node=1", do.KillProcess(node=1)),
-        ("any", "action=migrate_guest target=b vmid=101", do.MigrateGuest(node=3, target=2, vmid=101)),
+        ("any", "create_guest vmid=7 config='memory: 1'", do.CreateGuest(node=3, vmid=7, config="memory: 1")),
+        ("any", "partition nodes=a,C", do.CutLinks(nodes=(1, 3))),
+        ("any", "power_loss node=2", do.CutPower(node=2)),
+        ("any", "kill node=1", do.KillProcess(node=1)),
+        ("any", "migrate_guest target=b vmid=101", do.MigrateGuest(node=3, target=2, vmid=101)),
         ("Slow down", "10000", do.InjectDiskFault(node=3, fault="slow", factor=10_000)),
         ("Crash the guests", "elsewhere", do.CrashGuest(node=3, can_start="elsewhere")),
         ("Crash the guests", "vmid=130 nowhere", do.CrashGuest(node=3, vmid=130, can_start="nowhere")),
@@ -69,18 +71,19 @@ def test_default_parameters_of_every_fault_are_valid() -> None:
         ("clock", "soon", "Example: 5min"),
         ("Edit", "totem.token", "doesn't have the form key=value"),
         ("Repair the disk", "100", "doesn't have the form field=value"),
-        ("any", "action=create_guest vm=100", "There is no field “vm”"),
-        ("any", "action=create_guest vmid=hundred", "Invalid vmid"),
-        ("any", "action=write path='a", "quotation mark"),
-        ("any", "action=explode", "totemviz run --actions"),
-        ("any", "action=migrate_guest target=Z", "There is no node “Z”"),
+        ("any", "create_guest vm=100", "no field 'vm'"),
+        ("any", "power_loss at=1min", "Remove “at”"),
+        ("any", "create_guest vmid=hundred", "Invalid vmid"),
+        ("any", "write path='a", "quotation mark"),
+        ("any", "explode", "totemviz run --actions"),
+        ("any", "migrate_guest target=Z", "There is no node “Z”"),
         ("Partition", "A B C", "Remove at least one node"),
         ("Stall", "", "Example: 90s"),
-        ("Turn off the switch", "", r"^Enter a value for “duration”\. Example: 2min$"),
+        ("Turn off the switch", "", r"^Enter a value\. Example: 2min$"),
     ],
 )
 def test_invalid_parameters_are_explained(label: str, text: str, message: str) -> None:
-    with pytest.raises(FaultInputError, match=message):
+    with pytest.raises(UserError, match=message):
         build(label, text)
 
 

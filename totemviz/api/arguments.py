@@ -1,12 +1,10 @@
-"""Checks of the durations, nodes, and event kinds that users pass to the API."""
+"""Checks of the durations and event kinds that users pass to the API."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
-
 from totemviz.errors import UserError, suggest_names
 from totemviz.sim.scenario_limits import LIMITS_BY_KEY
-from totemviz.trace.events import BODY_BY_KIND, NodeInfo
+from totemviz.trace.events import BODY_BY_KIND
 from totemviz.units import Duration
 
 MAX_RUN_NS = int(LIMITS_BY_KEY["stop_after"].maximum)
@@ -30,20 +28,6 @@ def parse_duration(value: object) -> Duration:
     if duration > MAX_RUN_NS:
         raise UserError(f"{value} is too long. Use at most {Duration(MAX_RUN_NS)}.")
     return duration
-
-
-def find_nodeid(node: object, nodes: Collection[NodeInfo]) -> int:
-    """Return the ID of the node with the given ID, host name, or letter.
-
-    Raises:
-        UserError: There is no such node.
-    """
-    nodeids = {label: info.nodeid for info in nodes for label in (info.letter, info.name) if label}
-    nodeids |= {str(info.nodeid): info.nodeid for info in nodes}
-    if str(node) not in nodeids:
-        known = ", ".join(str(info.nodeid) for info in nodes)
-        raise UserError(f"There is no node {node!r}. Use one of these node IDs: {known}.")
-    return nodeids[str(node)]
 
 
 def check_event_kind(kind: object) -> None:

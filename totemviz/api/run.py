@@ -14,7 +14,6 @@ from typing import Self
 
 from totemviz.analysis.outcome import Outcome
 from totemviz.api.arguments import MAX_RUN_NS, parse_duration
-from totemviz.api.faults import build_intervention
 from totemviz.api.recording import Event, Recording
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.conf import CorosyncConf
@@ -28,6 +27,7 @@ from totemviz.session.outcome import measure_outcome
 from totemviz.session.serialize import describe_private_data, extract_current_branch, serialize_session
 from totemviz.session.settling import is_settled
 from totemviz.session.simulation import Simulation
+from totemviz.sim.fault_syntax import build_intervention, split_fault
 from totemviz.sim.scenario import Scenario, dump_scenario
 from totemviz.sim.scenario_limits import MIB, READY_TIME
 from totemviz.sim.world import World
@@ -166,7 +166,8 @@ class Run(Recording):
         """
         if not isinstance(condition, str):
             raise UserError(f'{condition!r} is not a condition. Use a string, such as "node_fenced" or "90s".')
-        compiled, now_ns = compile_condition(condition, self._list_node_infos()), self._session.world.now_ns
+        compiled = compile_condition(condition, self._list_node_infos())
+        now_ns = self._session.world.now_ns
         limit_ns = None if limit is None else parse_duration(limit)
         if (end_ns := self._parse_time_ns(condition)) is not None:
             duration_ns = max(0, end_ns - now_ns)
@@ -196,14 +197,17 @@ class Run(Recording):
 
         Args:
             action: One of the actions of a scenario file, such as `"power_loss"`, `"partition"`, or `"fail_switch"`.
+                It can include fields, as in `"power_loss node=3"`.
             **fields: The fields of that action, such as `node=3`, `nodes=[3, "qnetd"]`, or `duration="30s"`.
 
         Raises:
             UserError: The action or a field is invalid, or the action can't have any effect now.
         """
+        kind, text_fields = split_fault(str(action))
+        fields = text_fields | fields
         if "at" in fields:
             raise UserError("inject acts immediately. Remove at, and call advance first.")
-        intervention = build_intervention(action, fields, self._list_node_infos())
+        intervention = build_intervention(kind, fields, self._list_node_infos())
         if problem := self._session.find_intervention_error(intervention):
             raise UserError(f"{action}: {problem}")
         self._session.intervene(intervention)

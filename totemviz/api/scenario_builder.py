@@ -9,8 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from totemviz.api.arguments import find_nodeid, parse_duration
-from totemviz.api.faults import build_intervention, split_fault
+from totemviz.api.arguments import parse_duration
 from totemviz.corosync.conf import ConfError, CorosyncConf, load
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.input_streams import read_small_text
@@ -23,6 +22,7 @@ from totemviz.session.serialize import (
     resembles_share_string,
 )
 from totemviz.sim.conf_edits import copy_with_qdevice, copy_with_totem_key
+from totemviz.sim.fault_syntax import build_intervention, find_nodeid, split_fault
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import (
     DEFAULT_STOP_AFTER,
@@ -126,7 +126,8 @@ def _naming_option(options: ClusterOptions, name: str, value: str) -> Iterator[N
 
 def _load_base_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
     """Return the cluster that the scenario argument, `conf`, or `nodes` selects."""
-    name, prefix = options.scenario, options.prefix
+    name = options.scenario
+    prefix = options.prefix
     if options.nodes is not None and (name is not None or options.conf is not None):
         source = f"{prefix}conf" if name is None else "a scenario"
         raise UserError(
@@ -138,9 +139,14 @@ def _load_base_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf
         assert options.conf is not None
         conf = load(options.conf)
         return make_default_scenario(conf), conf
+    return _load_named_scenario(name, options)
+
+
+def _load_named_scenario(name: str, options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
+    """Return the scenario that a share string, a path, or the name of a bundled scenario stands for."""
     if is_share_string(name):
         if options.conf is not None:
-            raise UserError(f"A shared scenario includes its own corosync.conf. Remove {prefix}conf.")
+            raise UserError(f"A shared scenario includes its own corosync.conf. Remove {options.prefix}conf.")
         return load_scenario_from_share_string(name)
     if resembles_share_string(name) and not Path(name).exists():
         raise UserError(
@@ -157,7 +163,8 @@ def _load_base_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf
 
 def _create_default_cluster(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
     """Return the built-in cluster, which has one HA-managed guest on each node."""
-    scenario, count = make_default_scenario(), options.nodes
+    scenario = make_default_scenario()
+    count = options.nodes
     if count is not None and count != scenario.cluster.nodes:
         if not isinstance(count, int) or not 1 <= count <= MAX_NODES:
             raise UserError(f"{options.prefix}nodes {count!r} is out of range. Use a number from 1 to {MAX_NODES}.")
@@ -224,8 +231,8 @@ def _add_faults(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions)
     """Add the interventions of the option `fault`. The scenario's own stop time could cut them off, so it's dropped."""
     for text in options.fault:
         with _naming_option(options, "fault", repr(text)):
-            action, fields = split_fault(text)
-            fault = build_intervention(action, {"at": str(READY_TIME), **fields}, build_node_infos(conf))
+            kind, fields = split_fault(text)
+            fault = build_intervention(kind, {"at": str(READY_TIME), **fields}, build_node_infos(conf))
             scenario = replace(scenario, interventions=(*scenario.interventions, fault), stop_after=DEFAULT_STOP_AFTER)
             if problem := next(iter_scenario_errors(scenario, conf), None):
                 raise UserError(problem[1])

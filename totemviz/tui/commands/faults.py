@@ -1,49 +1,29 @@
-"""The faults that the user can inject, and the parser for their typed parameters."""
+"""The entries of the fault menu. A prompt only supplies field names, and `sim.fault_syntax` builds the fault."""
 
 from __future__ import annotations
 
 import re
-import shlex
 import tomllib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
-
-import msgspec
 
 from totemviz.errors import UserError
 from totemviz.pmxcfs.corosync_conf import HOST_PATH
 from totemviz.sim import interventions as do
+from totemviz.sim.fault_syntax import build_intervention, find_nodeid, list_field_names, split_fault, split_words
 from totemviz.sim.host.threads import COROSYNC
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention, WriteFile
 from totemviz.sim.interventions.base import QNETD
 from totemviz.sim.scenario import convert_to_toml_table
-from totemviz.sim.strict_toml import decode_duration, parse_validation_error
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.token import InFlightPacket
-from totemviz.tui.drawing.node_glyphs import get_node_letter
+from totemviz.trace.events import NodeInfo
 
 VALUE_ALIASES = {"here": HOST_PATH}
 """Abbreviations that the user can type in place of a field value."""
 
 _HA_COMMAND_WITH_NODE = re.compile(r"(crm-command\s+(?:(?:migrate|relocate)\s+\S+|node-maintenance\s+\S+)\s+)(.+)")
-
-
-class FaultInputError(UserError):
-    """Invalid input in a fault prompt. The one-line message includes the fix."""
-
-
-def find_node_id(text: str, nodes: list[NodeSnapshot]) -> int:
-    """Return the ID of the node that `text` names by letter, name, or ID, optionally after "node".
-
-    Raises:
-        FaultInputError: There is no such node.
-    """
-    for candidate in (text.lower(), text.lower().removeprefix("node").strip()):
-        for node in nodes:
-            if candidate in (get_node_letter(node).lower(), node.info.name.lower(), str(node.info.nodeid)):
-                return node.info.nodeid
-    raise FaultInputError(f"There is no node “{text}”. Enter one of these: {', '.join(map(get_node_letter, nodes))}.")
 
 
 def parse_write_prompt(nodes: list[NodeSnapshot], node: str, path: str, content: str) -> tuple[WriteFile]:
@@ -59,102 +39,33 @@ def parse_write_prompt(nodes: list[NodeSnapshot], node: str, path: str, content:
         A tuple with the one intervention, as `InterventionController.apply` expects.
 
     Raises:
-        FaultInputError: The node or the path is invalid.
+        UserError: The node or the path is invalid.
     """
     path = path.removeprefix("/etc/pve").strip("/")
     if not path:
-        raise FaultInputError("Enter a path, such as qemu-server/100.conf.")
+        raise UserError("Enter a path, such as qemu-server/100.conf.")
     if any(part in ("", ".", "..") for part in path.split("/")):
-        raise FaultInputError(f"“{path}” isn't a valid path. Remove any “//”, “.”, or “..” from it.")
-    return (WriteFile(node=find_node_id(node, nodes), path=path, content=content.replace(r"\n", "\n")),)
+        raise UserError(f"“{path}” isn't a valid path. Remove any “//”, “.”, or “..” from it.")
+    nodeid = find_nodeid(node, [snapshot.info for snapshot in nodes])
+    return (WriteFile(node=nodeid, path=path, content=content.replace(r"\n", "\n")),)
 
 
-def parse_intervention(
-    text: str,
-    kind: type[Intervention] | None,
-    nodes: list[NodeSnapshot],
-    fixed_fields: Mapping[str, object],
-    example: str,
-) -> Intervention:
-    """Build an intervention (a fault or other action) from typed parameters such as `vmid=100 duration=3s`.
-
-    Args:
-        text: The user's input. Values without a name fill the remaining fields in order.
-        kind: The intervention class, or None if the text names it, as in `action=kill`.
-        nodes: The nodes, which the text can refer to by letter, name, or ID.
-        fixed_fields: The field values that the menu has already set.
-        example: Valid input to suggest in error messages.
-
-    Raises:
-        FaultInputError: The input is invalid.
-    """
-    try:
-        words = shlex.split(text)
-    except ValueError:
-        raise FaultInputError("A closing quotation mark is missing. Example: message='two words'") from None
-    if kind is None:
-        action = next((word for word in words if word.startswith("action=")), "")
-        kind = INTERVENTION_TYPES.get(action.removeprefix("action="))
-        if kind is None:
-            raise FaultInputError(f"Name an action, as in {example}. `totemviz run --actions` lists them.")
-        words.remove(action)
-    fields = [field for field in kind.__struct_fields__ if field not in Intervention.__struct_fields__]
-    values: dict[str, object] = {field: value for field, value in fixed_fields.items() if field in fields}
-    named_only = {"nodes"} if "source" in fields else {"keep_qnetd"}  # These optional fields must be named.
-    if "can_start" in fields:
-        named_only.add("vmid")
-    positional = [field for field in fields if field not in {*fixed_fields, *named_only}]
-    values |= {
-        field: _convert_value(field, word, nodes) for field, word in _assign_fields(words, fields, positional, example)
-    }
-    for info in msgspec.structs.fields(kind):
-        if info.required and info.name not in values:
-            raise FaultInputError(f"Enter a value for “{info.name}”. Example: {example}")
-    try:
-        return msgspec.convert(values, kind, strict=False, dec_hook=decode_duration)
-    except msgspec.ValidationError as error:
-        message, location = parse_validation_error(str(error))
-        problem = f"Invalid {location[0] if location else 'input'}: {message.removesuffix('.')}."
-        raise FaultInputError(f"{problem} Example: {example}") from None
+def _find_partition_side(text: str, nodes: list[NodeInfo]) -> list[int | str]:
+    """Return the node IDs in an answer such as "nodes A and B", which can include the QNetd host."""
+    names = re.findall(r"[^\s,]+", re.sub(r"\b(nodes?|and)\s", "", text))
+    side: list[int | str] = [name if name == QNETD else find_nodeid(name, nodes) for name in names]
+    if all(info.nodeid in side for info in nodes):
+        raise UserError("A partition needs nodes on both sides. Remove at least one node from the list.")
+    return list(dict.fromkeys(side))
 
 
-def _assign_fields(
-    words: list[str], fields: list[str], positional: list[str], example: str
-) -> Iterator[tuple[str, str]]:
-    """Yield (field name, typed value) pairs. Values without a name consume the `positional` fields."""
-    if positional in (["nodes"], ["command"]):  # These fields take the whole input.
-        words = [" ".join(words)] if words else []
-    for word in words:
-        name, equals, value = word.partition("=")
-        if equals and name in fields:
-            yield name, value
-        elif positional[:2] == ["key", "value"]:
-            if not equals:
-                raise FaultInputError(f"“{word}” doesn't have the form key=value. Example: {example}")
-            yield from zip(("key", "value"), (name, value), strict=True)
-            del positional[:2]
-        elif equals:
-            raise FaultInputError(f"There is no field “{name}”. Use one of these: {', '.join(fields)}.")
-        elif positional:
-            yield positional.pop(0), VALUE_ALIASES.get(word, word)
-        else:
-            raise FaultInputError(f"“{word}” doesn't have the form field=value. Example: {example}")
-
-
-def _convert_value(field: str, word: str, nodes: list[NodeSnapshot]) -> object:
-    if field in ("node", "source", "target") and word not in ("0", QNETD):
-        return find_node_id(word, nodes)
-    if field == "nodes":
-        names = re.findall(r"[^\s,]+", re.sub(r"\b(nodes?|and)\s", "", word))
-        side = tuple(dict.fromkeys(name if name == QNETD else find_node_id(name, nodes) for name in names))
-        if len(set(side) - {QNETD}) == len(nodes):
-            raise FaultInputError("A partition needs nodes on both sides. Remove at least one node from the list.")
-        return side
-    # The HA manager accepts only real node names.
-    if field == "command" and (match := _HA_COMMAND_WITH_NODE.fullmatch(word)):
-        nodeid = find_node_id(match[2], nodes)
-        return match[1] + next(node.info.name for node in nodes if node.info.nodeid == nodeid)
-    return word.removesuffix("%" if field.endswith("percent") else "")
+def _insert_host_name(command: str, nodes: list[NodeInfo]) -> str:
+    """Replace the letter or ID of a node in an ha-manager command, which accepts only host names."""
+    match = _HA_COMMAND_WITH_NODE.fullmatch(command)
+    if match is None:
+        return command
+    names = {info.nodeid: info.name for info in nodes}
+    return match[1] + names[find_nodeid(match[2], nodes)]
 
 
 def contains_search_terms(text: str, terms: Iterable[str]) -> bool:
@@ -170,10 +81,11 @@ class FaultMenuEntry(NamedTuple):
 
     Attributes:
         label: The menu text. `{node}` is replaced with the selected node.
-        kind: The intervention class, or None if the user names it in the prompt, as in `action=kill`.
+        kind: The intervention class, or None if the user types a whole fault, such as `power_loss node=3`.
         prompt: The label of the text field for the parameters, or "" if there are no parameters.
         default: The initial content of that text field.
         fixed_fields: The values that this entry always gives to fields of the intervention, by field name.
+        asks: The fields that the prompt asks for, in order. The user can type their values without their names.
         node_field: The name of the intervention's field that receives the selected node.
         keywords: More words by which the search finds this entry, separated by spaces.
         command: The shell command whose arguments the user types, such as `ha-manager`, or "".
@@ -184,6 +96,7 @@ class FaultMenuEntry(NamedTuple):
     prompt: str = ""
     default: str = ""
     fixed_fields: Mapping[str, object] = {}
+    asks: Sequence[str] = ()
     node_field: str = "node"
     keywords: str = ""
     command: str = ""
@@ -228,14 +141,64 @@ class FaultMenuEntry(NamedTuple):
             nodes: All nodes of the cluster, which the text can refer to by letter, name, or ID.
 
         Raises:
-            FaultInputError: The text is invalid.
+            UserError: The text is invalid.
         """
+        infos = [snapshot.info for snapshot in nodes]
+        if self.kind is None:
+            kind, typed = split_fault(text)
+        else:
+            kind = self.kind
+            typed = self._read_answer(kind, text, infos)
+        if "at" in typed:
+            raise UserError("The action is applied immediately. Remove “at”, and go to that time first.")
+        preset = dict(self.fixed_fields)
+        if self.needs_node:
+            preset[self.node_field] = node
+        fields = {name: preset[name] for name in list_field_names(kind) if name in preset}
+        try:
+            return build_intervention(kind, fields | typed, infos)
+        except UserError as error:
+            problem = str(error) if typed or self.kind is None else "Enter a value."
+            raise UserError(f"{problem} Example: {self.default}") from None
+
+    def _read_answer(self, kind: type[Intervention], text: str, nodes: list[NodeInfo]) -> dict[str, object]:
+        """Return the fields in the answer to the prompt, in which the fields in `asks` don't need their names."""
         text = text.strip().removeprefix(self.command).strip()
+        words = split_words(self._add_default_unit(text))
+        if not words:
+            return {}
+        match self.asks:
+            case ["nodes"]:
+                return {"nodes": _find_partition_side(" ".join(words).removeprefix("nodes="), nodes)}
+            case ["command"]:
+                return {"command": _insert_host_name(" ".join(words).removeprefix("command="), nodes)}
+        return self._name_values(kind, words)
+
+    def _name_values(self, kind: type[Intervention], words: list[str]) -> dict[str, object]:
+        fields: dict[str, object] = {}
+        for word in words:
+            name, equals, value = word.partition("=")
+            unanswered = next((field for field in self.asks if field not in fields), None)
+            if unanswered == "key" and name not in list_field_names(kind):
+                if not equals:
+                    raise UserError(f"“{word}” doesn't have the form key=value. Example: {self.default}")
+                fields["key"] = name
+                fields["value"] = value
+            elif equals:
+                fields[name] = value
+            elif unanswered is not None:
+                fields[unanswered] = VALUE_ALIASES.get(word, word)
+            else:
+                raise UserError(f"“{word}” doesn't have the form field=value. Example: {self.default}")
+        return fields
+
+    def _add_default_unit(self, text: str) -> str:
+        """If the prompt asks for a duration, join a number to its unit, or to the unit of the default value."""
         number = re.fullmatch(r"([-+.\d]+)\s*(\w*)", text)
-        if number and (unit := re.fullmatch(r"\d+([a-z]+)", self.default)):
-            text = f"{number[1]}{number[2] or unit[1]}"
-        node_fields = {self.node_field: (node,) if self.node_field == "nodes" else node} if self.needs_node else {}
-        return parse_intervention(text, self.kind, nodes, {**node_fields, **self.fixed_fields}, self.default)
+        default = re.fullmatch(r"\d+([a-z]+)", self.default)
+        if number is None or default is None:
+            return text
+        return number[1] + (number[2] or default[1])
 
 
 def list_packet_faults(packet: InFlightPacket) -> tuple[FaultMenuEntry, ...]:
@@ -243,7 +206,7 @@ def list_packet_faults(packet: InFlightPacket) -> tuple[FaultMenuEntry, ...]:
     fields = {"sent_event": packet.send_event_id, "target": packet.target, "kind": packet.kind}
     return (
         FaultMenuEntry("Drop the packet", do.DropPacket, fixed_fields=fields),
-        FaultMenuEntry("Delay the packet", do.DelayPacket, "Additional delay", "500ms", fields),
+        FaultMenuEntry("Delay the packet", do.DelayPacket, "Additional delay", "500ms", fields, ["duration"]),
         FaultMenuEntry("Let the next packet overtake this packet", do.ReorderPacket, fixed_fields=fields),
         FaultMenuEntry("Duplicate the packet", do.DuplicatePacket, fixed_fields=fields),
     )
@@ -261,8 +224,12 @@ def list_link_faults(source: int, target: int, link_name: str) -> tuple[FaultMen
     return (
         *((FaultMenuEntry(f"Cut {link_name}", do.CutLinkOneWay, fixed_fields=fields),) if source and target else ()),
         FaultMenuEntry(f"Repair {link_name}", do.RestoreLinks, fixed_fields=fields),
-        FaultMenuEntry(f"Set packet loss on {link_name}", do.SetPacketLoss, "Packet loss in percent", "20", fields),
-        FaultMenuEntry(f"Set the delay on {link_name}", do.SetLinkDelay, "One-way delay", "20ms", fields),
+        FaultMenuEntry(
+            f"Set packet loss on {link_name}", do.SetPacketLoss, "Packet loss in percent", "20", fields, ["percent"]
+        ),
+        FaultMenuEntry(
+            f"Set the delay on {link_name}", do.SetLinkDelay, "One-way delay", "20ms", fields, ["delay", "jitter"]
+        ),
     )
 
 

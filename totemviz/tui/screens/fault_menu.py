@@ -17,10 +17,11 @@ from textual.message import Message
 from textual.reactive import var
 from textual.widgets import Input, Label, OptionList, Static
 
+from totemviz.errors import UserError
 from totemviz.sim.interventions import Intervention
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 from totemviz.state.node import NodeSnapshot
-from totemviz.tui.commands.faults import FaultInputError, FaultMenuEntry, contains_search_terms
+from totemviz.tui.commands.faults import FaultMenuEntry, contains_search_terms
 from totemviz.tui.drawing.node_glyphs import get_node_letter
 from totemviz.tui.screens.dialogs import Dialog, MenuItem, PromptDialog, PromptField, build_menu_options
 
@@ -212,14 +213,14 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         """Build the intervention for the chosen node, or for all nodes on which it is possible.
 
         Raises:
-            FaultInputError: The text is invalid, or the intervention isn't possible on any node.
+            UserError: The text is invalid, or the intervention isn't possible on any node.
         """
         is_for_all = self.nodeid == ALL_NODES and fault.needs_node
         nodeids = [*self._labels] if is_for_all else [self.nodeid or self._cluster_nodes[0].info.nodeid]
         candidates = [fault.build_intervention(nodeid, text, self._cluster_nodes) for nodeid in nodeids]
         possible = [intervention for intervention in candidates if not self._check(intervention)]
         if fault.prompt and not possible:
-            raise FaultInputError(self._check(candidates[0]))
+            raise UserError(self._check(candidates[0]))
         return tuple(possible or candidates[:1])
 
     BINDINGS: ClassVar[list[BindingType]] = [

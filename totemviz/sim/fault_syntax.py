@@ -1,0 +1,123 @@
+"""The syntax of a fault in the UI, the shell, and Python: `ACTION FIELD=VALUE...`, as in `pause node=C duration=5s`.
+
+The actions and fields are those of a scenario file. Values are quoted as in a POSIX shell.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Collection, Mapping
+
+import msgspec
+
+from totemviz.errors import UserError, suggest_names
+from totemviz.sim.interventions import INTERVENTION_TYPES, AnyIntervention, Intervention
+from totemviz.sim.interventions.base import QNETD
+from totemviz.sim.strict_toml import decode_duration, parse_validation_error
+from totemviz.trace.events import NodeInfo
+
+_NODE_ID = re.compile(r"[0-9]{1,11}")
+
+
+def split_words(text: str) -> list[str]:
+    """Split text at the spaces outside quotation marks, or raise `UserError` if a quotation mark is missing."""
+    try:
+        return shlex.split(text)
+    except ValueError:
+        raise UserError("A quotation mark is missing. Add it at the end of the value.") from None
+
+
+def split_fault(text: str) -> tuple[type[Intervention], dict[str, object]]:
+    """Split text such as `partition nodes=3,4 at=1min` into the class of its action and the text of each field.
+
+    Raises:
+        UserError: The text doesn't have this form, or the action doesn't exist.
+    """
+    action, *words = split_words(text) or [""]
+    if action not in INTERVENTION_TYPES:
+        hint = suggest_names(INTERVENTION_TYPES, action)
+        raise UserError(f"Unknown action {action!r}; {hint}. To see all actions, run: totemviz run --actions")
+    fields: dict[str, object] = {}
+    for word in words:
+        name, equals, value = word.partition("=")
+        if not equals:
+            raise UserError(f"{word!r} has no name. Write each field as NAME=VALUE, as in: pause node=3 duration=5s")
+        fields[name] = value
+    return INTERVENTION_TYPES[action], fields
+
+
+def list_field_names(kind: type[Intervention]) -> list[str]:
+    """Return the names of an action's fields in order, without those that all actions have."""
+    return [name for name in kind.__struct_fields__ if name not in Intervention.__struct_fields__]
+
+
+def build_intervention(
+    kind: type[Intervention], fields: Mapping[str, object], nodes: Collection[NodeInfo]
+) -> AnyIntervention:
+    """Return the intervention of the class `kind` that has these fields.
+
+    Numbers and Booleans can be given as text, and nodes by ID, host name, or letter. Only the names and types are
+    checked, so call the result's `validate` method too.
+
+    Raises:
+        UserError: A field or a node doesn't exist, or a field is missing or has the wrong type.
+    """
+    _check_field_names(kind, fields)
+    values = {name: _convert_value(name, value, nodes) for name, value in fields.items()}
+    try:
+        return msgspec.convert(values, kind, strict=False, dec_hook=decode_duration)
+    except msgspec.ValidationError as error:
+        message, location = parse_validation_error(str(error))
+        subject = location[0] if location else "input"
+        raise UserError(f"Invalid {subject}: {message.removesuffix('.')}.") from None
+
+
+def find_nodeid(node: object, nodes: Collection[NodeInfo]) -> int:
+    """Return the ID of the node with the given ID, host name, or letter. Case and a leading "node" are ignored.
+
+    Raises:
+        UserError: There is no such node.
+    """
+    nodeids = {info.letter: info.nodeid for info in nodes if info.letter}
+    nodeids |= {info.name: info.nodeid for info in nodes}
+    nodeids |= {str(info.nodeid): info.nodeid for info in nodes}
+    nodeids = {label.lower(): nodeid for label, nodeid in nodeids.items()} | nodeids
+    text = str(node)
+    for label in (text, text.lower(), text.lower().removeprefix("node").strip()):
+        if label in nodeids:
+            return nodeids[label]
+    known = ", ".join(info.letter or info.name for info in nodes)
+    raise UserError(f"There is no node “{node}”. Use a node ID, a host name, or one of these: {known}.")
+
+
+def _check_field_names(kind: type[Intervention], names: Collection[str]) -> None:
+    action = kind.__struct_config__.tag
+    known = [*list_field_names(kind), "at"]
+    for name in names:
+        if name not in known:
+            raise UserError(f"{action} has no field {name!r}; {suggest_names(known)}.")
+    for field in msgspec.structs.fields(kind):
+        if field.required and field.name not in names:
+            raise UserError(f"{action} needs a value for {field.name}. Add {field.name}=VALUE.")
+
+
+def _convert_value(field: str, value: object, nodes: Collection[NodeInfo]) -> object:
+    """Convert the forms of a value that a scenario file doesn't accept, such as the letter of a node."""
+    if field in ("node", "source", "target"):
+        return _find_endpoint(str(value), nodes)
+    if field == "nodes":
+        items = value if isinstance(value, list | tuple | range) else str(value).strip("[]").split(",")
+        return [_find_endpoint(str(item).strip(), nodes) for item in items]
+    if field.endswith("percent") and isinstance(value, str):
+        return value.removesuffix("%")
+    return value
+
+
+def _find_endpoint(text: str, nodes: Collection[NodeInfo]) -> int | str:
+    if text == QNETD:
+        return QNETD
+    if _NODE_ID.fullmatch(text):
+        # Validation decides whether this action accepts 0, and whether an earlier action has added the node.
+        return int(text)
+    return find_nodeid(text, nodes)
