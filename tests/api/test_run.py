@@ -167,8 +167,9 @@ def test_notebook_shows_the_timeline_after_a_problem(isolated: totemviz.Run, tmp
 
 
 def test_events_of_a_headless_run_can_be_loaded(isolated: totemviz.Run, tmp_path: Path) -> None:
-    options = "--no-ha", "--fault", "partition nodes=C", "--headless", "--for", "30s", "--out", "run.jsonl"
-    assert run_totemviz("run", *options, cwd=tmp_path).stdout == f"{isolated.outcome()}\n"
+    options = "--no-ha", "--fault", "partition nodes=C", "--for", "30s"
+    run_totemviz("export", *options, "--out", "run.jsonl", cwd=tmp_path)
+    assert run_totemviz("run", "--headless", *options).stdout == f"{isolated.outcome()}\n"
     assert totemviz.load(tmp_path / "run.jsonl").chain() == isolated.chain()
 
 

@@ -26,7 +26,8 @@ EXPECTED_ERRORS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(en
 
 def test_headless_run_prints_statistics_as_json(tmp_path: Path) -> None:
     out, pcap = tmp_path / "run.jsonl", tmp_path / "run.pcap"
-    result = run_totemviz("run", "--headless", "--for", "5s", "--json", "--seed", 7, "--out", out, "--pcap", pcap)
+    run_totemviz("export", "--for", "5s", "--seed", 7, "--out", out, "--pcap", pcap)
+    result = run_totemviz("run", "--headless", "--for", "5s", "--json", "--seed", 7)
     assert (result.returncode, result.stderr) == (0, "")
     summary = json.loads(result.stdout)
     assert summary["virtual_seconds"] == 5
@@ -45,7 +46,8 @@ def test_headless_run_prints_statistics_as_json(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_conf_option_sets_nodes_votes_and_timeouts(tmp_path: Path) -> None:
     out = tmp_path / "run.jsonl"
-    result = run_totemviz("run", "--conf", CONF, "--headless", "--for", "30s", "--json", "--out", out)
+    run_totemviz("export", "--conf", CONF, "--for", "1ms", "--out", out)
+    result = run_totemviz("run", "--conf", CONF, "--headless", "--for", "30s", "--json")
     assert result.returncode == 0
     assert json.loads(result.stdout)["memberships"][-1]["members"] == [1, 2, 3, 5, 7]
     started = json.loads(out.read_text().partition("\n")[0])["body"]
@@ -53,10 +55,10 @@ def test_conf_option_sets_nodes_votes_and_timeouts(tmp_path: Path) -> None:
     assert [node["votes"] for node in started["nodes"]] == [1, 1, 1, 1, 2]
 
 
-def test_headless_run_filters_the_transcript_and_exports_a_database(tmp_path: Path) -> None:
+def test_export_filters_the_transcript_and_writes_a_database(tmp_path: Path) -> None:
     options = ["--transcript", "--kind", "membership_installed", "--kind", "run_started", "--node", 2]
     outputs = ["--export-db", 3, tmp_path / "config.db", "--out", tmp_path / "run.jsonl"]
-    result = run_totemviz("run", "--host-model", "article", "--headless", "--for", "1s", *options, *outputs)
+    result = run_totemviz("export", "--host-model", "article", "--for", "1s", *options, *outputs)
     lines = result.stdout.splitlines()
     assert len(lines) == 3
     assert all(" pve2 " in line and "membership_installed" in line for line in lines)
@@ -69,22 +71,22 @@ def test_share_string_reproduces_the_run_and_can_be_narrated(tmp_path: Path) -> 
     scenario = tmp_path / "one.toml"
     scenario.write_text('[[interventions]]\nat = "2s"\naction = "drop_message"\ntarget = 3\n\n'
                         '[[interventions]]\nat = "3s"\naction = "write"\nnode = 1\n')  # fmt: skip
-    shared = run_totemviz("run", scenario, "--share")
+    shared = run_totemviz("export", scenario, "--share")
     assert (shared.returncode, shared.stderr, shared.stdout.count("\n")) == (0, "", 1)
-    options = ("--headless", "--for", "4s", "--transcript")
-    result = run_totemviz("run", shared.stdout.strip(), *options, "--narrate")
+    options = ("--for", "4s", "--transcript")
+    result = run_totemviz("export", shared.stdout.strip(), *options, "--narrate")
     assert (result.returncode, result.stderr) == (0, "")
     _, _, after = result.stdout.partition("you: write /etc/pve/qemu-server/100.conf on A")
     assert re.search(r"\n +3\.\d+ s  C is missing \d+ \(visit 1 of 5 before it requests a retransmit\)\n", after)
     assert re.search(r"⋮ \d+ idle token visits\n", after)
-    transcript = run_totemviz("run", scenario, *options).stdout
-    assert transcript == run_totemviz("run", shared.stdout.strip(), *options).stdout
+    transcript = run_totemviz("export", scenario, *options).stdout
+    assert transcript == run_totemviz("export", shared.stdout.strip(), *options).stdout
     assert "retransmit_checked" in transcript
 
 
 def build_scenario_from(*options: object) -> tuple[Scenario, CorosyncConf]:
     """Return the scenario that `totemviz run` builds from the options."""
-    result = run_totemviz("run", "--share", *options)
+    result = run_totemviz("export", "--share", *options)
     assert result.returncode == 0, result.stderr
     return load_scenario_from_share_string(result.stdout.strip())
 
@@ -104,8 +106,8 @@ def test_ha_option_decides_whether_an_isolated_node_is_fenced(tmp_path: Path) ->
     (tmp_path / "ha.toml").write_text(f"ha = {{ nodes = [3] }}\n{cut}")
 
     def is_fenced(*arguments: str) -> bool:
-        options = ("--headless", "--for", "100s", "--transcript", "--kind", "node_fenced")
-        result = run_totemviz("run", *arguments, *options, cwd=tmp_path)
+        options = ("--for", "100s", "--transcript", "--kind", "node_fenced")
+        result = run_totemviz("export", *arguments, *options, cwd=tmp_path)
         assert result.returncode == 0, result.stderr
         return "node_fenced" in result.stdout
 
@@ -130,7 +132,7 @@ def test_disk_option_sets_all_disks_or_one(values: list[str], expected: list[str
 
 def test_help_lists_the_commands_and_every_disk_type() -> None:
     commands = re.findall(r"^  (\w+)", run_totemviz("--help").stdout.partition("Commands:")[2], re.MULTILINE)
-    assert commands == ["run", "lesson", "assignment", "replay", "explain", "lint", "settings"]
+    assert commands == ["run", "lesson", "assignment", "replay", "explain", "lint", "export", "settings"]
     run_help = re.sub(r"\s", "", run_totemviz("run", "--help").stdout)
     assert all(profile in run_help for profile in DISK_PROFILES)
 
@@ -170,7 +172,10 @@ def invalid_files(tmp_path: Path) -> Path:
     return tmp_path
 
 
-@pytest.mark.parametrize("command_line", EXPECTED_ERRORS)
+@pytest.mark.parametrize(
+    "command_line",
+    [pytest.param(line, marks=pytest.mark.needs("linux")) if "/dev/" in line else line for line in EXPECTED_ERRORS],
+)
 def test_bad_input_gets_one_line_and_exit_code_2(invalid_files: Path, command_line: str) -> None:
     arguments = [invalid_files / word if (invalid_files / word).exists() else word for word in command_line.split()]
     result = run_totemviz(*arguments)
@@ -219,13 +224,13 @@ def test_unwritable_output_is_reported_before_the_run(
 ) -> None:
     monkeypatch.setattr("os.access", lambda *_: False)  # File permissions would not stop root.
     monkeypatch.setattr("totemviz.sim.world.World.run_until", None)
-    assert "new: Permission denied" in run_totemviz("run", "--headless", option, "new", cwd=tmp_path).stderr
+    assert "new: Permission denied" in run_totemviz("export", option, "new", cwd=tmp_path).stderr
 
 
 def test_pmxcfs_never_has_quorum_without_a_quorum_section(tmp_path: Path) -> None:
     node = "node {\nname: n1\nnodeid: 1\nring0_addr: 10.0.0.1\n}"
     (tmp_path / "c.conf").write_text(f"totem {{\nversion: 2\n}}\nnodelist {{\n{node}\n}}\n", encoding="utf-8")
-    result = run_totemviz("run", "--conf", "c.conf", "--headless", "--for", "9s", "--logs", "logs", cwd=tmp_path)
+    result = run_totemviz("export", "--conf", "c.conf", "--for", "9s", "--logs", "logs", cwd=tmp_path)
     assert result.returncode == 0, result.stderr
     assert "votequorum" not in (tmp_path / "logs/corosync-n1.log").read_text()
     text = (tmp_path / "logs/pmxcfs-n1.log").read_text()
@@ -236,7 +241,19 @@ def test_pmxcfs_never_has_quorum_without_a_quorum_section(tmp_path: Path) -> Non
 def test_until_reports_the_event_number_that_the_simulator_uses(tmp_path):
     """The header and the "Go to" dialog count events from 1, like the lines of the event file."""
     condition = "happened(membership_installed)"
-    result = run_totemviz("run", "--headless", "--until", condition, "--out", "run.jsonl", cwd=tmp_path)
+    result = run_totemviz("export", "--until", condition, "--out", "run.jsonl", cwd=tmp_path)
     lines = (tmp_path / "run.jsonl").read_text().splitlines()
     number = next(number for number, line in enumerate(lines, 1) if '"membership_installed"' in line)
     assert f"(event #{number})" in result.stderr
+
+
+def test_help_of_run_is_short() -> None:
+    assert len(run_totemviz("run", "--help").stdout.splitlines()) <= 50
+
+
+def test_export_prints_the_same_transcript_for_a_scenario_and_its_saved_events(tmp_path: Path) -> None:
+    (tmp_path / "scenario").write_text("seed = 3\n")
+    options = ("--transcript", "--node", 2, "--kind", "membership_installed")
+    simulated = run_totemviz("export", "scenario", "--for", "1s", "--out", "events", *options, cwd=tmp_path)
+    assert "membership_installed" in simulated.stdout
+    assert run_totemviz("export", "events", *options, cwd=tmp_path).stdout == simulated.stdout

@@ -46,12 +46,12 @@ def test_write_to_pipe_through_dev_fd():
 
 
 def test_commands_overwrite_files_only_with_force(tmp_path):
-    short = ("run", "--headless", "--for", "1ms")
+    short = ("export", "--for", "1ms")
     assert run_totemviz(*short, "--out", "run.jsonl", "--logs", "logs", cwd=tmp_path).returncode == 0
     (tmp_path / "scenario.toml").write_text("seed = 3\n")
     before = {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()}
     for arguments in (
-        ("run", "scenario.toml", *short[1:], "--out", "scenario.toml"),
+        ("export", "scenario.toml", *short[1:], "--out", "scenario.toml"),
         (*short, "--out", "run.jsonl"),
         (*short, "--pcap", "run.jsonl"),
         (*short, "--timeline", "run.jsonl"),

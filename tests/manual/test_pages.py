@@ -86,7 +86,7 @@ def example_files(tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = tmp_path_factory.mktemp("examples") / "files"
     shutil.copytree(find_recording("power-loss").directory, directory)
     (directory / "pve1.pcap").write_bytes(gzip.decompress((directory / "pve1.pcap.gz").read_bytes()))
-    run_totemviz("run", "--headless", "--for", "3s", "--export-db", "1", "config.db", cwd=directory)
+    run_totemviz("export", "--for", "3s", "--export-db", "1", "config.db", cwd=directory)
     return directory
 
 

@@ -39,7 +39,7 @@ def test_output_begins_as_shown(command: str) -> None:
 @pytest.mark.parametrize("options", sorted(set(re.findall(r"`(--[a-z]+ [^`]+)`", TEXT))))
 def test_options_in_the_text_are_valid(options: str) -> None:
     arguments = [CONF if word == "corosync.conf" else word for word in shlex.split(options)]
-    result = run_totemviz("run", "--share", *arguments, *(["--qdevice"] if "qdevice_power" in options else []))
+    result = run_totemviz("export", "--share", *arguments, *(["--qdevice"] if "qdevice_power" in options else []))
     assert result.returncode == 0, result.stderr
 
 

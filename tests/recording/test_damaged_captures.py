@@ -94,7 +94,7 @@ def test_damage_is_reported_in_every_format(kind: str, tmp_path: Path) -> None:
     for command in "explain", "replay":
         result = json.loads(run_totemviz(command, "--json", path, HEALTHY_KEY).stdout)
         assert len(result["warnings"]) == 1
-    assert "Warning:" in run_totemviz("replay", "--transcript", path, HEALTHY_KEY).stderr
+    assert "Warning:" in run_totemviz("export", "--transcript", path, HEALTHY_KEY).stderr
 
 
 def test_intact_capture_has_no_warning() -> None:
@@ -144,7 +144,7 @@ def test_own_capture_of_an_isolated_node_confirms_and_dates_the_isolation() -> N
 
 
 def test_narration_tells_the_steps_of_a_write_apart() -> None:
-    lines = run_totemviz("replay", "--narrate", HEALTHY, HEALTHY_KEY).stdout.splitlines()
+    lines = run_totemviz("export", "--narrate", HEALTHY, HEALTHY_KEY).stdout.splitlines()
     create, write, rename = (line.rpartition(": ")[2] for line in lines if "/100.conf" in line)
     assert (create.split()[0], write.split()[0], rename.split()[0]) == ("create", "write", "rename")
     assert rename.endswith(" to 100.conf")

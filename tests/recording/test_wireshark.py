@@ -94,7 +94,7 @@ def clear(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("clear")
     (folder / "authkey").write_bytes(KEY)
     write_encrypted_capture(folder / "sealed.pcap")
-    command = "replay", "sealed.pcap", "--authkey", "authkey", "--pcap", "clear.pcap"
+    command = "export", "sealed.pcap", "--authkey", "authkey", "--pcap", "clear.pcap"
     assert run_totemviz(*command, cwd=folder).returncode == 0
     return folder / "clear.pcap"
 
@@ -123,7 +123,7 @@ def test_encrypted_packet_shows_how_to_decrypt(clear: Path) -> None:
 
 
 def test_wireshark_option_prints_dissector_and_install_path() -> None:
-    printed = run_totemviz("replay", "--wireshark")
+    printed = run_totemviz("export", "--wireshark")
     assert printed.returncode == 0
     assert printed.stdout == DISSECTOR_PATH.read_text()
     assert "~/.local/lib/wireshark/plugins" in printed.stderr

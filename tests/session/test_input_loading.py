@@ -117,7 +117,7 @@ def test_order_and_packaging_do_not_affect_the_result(tmp_path, monkeypatch):
             text, _, hint = run_totemviz(*command, *names).stdout.rpartition("\n\n")
             assert (text, hint[:25]) == (report, "To see this as a picture,"), (command, names)
     argument_lists = ("log", "c.conf"), ("c.conf", "log"), ("log", "--conf", "c.conf")
-    (transcript,) = {run_totemviz("replay", *names, "--transcript").stdout for names in argument_lists}
+    (transcript,) = {run_totemviz("export", *names, "--transcript").stdout for names in argument_lists}
     assert "token=7650" in transcript
     assert "gamma " in analyze_files(["c.conf", "log"])
 

@@ -77,6 +77,6 @@ def test_autosave_is_offered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
 
 @pytest.mark.slow
 def test_event_file_is_replayed(tmp_path: Path) -> None:
-    result = run_totemviz("replay", FILES / "run.jsonl.gz", "--transcript", "--timeline", tmp_path / "run.svg")
+    result = run_totemviz("export", FILES / "run.jsonl.gz", "--transcript", "--timeline", tmp_path / "run.svg")
     assert result.returncode == 0
     assert "disk_fault" in result.stdout

@@ -81,7 +81,7 @@ async def test_recording_a_lesson_leaves_no_progress() -> None:
 def test_command_line_writes_the_timeline_and_an_animation(tmp_path: Path) -> None:
     (tmp_path / "run.toml").write_text(POWER_LOSS)
     options = "--timeline t.svg --animation a.svg --view log --size 100x24 --from 3s --for 12s"
-    result = run_totemviz("run", "run.toml", "--headless", *options.split(), cwd=tmp_path)
+    result = run_totemviz("export", "run.toml", *options.split(), cwd=tmp_path)
     assert (result.returncode, result.stderr) == (0, "")
     assert "loses power" in read_screen((tmp_path / "t.svg").read_text())
     animation = (tmp_path / "a.svg").read_text()
@@ -95,7 +95,7 @@ def test_command_line_writes_the_timeline_and_an_animation(tmp_path: Path) -> No
 def test_command_line_compares_the_host_models(tmp_path: Path) -> None:
     (tmp_path / "run.toml").write_text(POWER_LOSS)
     options = "--compare --timeline t.svg --animation a.svg --view timeline --size 80x24 --from 3s --for 3.001s"
-    result = run_totemviz("run", "run.toml", "--headless", *options.split(), cwd=tmp_path)
+    result = run_totemviz("export", "run.toml", *options.split(), cwd=tmp_path)
     assert (result.returncode, result.stderr) == (0, "")
     for name in ("t.svg", "a.svg"):
         text = read_screen((tmp_path / name).read_text())
@@ -112,7 +112,7 @@ def test_command_line_compares_the_host_models(tmp_path: Path) -> None:
     ],
 )
 def test_invalid_options_are_reported(options: str, message: str) -> None:
-    result = run_totemviz("run", "--headless", *options.split())
+    result = run_totemviz("export", *options.split())
     assert result.returncode == 2
     assert message in result.stderr
 

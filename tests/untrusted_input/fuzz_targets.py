@@ -182,7 +182,7 @@ def choose_run_options(data: bytes) -> list[str]:
     A scenario whose token is never held always runs briefly, because it legitimately prints a million lines in 4 s.
     """
     is_long = zlib.crc32(data) % 8 == 0 and b"holds_idle_token" not in data
-    return ["--headless", "--transcript", "--for", "4s" if is_long else "50ms"]
+    return ["--transcript", "--for", "4s" if is_long else "50ms"]
 
 
 # Saved runs and databases
@@ -271,7 +271,7 @@ def build_log_command(path: Path, data: bytes) -> list[str]:
         ["explain"],
         ["explain", "--markdown"],
         ["explain", "--json"],
-        ["replay", "--transcript"],
+        ["export", "--transcript"],
     )
     return [*commands[zlib.crc32(data) % len(commands)], str(path)]
 
@@ -358,8 +358,8 @@ def build_settings_command(path: Path, data: bytes) -> list[str]:
 
 
 FUZZ_TARGETS: dict[str, FuzzTarget] = {
-    "capture": FuzzTarget(load_pcap_samples, lambda path, _: ["replay", str(path), "--transcript"]),
-    "pcapng": FuzzTarget(load_pcapng_samples, lambda path, _: ["replay", str(path), "--transcript"]),
+    "capture": FuzzTarget(load_pcap_samples, lambda path, _: ["export", str(path), "--transcript"]),
+    "pcapng": FuzzTarget(load_pcapng_samples, lambda path, _: ["export", str(path), "--transcript"]),
     "conf": FuzzTarget(
         lambda: [path.read_bytes() for path in sorted((TESTS / "corosync" / "data").rglob("*.conf"))],
         lambda path, _: ["lint", str(path)],
@@ -373,19 +373,22 @@ FUZZ_TARGETS: dict[str, FuzzTarget] = {
     ),
     "archive": FuzzTarget(load_archive_samples, lambda path, _: [str(path)]),
     "scenario": FuzzTarget(
-        load_scenario_samples, lambda path, data: ["run", str(path), *choose_run_options(data)], True, generate_scenario
+        load_scenario_samples,
+        lambda path, data: ["export", str(path), *choose_run_options(data)],
+        True,
+        generate_scenario,
     ),
     "string": FuzzTarget(
         load_scenario_samples,
-        lambda _, data: ["run", encode_share_string(data).decode(), *choose_run_options(data)],
+        lambda _, data: ["export", encode_share_string(data).decode(), *choose_run_options(data)],
         text=True,
         generate=generate_scenario,
     ),
     "characters": FuzzTarget(
         lambda: [encode_share_string(b"seed = 3")],
-        lambda _, data: ["run", f"totemviz1.{data.decode('latin-1')}".replace("\0", ""), *choose_run_options(data)],
+        lambda _, data: ["export", f"totemviz1.{data.decode('latin-1')}".replace("\0", ""), *choose_run_options(data)],
     ),
-    "run": FuzzTarget(load_run_samples, lambda path, _: ["replay", str(path), "--transcript"], text=True),
+    "run": FuzzTarget(load_run_samples, lambda path, _: ["export", str(path), "--transcript"], text=True),
     "database": FuzzTarget(load_database_samples, build_database_command, generate=generate_database),
     "condition": FuzzTarget(
         lambda: CONDITIONS,

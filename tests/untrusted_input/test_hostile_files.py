@@ -85,7 +85,7 @@ def test_impossible_times_are_ignored(stamp: str, tmp_path: Path) -> None:
 
 
 def test_log_without_a_host_name_can_be_replayed() -> None:
-    assert "this node" in run_totemviz("replay", "--narrate", DATA / "no-host.log").stdout
+    assert "this node" in run_totemviz("export", "--narrate", DATA / "no-host.log").stdout
 
 
 def test_lint_survives_a_bad_ring_number_and_a_token_that_never_rests() -> None:

@@ -287,7 +287,7 @@ def check_captures_and_downloads(user: BrowserUser, directory: Path) -> None:
     )
     user.wait_for_text("ring.pcap")
 
-    command = ["run", "--headless", "--for", "10s", "--out", "run.jsonl"]
+    command = ["export", "--for", "10s", "--out", "run.jsonl"]
     with page.expect_download() as download:
         page.evaluate("command => totemviz.run({ command })", command)
     assert run_totemviz(*command, cwd=directory).returncode == 0

@@ -170,7 +170,7 @@ def load(*paths: str | os.PathLike[str]) -> Recording:
     Args:
         *paths: Packet captures and logs of one cluster, or directories and archives that contain them. Add the
             cluster's corosync.conf for its names and timeouts, and its authkey to decrypt captures. The event file that
-            `totemviz run --out` writes also works.
+            `totemviz export --out` writes also works.
 
     Raises:
         UserError: The files contain no recording, or can't be understood.

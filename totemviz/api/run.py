@@ -60,7 +60,7 @@ def simulate(  # noqa: PLR0913 - these are the options of `totemviz run`
     the run. If a fault is scheduled earlier, this function returns at that time instead.
 
     Args:
-        scenario: The path of a scenario file or a saved run, or the text from `totemviz run --share`. The other
+        scenario: The path of a scenario file or a saved run, or the text from `totemviz export --share`. The other
             arguments override its settings.
         conf: The path of a corosync.conf that describes the cluster.
         nodes: The number of nodes, if there is neither a scenario nor a corosync.conf.

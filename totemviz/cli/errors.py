@@ -28,13 +28,22 @@ ERRNO_HINTS = {
 }
 """The suggested fix for each file system error."""
 
+_IMAGE_OPTIONS = ("--timeline", "--animation", "--view", "--size", "--compare")
+_OUTPUT_OPTIONS = ("--transcript", "--narrate", "--pcap", "--force", *_IMAGE_OPTIONS)
+_MOVED_FROM_RUN = (*_OUTPUT_OPTIONS, "--share", "--kind", "--out", "--logs", "--export-db", "--from")
+_MOVED_FROM_REPLAY = (*_OUTPUT_OPTIONS, "--wireshark")
+
 REMOVED_FEATURES = {
+    **{f"run {option}": f"Use totemviz export {option} instead, without --headless." for option in _MOVED_FROM_RUN},
+    **{f"replay {option}": f"Use totemviz export {option} instead." for option in _MOVED_FROM_REPLAY},
+    "run --node": "To set the cluster size, use --nodes. To filter a transcript, use totemviz export --node.",
+    "run --why": "Press y in the simulator, or call the why method of a run in Python.",
     "database": "To inspect a copy of config.db, open it with sqlite3.",
     "explain --anonymous": "Replace private names and addresses in the report before you post it.",
     "lint --anonymous": "Replace private names and addresses in the report before you post it.",
     "explain --check": "In scripts, use the verdict field from totemviz explain --json.",
-    "run --diagram": "Use --animation FILE --view sequence instead.",
-    "replay --diagram": "Use --animation FILE --view sequence instead.",
+    "run --diagram": "Use totemviz export --animation FILE --view sequence instead.",
+    "replay --diagram": "Use totemviz export --animation FILE --view sequence instead.",
     "lesson --new": 'Copy a bundled lesson instead. See "Write a lesson" in the manual.',
 }
 """What to use instead of each command and option that version 1.0 had."""
@@ -59,13 +68,7 @@ def exit_on_error() -> Iterator[None]:
         _exit_with_error(str(error))
     except click.UsageError as error:
         command = error.ctx.command_path if error.ctx is not None else "totemviz"
-        if isinstance(error, click.NoSuchOption):
-            usage = f"{command.split()[-1]} {error.option_name}"
-            if usage in REMOVED_FEATURES:
-                _exit_with_error(f"{error.option_name} was removed. {REMOVED_FEATURES[usage]}", command)
-        message = error.format_message()
-        period = "" if message.endswith((".", "?", "?)")) else "."
-        _exit_with_error(f"{message}{period} For help, run: {command} --help", command)
+        _exit_with_error(_format_usage_error(error, command), command)
     except click.Abort:
         sys.exit(EXIT_INTERRUPTED)
     except BrokenPipeError:
@@ -73,6 +76,17 @@ def exit_on_error() -> Iterator[None]:
         sys.exit(0)
     except OSError as error:
         _exit_with_error(format_os_error(error))
+
+
+def _format_usage_error(error: click.UsageError, command: str) -> str:
+    if isinstance(error, click.NoSuchOption):
+        usage = f"{command.removeprefix('totemviz ')} {error.option_name}"
+        if usage in REMOVED_FEATURES:
+            return f"{error.option_name} was removed. {REMOVED_FEATURES[usage]}"
+    message = error.format_message()
+    if not message.endswith((".", "?", "?)")):
+        message += "."
+    return f"{message} For help, run: {command} --help"
 
 
 def _exit_with_error(message: str, command: str = "totemviz") -> NoReturn:

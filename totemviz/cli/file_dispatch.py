@@ -7,7 +7,6 @@ import stat
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -21,9 +20,6 @@ from totemviz.fileio.input_streams import is_literal_text_argument
 
 if TYPE_CHECKING:
     from totemviz.recording.inputs import Inputs
-
-_OUTPUT_OPTIONS = ("--out", "--pcap")
-"""Options whose value is an output file, which must not be mistaken for an input."""
 
 
 def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterable[str] = ()) -> Inputs:
@@ -56,7 +52,8 @@ def show_read_progress(inputs: Inputs, *, print_warnings: bool = True) -> Iterat
 
     With `print_warnings`, any warnings about the inputs are then printed to standard error.
     """
-    logs, capture_bytes = inputs.sources[FileType.LOG], sum(source.size for source in inputs.sources[FileType.CAPTURE])
+    logs = inputs.sources[FileType.LOG]
+    capture_bytes = sum(source.size for source in inputs.sources[FileType.CAPTURE])
     with show_progress_bar(capture_bytes + sum(source.size for source in logs), "Reading") as bar:
         inputs.on_capture_progress = track_fraction(bar, capture_bytes)
         for source in logs:
@@ -132,8 +129,7 @@ def _select_command(args: list[str]) -> str | None:
     if is_share_string(first):
         return "run"
     if _is_input(first):
-        names = (arg for previous, arg in pairwise(("", *args)) if previous not in _OUTPUT_OPTIONS and _is_input(arg))
-        return open_inputs(names).command
+        return open_inputs(filter(_is_input, args)).command
     if first in REMOVED_FEATURES:
         raise UserError(f"The {first} command was removed. {REMOVED_FEATURES[first]}")
     if Path(first).suffix or "/" in first:

@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any, TypeVar
+from collections.abc import Callable, Collection
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
+from click.core import ParameterSource
+
+from totemviz.errors import UserError
+
+if TYPE_CHECKING:
+    from totemviz.trace.timeline import Timeline
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
@@ -17,17 +23,18 @@ authkey_option = click.option(
     metavar="FILE",
     help="Decrypt packet captures with this copy of /etc/corosync/authkey. The key is never saved. Can be repeated.",
 )
-pcap_option = click.option(
-    "--pcap", metavar="FILE", help="Write the traffic to an unencrypted packet capture, which Wireshark can open."
-)
 from_option = click.option(
     "--from",
     "start",
     metavar="WHEN",
     help="Show events starting at this time (such as 4.69s or 00:51:38), or when this condition becomes true.",
 )
-transcript_option = click.option("--transcript", is_flag=True, help="Print one line for each event.")
-narrate_option = click.option("--narrate", is_flag=True, help="Print the transcript in plain English sentences.")
+until_option = click.option(
+    "--until",
+    metavar="WHEN",
+    help='Stop at a time (such as 4.7s) or when a condition is true (such as "node(2).state == GATHER"). '
+    "If a simulation never gets there, the exit code is 1.",
+)
 force_option = click.option("--force", is_flag=True, help="Overwrite existing files.")
 
 
@@ -77,3 +84,35 @@ def parse_duration_option(_context: click.Context, _option: click.Parameter, tex
         return None if text is None else Duration.parse(text)
     except ValueError as error:
         raise click.BadParameter(str(error)) from None
+
+
+duration_option = click.option(
+    "--for",
+    "duration_ns",
+    callback=parse_duration_option,
+    metavar="DURATION",
+    help="Set the simulated duration, such as 30s. By default, a run lasts until the cluster has settled.",
+)
+
+
+def list_given_options(names: Collection[str]) -> list[str]:
+    """Return the options, such as `--for`, that the user passed for these parameters of the running command."""
+    context = click.get_current_context()
+    given = [name for name in names if context.get_parameter_source(name) is ParameterSource.COMMANDLINE]
+    return ["/".join(option.opts + option.secondary_opts) for option in context.command.params if option.name in given]
+
+
+def reject_options(names: Collection[str], problem: str) -> None:
+    """Raise `UserError` if the user passed one of these parameters. The message is the option followed by `problem`."""
+    if given := list_given_options(names):
+        raise UserError(f"{given[0]} {problem}")
+
+
+def select_events(timeline: Timeline, start: str | None, until: str | None) -> range:
+    """Return the IDs of the events between `--from` and `--until`, or raise `UserError` if one is never reached."""
+    from totemviz.debugger.breakpoints import select_event_range
+
+    if not (start or until):
+        return range(len(timeline))  # A search would apply every event.
+    _, events = select_event_range(timeline, start, until)
+    return events

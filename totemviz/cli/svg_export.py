@@ -1,4 +1,4 @@
-"""The options of `run` and `replay` that write SVG images."""
+"""The options of `export` that write SVG images."""
 
 from __future__ import annotations
 
@@ -17,7 +17,9 @@ if TYPE_CHECKING:
     from totemviz.trace.timeline import Timeline
 
 VIEWS = ("cluster", "timeline", "sequence", "events", "log", "packet", "source", "files", "node")
-MIN_SIZE, DEFAULT_SIZE, MAX_SIZE = (45, 20), (120, 36), (300, 100)
+MIN_SIZE = (45, 20)
+DEFAULT_SIZE = (120, 36)
+MAX_SIZE = (300, 100)
 
 
 class SvgOptions(NamedTuple):
@@ -47,9 +49,10 @@ class SvgOptions(NamedTuple):
         options = cls(**{name: values.pop(name) for name in cls._fields})
         if options.view is not None and options.animation is None:
             raise UserError("--view applies only to animations. Add --animation FILE.")
-        if options.size is not None and options.animation is None and options.timeline is None:
+        if options.size is not None and not options.paths:
             raise UserError("--size applies only to images. Add --animation FILE or --timeline FILE.")
-        if options.compare and options.timeline is None and options.view != "timeline":
+        shows_timeline = options.timeline is not None or options.view == "timeline"
+        if options.compare and not shows_timeline:
             raise UserError(
                 "--compare needs the Timeline view. Add --timeline FILE, or --animation FILE --view timeline."
             )
@@ -90,7 +93,10 @@ def add_svg_options(command: CommandT) -> CommandT:
             help="Set the size of the animation and the width of the timeline. The default is 120x36.",
         ),
         click.option(
-            "--view", type=click.Choice(VIEWS), help="Select the view to animate. The default is the Cluster view."
+            "--view",
+            type=click.Choice(VIEWS),
+            metavar="VIEW",
+            help=f"Select the view to animate: {', '.join(VIEWS)}. The default is {VIEWS[0]}.",
         ),
         click.option(
             "--animation",

@@ -2,7 +2,7 @@
 
 Wireshark has a dissector only for corosync 2, so by default it decodes these packets only down to UDP. The comments
 describe each message, including the file that it writes, so a filter such as `frame.comment contains "/etc/pve/"`
-works. `totemviz replay` reads the file like any other capture, and `--wireshark` provides a dissector for it.
+works. `totemviz replay` reads the file like any other capture, and `export --wireshark` prints a dissector.
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ EXAMPLE_SCENARIO = Path(__file__).with_suffix(".toml").read_text(encoding="utf-8
 INTRODUCTION = f"""\
 A scenario is a TOML file that describes a cluster and the faults to inject.
 Every setting has a default. To open the following example, save it and run
-totemviz run FILE. To print its events instead, add --headless --transcript.
+totemviz run FILE. To print its events, run totemviz export FILE --transcript.
 
 {indent(EXAMPLE_SCENARIO, "    ")}
 In this reference, <…> marks a required field. Other fields show their default.

@@ -1,8 +1,8 @@
 -- A Wireshark dissector for corosync 3: Kronosnet (knet), Totem, and the pmxcfs messages that they carry.
--- To print this file, run: totemviz replay --wireshark
+-- To print this file, run: totemviz export --wireshark
 --
 -- The dissector reads only unencrypted traffic. Proxmox VE encrypts its cluster traffic, so decrypt the capture first:
---   totemviz replay capture.pcap --authkey authkey --pcap clear.pcap
+--   totemviz export capture.pcap --authkey authkey --pcap clear.pcap
 --
 -- Useful display filters:
 --   totem3.since_token > 1500      tokens that took more than 1500 ms
@@ -478,7 +478,7 @@ function totem3.dissector(buffer, pinfo, root)
   elseif is_knet(data) then
     pinfo.cols.info = dissect_knet(pinfo, tree, data)
   else
-    local summary = "Encrypted. To decrypt it, run: totemviz replay FILE --authkey authkey --pcap clear.pcap"
+    local summary = "Encrypted. To decrypt it, run: totemviz export FILE --authkey authkey --pcap clear.pcap"
     tree:add(fields.encrypted, true):set_generated()
     tree:append_text(": " .. summary)
     pinfo.cols.info = summary

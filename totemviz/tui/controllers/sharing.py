@@ -70,7 +70,7 @@ class SaveAndShareController:
                 "It has been copied to the clipboard, if your terminal allows that. To save the run, enter a file name:"
             )
         else:
-            fallback = "share the file" if page else "print the string with `totemviz run FILE --share`"
+            fallback = "share the file" if page else "print the string with `totemviz export FILE --share`"
             label = (
                 f"{instructions}\n\n{text[:MAX_PREVIEW_CHARS]}…\n\nIt has {len(text)} characters. "
                 f"All of them have been copied to the clipboard, if your terminal allows that. Otherwise, save the run "

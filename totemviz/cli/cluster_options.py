@@ -1,0 +1,58 @@
+"""The options of `run` and `export` that describe a simulated cluster and its faults."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from totemviz.cli.options import CommandT
+
+if TYPE_CHECKING:
+    from totemviz.api.scenario_builder import ClusterOptions
+
+_OPTIONS = (
+    click.option("--nodes", type=int, metavar="N", help="Simulate N nodes. The default is 3."),
+    click.option("--conf", metavar="FILE", help="Use the nodes and timeouts of this corosync.conf."),
+    click.option("--ha/--no-ha", default=None, help="Enable or disable HA for the guests."),
+    click.option("--qdevice", is_flag=True, help="Add a QDevice."),
+    click.option(
+        "--disk",
+        multiple=True,
+        metavar="[NODE=]TYPE",
+        help="Set the disk of all nodes or of one node to nvme, ssd-plp, sata-ssd, hdd-2.5, usb-stick, sd-card, "
+        "network, or the FSYNCS/SECOND figure from pveperf.",
+    ),
+    click.option("--totem", multiple=True, metavar="KEY=VALUE", help="Override a totem setting, such as token=10000."),
+    click.option(
+        "--fault",
+        multiple=True,
+        metavar="FAULT",
+        help='Schedule a fault, such as "partition nodes=2,3 at=1min". The default time is 20s.',
+    ),
+    click.option("--shift", metavar="DURATION", help="Postpone all faults by this duration."),
+    click.option(
+        "--host-model",
+        type=click.Choice(["article", "measured"]),
+        metavar="MODEL",
+        help='Select "measured", which behaves like real nodes, or "article", in which every fsync delays the token.',
+    ),
+    click.option("--seed", type=int, metavar="N", help="Set the random seed."),
+    click.option(
+        "--without", multiple=True, metavar="NAME", help="Turn off a quirk or a protocol rule, such as quorum."
+    ),
+)
+
+
+def add_cluster_options(command: CommandT) -> CommandT:
+    """Decorate a click command with the options that `make_cluster_options` collects."""
+    for option in reversed(_OPTIONS):
+        command = option(command)
+    return command
+
+
+def make_cluster_options(values: dict[str, Any]) -> ClusterOptions:
+    """Return the cluster that the values of the options describe. This imports the simulator, which takes a while."""
+    from totemviz.api.scenario_builder import ClusterOptions
+
+    return ClusterOptions(**values, prefix="--")
