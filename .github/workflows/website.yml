@@ -31,7 +31,7 @@ jobs:
           node-version: 22
       - uses: actions/configure-pages@v5
         id: pages
-      - run: pip install '.[web]' && python -m totemviz.web site --url "$URL" --source "$SOURCE"
+      - run: pip install -c .ci/constraints.txt '.[web]' && python -m totemviz.web site --url "$URL" --source "$SOURCE"
         env:
           URL: ${{ steps.pages.outputs.base_url }}
           SOURCE: ${{ github.server_url }}/${{ github.repository }}

@@ -202,7 +202,7 @@ class InputSource:
             self._raw = io.FileIO(os.dup(0) if self.path == STDIN else self.path)
         file: io.BufferedReader[Any] = io.BufferedReader(self._raw, 1 << 16)
         if codec := next((codec for magic, codec in _CODEC_BY_MAGIC.items() if file.peek().startswith(magic)), None):
-            # The web build lacks some codecs. The file is then detected as `FileType.COMPRESSED`.
+            # Some codecs are optional. Without them, the file is detected as `FileType.COMPRESSED`.
             with suppress(ModuleNotFoundError):
                 return io.BufferedReader(_DecompressingReader(file, codec), 1 << 16)
         return file

@@ -185,7 +185,7 @@ class Timeline(Sequence[Event]):
 def _select_codec() -> tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]:
     """Return the (compress, decompress) functions for blocks.
 
-    Zstandard compresses better than zlib and is five times faster, but it isn't available in the browser.
+    Zstandard compresses better than zlib and is five times faster, but it is an optional dependency.
     """
     try:
         from zstandard import ZstdCompressor, ZstdDecompressor  # noqa: PLC0415 - only recordings need it

@@ -7,6 +7,8 @@ from importlib import import_module
 
 import msgspec
 
+from totemviz.errors import UserError
+
 VERSION = 1
 DATA = 0
 CONTROL_TYPES = {0x81: "ping", 0x82: "pong", 0x83: "pmtud", 0x84: "pmtud_reply"}
@@ -126,6 +128,7 @@ def decompress(data: bytes, model: int) -> bytes:
 
     Raises:
         KnetError: The model is unknown, or the data is corrupt.
+        UserError: The library for the model isn't installed.
     """
     if model == 0:
         return data
@@ -147,6 +150,10 @@ def decompress(data: bytes, model: int) -> bytes:
                 decompressed = library.BZ2Decompressor().decompress(data, MAX_MESSAGE_SIZE)
             case _:
                 decompressed = library.ZstdDecompressor().decompress(data, max_output_size=MAX_MESSAGE_SIZE)
+    except ModuleNotFoundError as error:
+        raise UserError(
+            f"The capture has compressed packets that need the {error.name} module. Install totemviz[compression]."
+        ) from None
     except Exception:  # Each library raises its own exception types.
         raise KnetError(f"damaged compressed data (knet compression model {model})") from None
     return bytes(decompressed)
