@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import sys
 from functools import cache
 
 import pytest
@@ -26,6 +27,10 @@ gc.set_threshold(200_000, 20, 100)
 
 
 collect_ignore = [] if IS_NIGHTLY else ["bench"]
+if sys.platform == "win32":  # These tests need pseudoterminals or Unix signals.
+    collect_ignore += [
+        f"untrusted_input/test_{name}.py" for name in ("escape_injection", "fuzz", "pty_process", "shutdown")
+    ]
 
 
 @pytest.hookimpl(wrapper=True)

@@ -65,7 +65,9 @@ class SanitizingStream(io.TextIOBase):
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
         if isinstance(stream, io.TextIOWrapper):
-            stream.reconfigure(errors="backslashreplace")
+            # On Windows, files and pipes default to a code page that lacks arrows and most other symbols.
+            encoding = stream.encoding if stream.isatty() else "utf-8"
+            stream.reconfigure(encoding=encoding, errors="backslashreplace")
 
     @property
     def encoding(self) -> str:  # type: ignore[override]

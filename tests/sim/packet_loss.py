@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import csv
-import resource
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from itertools import product
@@ -82,6 +81,8 @@ def simulate_run(nodes: int, percent: int, seed: int) -> Figures:
             case QuorumChanged(quorate=True):
                 no_quorum_s += time_s - lost_at_s.pop(event.node, time_s)
     no_quorum_s += sum(LOSS_END_S - time_s for time_s in lost_at_s.values())
+
+    import resource  # Windows lacks this module.
 
     memory_mb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1000
     return Figures(links_down, no_quorum_s / nodes, simulation.world.event_count, memory_mb)

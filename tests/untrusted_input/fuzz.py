@@ -12,7 +12,6 @@ import io
 import multiprocessing
 import os
 import re
-import resource
 import signal
 import sys
 import tempfile
@@ -220,6 +219,8 @@ def _run_worker(channel: Connection, name: str, seed: int) -> None:
     target = FUZZ_TARGETS[name]
     target.samples()
     if sys.platform == "linux":
+        import resource
+
         pages = int(Path("/proc/self/statm").read_text(encoding="ascii").split()[0])
         limit = pages * resource.getpagesize() + MEMORY_LIMIT_BYTES
         resource.setrlimit(resource.RLIMIT_AS, (limit, limit))

@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
-import pty
 import re
 import select
 import signal
 import struct
 import sys
-import termios
 import time
 from collections import defaultdict
 from collections.abc import Callable, Mapping
 from typing import Self
 
 from rich.cells import cell_len
+
+if sys.platform != "win32":
+    import fcntl
+    import pty
+    import termios
 
 TEXTUAL_SEQUENCES = re.compile(
     r"\x1b\[[0-9;]*[mH]"  # Colors and cursor movement

@@ -26,8 +26,9 @@ def require_terminal(*, reopen_stdin: bool = False) -> None:
         UserError: Standard input or output isn't a terminal, or the terminal can't move the cursor.
     """
     if reopen_stdin and is_terminal():
+        device = "CONIN$" if sys.platform == "win32" else "/dev/tty"
         with suppress(OSError):
-            terminal_fd = os.open("/dev/tty", os.O_RDWR)
+            terminal_fd = os.open(device, os.O_RDWR)
             os.dup2(terminal_fd, 0)
             os.close(terminal_fd)
     if not (sys.stdin.isatty() and is_terminal()):

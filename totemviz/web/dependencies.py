@@ -102,7 +102,9 @@ def run_build_tool(*command: str | os.PathLike[str]) -> None:
         UserError: The program exited with an error. The message has the last line of its output.
         OSError: The program can't be started.
     """
-    result = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
+    name = os.fspath(command[0])
+    program = shutil.which(name) or name  # Windows doesn't find npm.cmd without its extension.
+    result = subprocess.run([program, *command[1:]], capture_output=True, text=True, errors="replace", check=False)
     if result.returncode:
         lines = (result.stderr or result.stdout).strip().splitlines() or [f"exit code {result.returncode}"]
         raise UserError(f"{Path(command[0]).name} failed: {lines[-1][:500]}")

@@ -233,12 +233,22 @@ def _open_on_timeline_if_troubled(session: Session) -> None:
             session.cursor.move_to(history.cards[0].event_id)
 
 
+def _split_paths(text: str) -> list[str]:
+    """Split text into paths as a shell does. On Windows, a backslash separates directories and escapes nothing."""
+    lexer = shlex.shlex(text, posix=True)
+    lexer.whitespace_split = True
+    lexer.commenters = ""
+    if sys.platform == "win32":
+        lexer.escape = ""
+    return list(lexer)
+
+
 def _parse_inputs(text: str) -> list[str]:
     """Interpret the text as one path (which can contain spaces), several paths or globs, or pasted content."""
     if os.path.exists(path := os.path.expanduser(text.strip())):
         return [path]
     with suppress(ValueError):  # shlex rejects an unbalanced quote, such as an apostrophe.
-        words = [os.path.expanduser(word) for word in shlex.split(text)]
+        words = [os.path.expanduser(word) for word in _split_paths(text)]
         names = [name for word in words for name in (word.strip("*") and sorted(glob(word))) or [word]]
         if len(words) == 1 or any(map(os.path.exists, names)):
             return names

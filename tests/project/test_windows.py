@@ -1,0 +1,53 @@
+"""The code that Windows needs, tested with imitations of its paths, encodings, and console."""
+
+from __future__ import annotations
+
+import io
+import re
+from pathlib import Path
+from unittest.mock import patch
+
+from totemviz.cli.tui_launch import require_terminal
+from totemviz.sanitize import SanitizingStream
+from totemviz.tui.controllers.session_opener import _parse_inputs
+from totemviz.web.dependencies import run_build_tool
+
+ROOT = Path(__file__).parents[2]
+
+
+def test_backslashes_separate_directories_only_on_windows() -> None:
+    with patch("sys.platform", "win32"):
+        assert _parse_inputs(r"C:\missing\*.log") == [r"C:\missing\*.log"]
+        assert _parse_inputs(r'"\\nas\old logs\#1.log"') == [r"\\nas\old logs\#1.log"]
+    with patch("sys.platform", "linux"):
+        assert _parse_inputs(r"old\ logs") == ["old logs"]
+
+
+def test_redirected_output_is_utf_8_despite_the_code_page() -> None:
+    file = io.BytesIO()
+    stream = SanitizingStream(io.TextIOWrapper(file, encoding="cp1252"))
+    stream.write("⋮")
+    stream.flush()
+    assert file.getvalue().decode() == "⋮"
+
+
+def test_build_tools_are_started_with_their_extension() -> None:
+    with patch("shutil.which", {"npm": r"C:\node\npm.cmd"}.get), patch("subprocess.run") as run:
+        run.return_value.returncode = 0
+        run_build_tool("npm", "install")
+    assert run.call_args.args[0] == [r"C:\node\npm.cmd", "install"]
+
+
+def test_piped_replay_reads_keys_from_the_console(monkeypatch) -> None:
+    monkeypatch.delenv("TERM", raising=False)
+    monkeypatch.setattr("totemviz.cli.tui_launch.is_terminal", lambda: True)
+    with patch("totemviz.cli.tui_launch.os") as os, patch("sys.stdin"), patch("sys.platform", "win32"):
+        require_terminal(reopen_stdin=True)
+    os.open.assert_called_once_with("CONIN$", os.O_RDWR)
+    os.dup2.assert_called_once_with(os.open.return_value, 0)
+
+
+def test_no_module_needs_unix_to_be_imported() -> None:
+    unix_import = re.compile(rb"^(?:import|from) (?:fcntl|grp|pty|pwd|resource|termios|tty)\b", re.MULTILINE)
+    modules = [*ROOT.glob("totemviz/**/*.py"), *ROOT.glob("tests/**/*.py")]
+    assert [path for path in modules if unix_import.search(path.read_bytes())] == []
