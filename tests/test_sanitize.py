@@ -22,7 +22,6 @@ ALLOWED_WRITERS = {
     "sanitize.py",
     "cli/output.py",
     "session/process_pool.py",
-    "tui/disk_comparison/renderer.py",
     "tui/terminal/line_filters.py",
     "tui/terminal/textual_internals.py",
     "web/__main__.py",
@@ -34,7 +33,7 @@ ALLOWED_WRITERS = {
 
 Textual's output passes through `tui/terminal/line_filters.py`. The `web` modules are the browser's Textual driver and
 build scripts whose output is captured. `tui/terminal/textual_internals.py` only hands out the driver, and
-`tui/disk_comparison/renderer.py` renders digits into memory. `session/process_pool.py` only passes on the stream.
+`session/process_pool.py` only passes on the stream.
 """
 ALLOWED_SUBPROCESS_USERS = {"version.py"}
 """The modules that run another program and capture its output."""

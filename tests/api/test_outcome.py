@@ -14,7 +14,7 @@ import pytest
 
 import totemviz
 from tests.commands import run_totemviz
-from totemviz.api import repeated_runs
+from totemviz.session import trials
 from totemviz.session.serialize import load_scenario_from_share_string, restore_session
 from totemviz.units import SECOND
 
@@ -101,7 +101,7 @@ def test_until_reaches_any_time(time_s: int) -> None:
 def test_repeated_runs_are_the_same_on_any_number_of_cpus_and_can_be_opened(monkeypatch: pytest.MonkeyPatch) -> None:
     outputs = []
     for cpus in (1, 3):
-        monkeypatch.setattr(repeated_runs, "count_cpus", lambda cpus=cpus: cpus)
+        monkeypatch.setattr(trials, "count_cpus", lambda cpus=cpus: cpus)
         outputs.append(run_totemviz("run", *SHORT_RUNS, "--shift", "1ms", "--runs", 6, "--json").stdout)
     assert outputs[0] == outputs[1]
     groups = json.loads(outputs[0])["groups"]
@@ -117,20 +117,20 @@ def test_repeated_runs_are_the_same_on_any_number_of_cpus_and_can_be_opened(monk
 INTERRUPTED_PROGRAM = """
 import os, signal
 signal.signal(signal.SIGINT, signal.default_int_handler)  # A test run in the background inherits SIG_IGN.
-from totemviz.api import repeated_runs
+from totemviz.session import trials
 from totemviz.cli import main
-run_trial = repeated_runs._run_trial
-def interrupt_after_two(text, index):
-    while index > 1:
+run_trial = trials._run_trial
+def interrupt_after_two(trial):
+    while trial.repetition > 1:
         signal.pause()
-    return run_trial(text, index)
+    return run_trial(trial)
 def create_bar(*arguments, **options):
     bar = progressbar(*arguments, **options)
     bar.update = lambda steps, count=iter(range(9)): next(count) and os.killpg(0, signal.SIGINT)
     return bar
 import click
 progressbar, click.progressbar = click.progressbar, create_bar
-repeated_runs._run_trial, repeated_runs.count_cpus = interrupt_after_two, lambda: 2
+trials._run_trial, trials.count_cpus = interrupt_after_two, lambda: 2
 main()
 """
 

@@ -10,6 +10,7 @@ import asyncio
 import os
 import sys
 from collections.abc import Awaitable, Callable
+from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 from unittest.mock import patch
@@ -19,9 +20,10 @@ from totemviz.api.scenario_builder import READY_TIME, ClusterOptions, build_scen
 from totemviz.debugger.conditions import compile_condition
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.lessons.catalog import find_lesson
+from totemviz.lessons.dials.dial import find_dial
+from totemviz.lessons.dials.experiment import Experiment
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import Lesson
-from totemviz.session.disk_comparison import DiskTrial, TrialResult
 from totemviz.session.jobs import run_job
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
@@ -33,8 +35,6 @@ from totemviz.units import SECOND
 from totemviz.web.manual import NARROW_SUFFIX
 
 PHONE_SIZE = (46, 34)
-_DISK_TRIAL_RESULTS: dict[DiskTrial, TrialResult] = {}
-"""The disk trials take a long time, so both sizes of their picture share the results."""
 
 
 def start_ha_cluster() -> Simulation:
@@ -110,13 +110,18 @@ async def show_lesson(recorder: ScreenRecorder) -> None:
     await recorder.refresh()
 
 
+@cache
+def compare_disks() -> Experiment:
+    """Return the finished dial, which both sizes of its picture share. More runs would give the same verdicts."""
+    experiment = Experiment(find_dial("system-disk"), run_count=1)
+    while chain := experiment.find_next_chain():
+        chain.advance()
+    return experiment
+
+
 async def show_disks(recorder: ScreenRecorder) -> None:
-    await recorder.run_command("disks")
-    comparison = recorder.app.screen.comparison
-    comparison.results = _DISK_TRIAL_RESULTS
-    while comparison.advance_trials() or comparison.advance_loops(SECOND // 3):
-        pass
-    await recorder.press("left", "right")
+    recorder.app.call_later(recorder.app.dials.show, compare_disks())
+    await recorder.refresh()
 
 
 def simulate_what_if(**options: Any) -> Callable[[], Simulation]:
@@ -187,7 +192,7 @@ PICTURES = {
         (120, 32),
     ),
     "lesson": Picture("A lesson", lambda: find_lesson("four-stages"), show_lesson, (120, 32)),
-    "disks": Picture("Compare disks", lambda: None, show_disks, (120, 40)),
+    "disks": Picture("Compare disks", lambda: None, show_disks, (100, 32)),
 }
 
 

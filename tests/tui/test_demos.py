@@ -22,7 +22,7 @@ from totemviz.tui.widgets.header import Header
 @pytest.mark.slow
 async def test_keys_that_the_screen_offers_show_the_cascade_in_both_models() -> None:
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
-        await user.press(*["down"] * START_MENU.index("demos"), "enter")
+        await user.press(*["down"] * START_MENU.index("menu.experiments"), "enter", "enter")
         await user.press("enter")
         await user.wait_until(lambda: not user.workspace.is_booting)
         await user.settle()

@@ -50,6 +50,7 @@ async def solve(user: User, name: str, start_key: str = "enter") -> None:
 @pytest.mark.slow
 async def test_the_whole_track_can_be_played_from_the_start_screen() -> None:
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
+        await user.click_text("More lessons")
         await user.click_text("Break the protocol")
         await user.press("enter")
         for name, level in LEVELS.items():
@@ -174,6 +175,7 @@ async def test_the_sandbox_can_switch_a_rule_off_and_on() -> None:
 @pytest.mark.slow
 async def test_escape_returns_to_the_start_screen_with_the_new_progress() -> None:
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
+        await user.click_text("More lessons")
         await user.click_text("Break the protocol")
         await user.press("enter")
         await solve(user, "break-order")

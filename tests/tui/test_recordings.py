@@ -17,6 +17,7 @@ from totemviz.units import MS
 async def test_recording_is_two_selections_from_the_start_screen() -> None:
     recording = find_recording("one-write")
     async with drive(TotemvizApp(start_screen=True)) as user:
+        await user.click_text("More experiments")
         await user.click_text("Replay a real cluster")
         await user.click_text(recording.title)
         await user.wait_until(lambda: user.workspace.has_session)
@@ -57,7 +58,7 @@ async def test_failed_download_is_reported(monkeypatch) -> None:
         await user.press("enter")
         await user.wait_until(lambda: "Can't download the recording." in user.text)
         await user.press("escape")
-        assert "Replay a real cluster" in user.text
+        assert "More experiments" in user.text
 
 
 async def test_captured_write_is_not_called_unrecorded() -> None:
@@ -108,6 +109,7 @@ def test_links_of_a_dead_node_do_not_seem_to_carry_the_token(after_failure: Sess
 @pytest.mark.slow
 async def test_first_recording_pauses_at_each_write() -> None:
     async with drive(TotemvizApp(start_screen=True)) as user:
+        await user.click_text("More experiments")
         await user.click_text("Replay a real cluster")
         await user.press("enter")
         await user.wait_until(lambda: user.workspace.session.example_name)

@@ -11,7 +11,7 @@ from tests.tui.sessions import started
 from totemviz.errors import UserError
 from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.recordings import find_recording
-from totemviz.lessons.tracks import COURSE_ORDER, MENU_TRACKS
+from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp
@@ -67,20 +67,24 @@ async def test_picture_shows_a_write_and_escape_has_nowhere_to_go() -> None:
         assert "Resume" not in user.text
 
 
-@pytest.mark.parametrize("width", [72, 80])
+@pytest.mark.parametrize("width", [70, 80])
 async def test_menu_shows_each_description_in_full_or_not_at_all(width: int) -> None:
     ProgressStore().save_solution("break-order", 1)
     async with drive(TotemvizApp(start_screen=True), (width, 24)) as user:
+        for entry in user.app.screen.entries:
+            after_title = user.lines[user.find(entry.title)[1]].partition(entry.title)[2].strip()
+            assert after_title == (entry.description if width == 80 else "")
+        await user.click_text("More lessons")
         assert "(1/" in user.text
-        for track in MENU_TRACKS:
-            after_title = user.lines[user.find(track.title)[1]].partition(")")[2].strip()
-            assert after_title == (track.summary if width == 80 else "")
 
 
-@pytest.mark.parametrize(("entry", "lesson"), [("How a cluster stays", COURSE_ORDER[0]), ("Failures and", "rebooted")])
-async def test_track_offers_its_first_lesson(entry: str, lesson: str) -> None:
+@pytest.mark.parametrize(
+    ("entries", "lesson"), [(["How a cluster stays"], COURSE_ORDER[0]), (["More lessons", "Failures and"], "rebooted")]
+)
+async def test_track_offers_its_first_lesson(entries: list[str], lesson: str) -> None:
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
-        await user.click_text(entry)
+        for entry in entries:
+            await user.click_text(entry)
         assert "(0 of " in user.text
         await user.press("enter")
         assert (user.app.screen, user.workspace.lesson.lesson.name) == (user.simulator, lesson)
@@ -93,6 +97,8 @@ async def test_work_is_autosaved_when_something_else_is_opened_and_can_be_resume
         await user.command("sandbox")
         assert not user.workspace.simulation.world.applied
         await user.press("escape")
+        assert len(user.app.screen.entries) == 7
+        await user.click_text("More experiments")
         await user.click_text("Resume a session")
         await user.press("enter")
         assert user.workspace.session is not first

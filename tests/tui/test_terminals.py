@@ -61,7 +61,7 @@ def test_linux_console_can_display_every_glyph() -> None:
 def test_burst_of_keys_on_a_real_terminal_is_handled_in_order() -> None:
     """The app has a different life cycle outside of Textual's test mode."""
     with PtyProcess(env={"TOTEMVIZ_TOUR": "true"}) as terminal:
-        terminal.wait_until_shown("Sandbox")
+        terminal.wait_until_shown("Step through the token")
         terminal.press("\x10sandbox\r\x10theme\r\r\rxisolate c\r")
         terminal.wait_until_shown("Action: ")
         assert terminal.quit() == 0

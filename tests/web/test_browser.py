@@ -167,7 +167,7 @@ def check_lesson_on_a_phone(user: BrowserUser) -> None:
     page.wait_for_selector("#recording svg")
     assert not page.inner_text("#status"), "the loading message is gone"
     page.tap("text=Open the simulator")
-    page.tap("#menu >> text=Sandbox")
+    page.tap("#menu >> text=Step through the token")
     page.wait_for_selector(FREE_PLAY_SELECTOR)
     assert page.locator("#toolbar").bounding_box()["y"] > 600, "the toolbar is at the bottom of the screen"
 
@@ -338,3 +338,14 @@ def check_updates_and_offline_use(user: BrowserUser, site: Path) -> None:
     page.goto("analyze.html")
     assert page.locator("#drop").is_visible()
     assert page.evaluate(f"caches.match('{old_release.name}/analyzer.bundle').then(Boolean)"), "it was cached on use"
+
+
+def test_dial_turns_by_touch(site: Path) -> None:
+    with open_site(site) as user:
+        user.page.evaluate("location.hash = '#play'")
+        user.page.tap("#menu >> text=Watch an fsync stall")
+        user.tap_terminal_text("7 s")
+        user.wait_for_text("■ node C removed")
+        assert "■ fsync stalls" in user.visible_text
+        user.tap_terminal_text("open this run")
+        user.wait_for_text("return to the dial")

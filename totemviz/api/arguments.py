@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from totemviz.errors import UserError, suggest_names
-from totemviz.sim.scenario_limits import LIMITS_BY_KEY
+from totemviz.sim.scenario_limits import MAX_RUN_NS
 from totemviz.trace.events import BODY_BY_KIND
 from totemviz.units import Duration
-
-MAX_RUN_NS = int(LIMITS_BY_KEY["stop_after"].maximum)
 
 
 def parse_duration(value: object) -> Duration:

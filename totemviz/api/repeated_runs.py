@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from concurrent.futures import BrokenExecutor
 from functools import partial
 from typing import NamedTuple
 
@@ -22,21 +20,19 @@ from totemviz.analysis.outcome_text import (
     list_broken_guarantees,
 )
 from totemviz.api.arguments import parse_duration
-from totemviz.api.run import Run, create_simulation
-from totemviz.api.scenario_builder import shift_interventions
+from totemviz.api.run import Run
 from totemviz.errors import UserError
-from totemviz.ha.daemon_base import ROUND_S
 from totemviz.narration.formatting import format_count, format_sentence, name_nodes, pluralize
-from totemviz.session.process_pool import count_cpus, open_process_pool
-from totemviz.sim.scenario import dump_scenario, embed_conf, parse_scenario, resolve_scenario
-from totemviz.units import MS, Duration
+from totemviz.session.outcome import measure_outcome
+from totemviz.session.simulation import Simulation
+from totemviz.session.trials import Trial, get_shift_ns, run_trials
+from totemviz.sim.scenario import dump_scenario, embed_conf
+from totemviz.units import Duration
 
 MAX_RUNS = 10_000
-SHIFT_STEP_MS = 6181
-"""The golden section of an HA round. Its multiples cover the round evenly, however many runs there are."""
 
 
-class Trial(NamedTuple):
+class Repetition(NamedTuple):
     """One of the repeated runs: its seed, the time by which its faults were postponed, and its outcome."""
 
     seed: int
@@ -102,10 +98,10 @@ def repeat(run: Run, runs: int = 20, *, duration: str | None = None) -> Outcomes
     Raises:
         UserError: The number of runs or the duration is invalid.
     """
-    return group_trials(list(iter_trials(run, runs, None if duration is None else parse_duration(duration))))
+    return group_repetitions(list(iter_repetitions(run, runs, None if duration is None else parse_duration(duration))))
 
 
-def iter_trials(run: Run, count: int, duration_ns: int | None) -> Generator[Trial, None, None]:
+def iter_repetitions(run: Run, count: int, duration_ns: int | None) -> Generator[Repetition, None, None]:
     """Yield the repetitions of a run in order. Closing the generator stops the child processes.
 
     Raises:
@@ -117,26 +113,12 @@ def iter_trials(run: Run, count: int, duration_ns: int | None) -> Generator[Tria
     scenario = embed_conf(session.to_scenario(), session.conf)
     if duration_ns is not None:
         scenario = msgspec.structs.replace(scenario, stop_after=Duration(duration_ns))
-    run_trial = partial(_run_trial, dump_scenario(scenario))
-    if (size := min(count, count_cpus())) == 1:
-        yield from map(run_trial, range(count))
-        return
-    with open_process_pool(size) as pool:
-        try:
-            yield from (future.result() for future in [pool.submit(run_trial, index) for index in range(count)])
-        except BrokenExecutor:
-            raise UserError(
-                "A child process exited unexpectedly. Check that there is enough memory, and that a script calls "
-                'repeat only below: if __name__ == "__main__":'
-            ) from None
+    text = dump_scenario(scenario)
+    yield from run_trials([Trial(text, number, partial(_measure_repetition, number)) for number in range(count)])
 
 
-def _run_trial(scenario_text: str, index: int) -> Trial:
-    gc.collect()  # The previous cluster is full of reference cycles, and automatic collections are rare.
-    scenario, conf = resolve_scenario(parse_scenario(scenario_text, "scenario"), "scenario")
-    shift_ns = index * SHIFT_STEP_MS % (ROUND_S * 1000) * MS
-    scenario = msgspec.structs.replace(shift_interventions(scenario, shift_ns), seed=(scenario.seed + index) % 2**63)
-    return Trial(scenario.seed, shift_ns, Run(create_simulation(scenario, conf)).finish())
+def _measure_repetition(number: int, session: Simulation) -> Repetition:
+    return Repetition(session.scenario.seed, get_shift_ns(number), measure_outcome(session))
 
 
 class _Ending(NamedTuple):
@@ -159,28 +141,28 @@ def _classify(outcome: Outcome) -> _Ending:
     return _Ending(list_broken_guarantees(outcome), "split_brain" in outcome.states_s, len(outcome.fenced), *counts)
 
 
-def group_trials(trials: Sequence[Trial], base_shift_ns: int = 0) -> Outcomes:
+def group_repetitions(repetitions: Sequence[Repetition], base_shift_ns: int = 0) -> Outcomes:
     """Group one or more runs by their ending. `base_shift_ns` is a postponement that all of them already had."""
-    by_ending: dict[_Ending, list[Trial]] = {}
-    for trial in trials:
-        by_ending.setdefault(_classify(trial.outcome), []).append(trial)
+    by_ending: dict[_Ending, list[Repetition]] = {}
+    for repetition in repetitions:
+        by_ending.setdefault(_classify(repetition.outcome), []).append(repetition)
     groups = []
     for _, members in sorted(by_ending.items(), reverse=True):
-        outcomes = tuple(trial.outcome for trial in members)
-        clauses, share = _describe_ending(outcomes), _format_share(len(members), len(trials))
+        outcomes = tuple(repetition.outcome for repetition in members)
+        clauses, share = _describe_ending(outcomes), _format_share(len(members), len(repetitions))
         is_short = len(clauses) == 1 and outcomes[0].fenced
         summary = f"{clauses[0]} in {share}" if is_short else f"in {share}, {join_clauses(clauses)}"
         shift_ns = base_shift_ns + members[0].shift_ns
         shift = str(Duration(shift_ns)) if shift_ns else "0s"
         groups.append(OutcomeGroup(format_sentence(summary, outcomes[0].letters), members[0].seed, shift, outcomes))
-    fenced_runs = sum(bool(trial.outcome.fenced) for trial in trials)
+    fenced_runs = sum(bool(repetition.outcome.fenced) for repetition in repetitions)
     if len(groups) == 1:
         summary = groups[0].summary
     elif fenced_runs:
-        summary = f"At least one node was fenced in {_format_share(fenced_runs, len(trials))}."
+        summary = f"At least one node was fenced in {_format_share(fenced_runs, len(repetitions))}."
     else:
-        summary = f"No node was fenced in {len(trials)} runs, but they ended in {len(groups)} different ways."
-    return Outcomes(summary, len(trials), fenced_runs, tuple(groups))
+        summary = f"No node was fenced in {len(repetitions)} runs, but they ended in {len(groups)} different ways."
+    return Outcomes(summary, len(repetitions), fenced_runs, tuple(groups))
 
 
 def _format_share(count: int, total: int) -> str:

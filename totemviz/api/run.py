@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Self
 
 from totemviz.analysis.outcome import Outcome
-from totemviz.api.arguments import MAX_RUN_NS, parse_duration
+from totemviz.api.arguments import parse_duration
 from totemviz.api.recording import Event, Recording
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.conf import CorosyncConf
@@ -25,17 +25,15 @@ from totemviz.pmxcfs.linux_errno import get_errno_name, strerror
 from totemviz.session.jobs import Job
 from totemviz.session.outcome import measure_outcome
 from totemviz.session.serialize import describe_private_data, extract_current_branch, serialize_session
-from totemviz.session.settling import is_settled
+from totemviz.session.settling import iter_remaining_parts_ns
 from totemviz.session.simulation import Simulation
 from totemviz.sim.fault_syntax import build_intervention, split_fault
 from totemviz.sim.scenario import Scenario, dump_scenario
 from totemviz.sim.scenario_limits import MIB, READY_TIME
-from totemviz.sim.world import World
 from totemviz.trace.events import RunStarted, WriteStarted
 from totemviz.trace.timeline import CompressedTimeline
 from totemviz.units import SECOND, TIME_OF_DAY_PATTERN, Duration, parse_time_of_day
 
-SETTLING_CHECK_NS = 5 * SECOND
 WRITE_TIMEOUT = Duration(120 * SECOND)
 
 
@@ -109,13 +107,8 @@ def create_simulation(scenario: Scenario, conf: CorosyncConf) -> Simulation:
     """Return a simulation at time 0 for a `Run`. It keeps its events in a temporary file, so it can't branch."""
     simulation = Simulation(extract_current_branch(scenario), conf, CompressedTimeline(max_bytes_in_memory=MIB))
     simulation.seek_to_simulated_end()
-    weakref.finalize(simulation, _close_disks, simulation.world)
+    weakref.finalize(simulation, simulation.world.close_disks)
     return simulation
-
-
-def _close_disks(world: World) -> None:
-    for host in world.hosts.values():
-        host.disk.close()  # SQLite keeps an open disk in memory.
 
 
 class Run(Recording):
@@ -173,7 +166,7 @@ class Run(Recording):
             duration_ns = max(0, end_ns - now_ns)
             self.advance(Duration(duration_ns if limit_ns is None else min(duration_ns, limit_ns)))
             return self._run_until(compiled, 0)
-        parts_ns = chain([0], self._iter_remaining_parts_ns()) if limit_ns is None else [limit_ns]
+        parts_ns = chain([0], iter_remaining_parts_ns(self._session)) if limit_ns is None else [limit_ns]
         return next(filter(None, (self._run_until(compiled, part_ns) for part_ns in parts_ns)), None)
 
     def finish(self) -> Outcome:
@@ -184,7 +177,7 @@ class Run(Recording):
         after the last fault. If the scenario sets `stop_after`, the run ends at that time instead. A run without any
         faults ends at 60 s.
         """
-        for part_ns in self._iter_remaining_parts_ns():
+        for part_ns in iter_remaining_parts_ns(self._session):
             self.advance(Duration(part_ns))
         return self.outcome()
 
@@ -272,15 +265,6 @@ class Run(Recording):
         """
         scenario = serialize_session(self._session)
         write_atomic(Path(path), dump_scenario(scenario), private=bool(describe_private_data(scenario)))
-
-    def _iter_remaining_parts_ns(self) -> Iterator[int]:
-        """Yield durations until the run is finished. The caller simulates each one before it asks for the next."""
-        session, world = self._session, self._session.world
-        if session.scenario.has_stop_time or not (world.script or world.applied):
-            yield max(0, session.scenario.stop_after - world.now_ns)
-            return
-        while world.now_ns < MAX_RUN_NS and not is_settled(session):
-            yield SETTLING_CHECK_NS - world.now_ns % SETTLING_CHECK_NS
 
     def _parse_time_ns(self, condition: str) -> int | None:
         """Return the virtual time that a condition such as `4.7s` or `22:13:25` names, or None for other conditions."""

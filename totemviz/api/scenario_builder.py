@@ -21,6 +21,7 @@ from totemviz.session.serialize import (
     load_scenario_from_share_string,
     resembles_share_string,
 )
+from totemviz.session.trials import shift_interventions
 from totemviz.sim.conf_edits import copy_with_qdevice, copy_with_totem_key
 from totemviz.sim.fault_syntax import build_intervention, find_nodeid, split_fault
 from totemviz.sim.host.threads import HostModel
@@ -41,7 +42,6 @@ from totemviz.sim.scenario_limits import MAX_NODES, READY_TIME, find_limit_viola
 from totemviz.sim.storage.disk_profiles import find_profile_error
 from totemviz.sim.world import build_node_infos
 from totemviz.totem.config import TOTEM_KEYS
-from totemviz.units import Duration
 
 
 class ClusterOptions(NamedTuple):
@@ -99,19 +99,6 @@ def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
     with _naming_option(options, "shift", ""):
         scenario = shift_interventions(scenario, parse_duration("0s" if options.shift is None else options.shift))
     return switch_off(scenario, conf, options.without)
-
-
-def shift_interventions(scenario: Scenario, shift_ns: int) -> Scenario:
-    """Return a scenario whose interventions and end come `shift_ns` later, and aren't tied to the events of one run.
-
-    Interventions at time 0 stay there, because they describe how the cluster starts.
-    """
-    interventions = tuple(
-        replace(action.without_position(), at=Duration(action.at + shift_ns) if action.at else action.at)
-        for action in scenario.interventions
-    )
-    stop_after = Duration(scenario.stop_after + shift_ns) if scenario.has_stop_time else DEFAULT_STOP_AFTER
-    return replace(scenario, interventions=interventions, stop_after=stop_after)
 
 
 @contextmanager

@@ -3,40 +3,39 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Generator
 from contextlib import closing
 
 from msgspec import to_builtins
 
 from totemviz.api.arguments import parse_duration
-from totemviz.api.repeated_runs import OutcomeGroup, Trial, format_outcomes, group_trials, iter_trials
+from totemviz.api.repeated_runs import (
+    OutcomeGroup,
+    format_outcomes,
+    group_repetitions,
+    iter_repetitions,
+)
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.cli.errors import EXIT_INTERRUPTED
+from totemviz.cli.errors import EXIT_BAD_INPUT, EXIT_INTERRUPTED
 from totemviz.cli.output import print_json, print_line, show_progress_bar, warn
+from totemviz.errors import SimulationLimitError
+from totemviz.session.jobs import T
 
 
 def print_repeated_runs(options: ClusterOptions, count: int, duration_ns: int | None, *, as_json: bool) -> int:
     """Run a scenario `count` times and print the grouped outcomes. After Ctrl+C, print those of the finished runs.
 
     Returns:
-        The exit code, which is 130 if the user interrupted the runs.
+        The exit code of `collect_results`.
 
     Raises:
         UserError: An option is invalid.
     """
-    run, trials = Run(create_simulation(*build_scenario(options))), list[Trial]()
-    with show_progress_bar(count, "Simulating") as bar, closing(iter_trials(run, count, duration_ns)) as results:
-        bar.show_pos = True
-        try:
-            for trial in results:
-                trials.append(trial)
-                bar.update(1)
-        except KeyboardInterrupt:
-            pass
-    if len(trials) < count:
-        warn(f"Interrupted after {len(trials)} of {count} runs.")
-    if trials:
-        result = group_trials(trials, parse_duration(options.shift or "0s"))
+    run = Run(create_simulation(*build_scenario(options)))
+    repetitions, exit_code = collect_results(iter_repetitions(run, count, duration_ns), count)
+    if repetitions:
+        result = group_repetitions(repetitions, parse_duration(options.shift or "0s"))
         commands = [_format_command(options, group) for group in result.groups]
         if as_json:
             fields = to_builtins(result)
@@ -46,7 +45,31 @@ def print_repeated_runs(options: ClusterOptions, count: int, duration_ns: int | 
         else:
             for line in format_outcomes(result, commands):
                 print_line(line)
-    return 0 if len(trials) == count else EXIT_INTERRUPTED
+    return exit_code
+
+
+def collect_results(runs: Generator[T, None, None], count: int) -> tuple[list[T], int]:
+    """Wait for `count` runs with a progress bar, and return the results of those that finish, and an exit code.
+
+    The exit code is 130 if the user interrupts the runs, 2 if a run reaches a limit of the simulator, and otherwise 0.
+    """
+    results = []
+    problem = "Interrupted"
+    exit_code = 0
+    with show_progress_bar(count, "Simulating") as bar, closing(runs):
+        bar.show_pos = True
+        try:
+            for result in runs:
+                results.append(result)
+                bar.update(1)
+        except KeyboardInterrupt:
+            exit_code = EXIT_INTERRUPTED
+        except SimulationLimitError as error:
+            problem = f"{error} Stopped"
+            exit_code = EXIT_BAD_INPUT
+    if exit_code:
+        warn(f"{problem} after {len(results)} of {count} runs.")
+    return results, exit_code
 
 
 def _format_command(options: ClusterOptions, group: OutcomeGroup) -> str:

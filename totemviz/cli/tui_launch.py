@@ -15,12 +15,13 @@ if TYPE_CHECKING:
     from totemviz.tui.terminal.shutdown import ExitResult
 
 
-def require_terminal(*, reopen_stdin: bool = False) -> None:
+def require_terminal(*, reopen_stdin: bool = False, alternative: str = "totemviz run --headless") -> None:
     """Check that the terminal UI can run.
 
     Args:
         reopen_stdin: Connect standard input to the terminal first. Use this if a recording is piped in, so that the
             UI can read the keyboard.
+        alternative: The command to suggest if it can't.
 
     Raises:
         UserError: Standard input or output isn't a terminal, or the terminal can't move the cursor.
@@ -32,11 +33,11 @@ def require_terminal(*, reopen_stdin: bool = False) -> None:
             os.dup2(terminal_fd, 0)
             os.close(terminal_fd)
     if not (sys.stdin.isatty() and is_terminal()):
-        raise UserError("The interactive interface needs a terminal. In a script, use: totemviz run --headless")
+        raise UserError(f"The interactive interface needs a terminal. In a script, use: {alternative}")
     if is_dumb_terminal():
         raise UserError(
             f"This terminal (TERM={os.environ['TERM']}) can't display the interactive interface. "
-            "Use a different terminal, or run: totemviz run --headless"
+            f"Use a different terminal, or run: {alternative}"
         )
 
 

@@ -196,6 +196,11 @@ class LessonRun:
         return {Phase.PREDICT: self.step.predict, Phase.OBSERVE: self.step.saw}.get(self.phase)
 
     @property
+    def offers_dial(self) -> bool:
+        """Whether the learner is to find the answer to the open question on the step's dial."""
+        return self.step is not None and bool(self.step.dial) and self.phase is Phase.OBSERVE
+
+    @property
     def is_paused(self) -> bool:
         """Whether the lesson currently prevents the simulation from advancing."""
         return not self.in_free_play and not self.finished and (self.phase is not Phase.TASK or self.needs_new_session)

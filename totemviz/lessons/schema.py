@@ -20,6 +20,7 @@ from totemviz.debugger.conditions import ConditionError, compile_condition
 from totemviz.debugger.speeds import SPEEDS
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.input_streams import read_small_text
+from totemviz.lessons.dials.dial import list_dial_names
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern, LessonFieldError
 from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, WaitAction
 from totemviz.lessons.outage_variants import LessonVariant
@@ -118,6 +119,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         solution: The actions that complete the task.
         headline: The sentence that the narration begins with at the end of the task, or "" for the usual narration.
         saw: The question about what happened, which follows the task.
+        dial: The name of the bundled dial on which the learner finds the answer to `saw`, or "".
         why: The explanation that ends the step.
     """
 
@@ -139,6 +141,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     solution: tuple[LessonAction, ...] = ()
     headline: str = ""
     saw: Question | None = None
+    dial: str = ""
     why: str = ""
 
 
@@ -373,6 +376,7 @@ def _validate_steps(steps: tuple[LessonStep, ...], conf: CorosyncConf) -> None:
             if step.recording or any(earlier.recording for earlier in steps[:index]):
                 _validate_recorded_step(step)
             _validate_task(step, conf)
+            _validate_dial(step)
             for name, question in (("predict", step.predict), ("saw", step.saw)):
                 with _error_location(name):
                     validate_question(question, name == "saw") if question is not None else None
@@ -417,6 +421,13 @@ def _validate_recorded_step(step: LessonStep) -> None:
             (),
             "A recording can't be changed. Remove host_model, meanwhile, near, and any interventions from this step.",
         )
+
+
+def _validate_dial(step: LessonStep) -> None:
+    if step.dial and step.dial not in list_dial_names():
+        raise LessonFieldError(("dial",), f"unknown dial {step.dial!r}; {suggest_names(list_dial_names(), step.dial)}")
+    if step.dial and (step.saw is None or not step.saw.choices):
+        raise LessonFieldError(("dial",), "A dial requires a question. Add a [steps.saw] table with choices.")
 
 
 def _validate_task(step: LessonStep, conf: CorosyncConf) -> None:

@@ -34,7 +34,7 @@ def open_session(inputs: Inputs, *, load_fully: bool = False) -> Session:
     match inputs.primary_type:
         case FileType.CONF if inputs.conf is not None:
             return restore_session(make_default_scenario(inputs.conf), inputs.conf)
-        case FileType.SCENARIO | FileType.LESSON:  # For a lesson, the loader reports that it isn't a scenario.
+        case FileType.SCENARIO | FileType.LESSON | FileType.DIAL:  # The loader rejects all but a scenario.
             source = inputs.sources[inputs.primary_type][0]
             return restore_session(*load_scenario(Path(source.path)), source.name)
         case FileType.RUN:

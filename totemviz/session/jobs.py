@@ -7,7 +7,7 @@ last chunk.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Sized
+from collections.abc import Generator, Sized
 from contextlib import closing
 from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
@@ -33,11 +33,6 @@ def run_job(job: Job[T]) -> T:
         except StopIteration as stop:
             result: T = stop.value
             return result
-
-
-def run_job_function(create_job: Callable[..., Job[T]], *arguments: object) -> T:
-    """Create a job and run it to completion. Unlike a job, these arguments can be sent to another process."""
-    return run_job(create_job(*arguments))
 
 
 def limit_events(job: Job[T], timeline: Sized, max_events: int) -> Job[T | None]:

@@ -24,10 +24,10 @@ def count_cpus() -> int:
 
 
 @contextmanager
-def open_process_pool(size: int, *, niceness: int = 0) -> Iterator[Executor]:
+def open_process_pool(size: int) -> Iterator[Executor]:
     """Return a context manager that provides a pool of `size` processes, and abandons their unfinished work on exit.
 
-    The processes ignore Ctrl+C, and also end if this process is killed. `niceness` lowers their priority.
+    The processes ignore Ctrl+C, and also end if this process is killed.
     """
     import multiprocessing  # noqa: PLC0415 - not available in a browser
     from concurrent.futures import ProcessPoolExecutor  # noqa: PLC0415
@@ -40,7 +40,7 @@ def open_process_pool(size: int, *, niceness: int = 0) -> Iterator[Executor]:
     os.environ.setdefault("PYTHONSAFEPATH", "1")
     reader, writer = context.Pipe(duplex=False)
     with redirect_stderr(sys.__stderr__):  # multiprocessing needs a real file, and the terminal UI replaces it.
-        pool = ProcessPoolExecutor(size, context, _prepare_process, (reader, writer, niceness))
+        pool = ProcessPoolExecutor(size, context, _prepare_process, (reader, writer))
     try:
         yield pool
     finally:
@@ -51,7 +51,7 @@ def open_process_pool(size: int, *, niceness: int = 0) -> Iterator[Executor]:
             os.environ.pop("PYTHONSAFEPATH", None)
 
 
-def _prepare_process(reader: Connection, writer: Connection, niceness: int) -> None:
+def _prepare_process(reader: Connection, writer: Connection) -> None:
     """Set up a child process, which exits when the parent closes its copy of `writer`."""
 
     def exit_when_closed() -> None:
@@ -63,5 +63,3 @@ def _prepare_process(reader: Connection, writer: Connection, niceness: int) -> N
     writer.close()
     threading.Thread(target=exit_when_closed, daemon=True).start()
     gc.freeze()  # Otherwise, the garbage collector scans all imported modules again and again.
-    if niceness and hasattr(os, "nice"):
-        os.nice(niceness)

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+
 from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import Intervention
+from totemviz.sim.scenario_limits import MAX_RUN_NS
 from totemviz.state.periods import list_periods
 from totemviz.state.spans import Span
 from totemviz.trace.status import Part, State
 from totemviz.units import MS, SECOND
+
+SETTLING_CHECK_NS = 5 * SECOND
 
 QUIET_NS = 60 * SECOND
 """A cluster has settled when nothing has changed for this long, in addition to the waits that are known."""
@@ -23,12 +28,27 @@ _STATES_BEFORE_LOCK_EXPIRY = (State.GUEST_DOWN, State.LOCK_LOST, State.WATCHDOG_
 """The states in which an HA lock might be running out unnoticed."""
 
 
+def iter_remaining_parts_ns(session: Simulation) -> Iterator[int]:
+    """Yield durations until a run is finished. The caller simulates each one before it asks for the next."""
+    world = session.world
+    if session.scenario.has_stop_time or not (world.script or world.applied):
+        yield max(0, session.scenario.stop_after - world.now_ns)
+        return
+    while world.now_ns < MAX_RUN_NS and not is_settled(session):
+        yield SETTLING_CHECK_NS - world.now_ns % SETTLING_CHECK_NS
+
+
+def find_faults_end_ns(interventions: Iterable[Intervention]) -> int:
+    """Return the time by which all interventions have been applied and the temporary ones are over, or else 0."""
+    return max(map(_get_end_ns, interventions), default=0)
+
+
 def is_settled(session: Simulation) -> bool:
     """Return whether a run that has at least one intervention, with its cursor at the end, can stop."""
     world = session.world
     spans = session.cursor.state.spans
     interventions = (*world.script, *(applied.intervention for applied in world.applied))
-    faults_end_ns = max(map(_get_end_ns, interventions))
+    faults_end_ns = find_faults_end_ns(interventions)
     if world.now_ns < faults_end_ns + QUIET_NS:
         return False
     if world.now_ns >= faults_end_ns + MAX_SETTLING_NS:

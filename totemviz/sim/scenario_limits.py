@@ -25,6 +25,7 @@ MAX_SCENARIO_BYTES = 2 * MIB
 """Maximum size of a scenario file or a decompressed share string."""
 MAX_DATABASE_BYTES = 64 * MIB
 """Maximum size of the config.db that a scenario starts with."""
+MAX_RUN_NS = 24 * HOUR
 MAX_NODES = 64
 MAX_EVENTS = 5_000_000
 """Maximum number of events in memory (1 to 2 GB). Three idle nodes take over a day to reach it."""
@@ -42,7 +43,7 @@ LimitViolation: TypeAlias = tuple[KeyPath, str]
 """The keys that lead to a value that is out of range, and the error message."""
 
 LIMITS_BY_KEY: dict[str, Bounds] = {
-    "stop_after": Bounds(0, 24 * HOUR),
+    "stop_after": Bounds(0, MAX_RUN_NS),
     "percent": Bounds(0, 100),
     "loss_percent": Bounds(0, 100),
     "count": Bounds(1, 10_000),

@@ -70,6 +70,8 @@ class Workspace:
         picked_event_id: The event that the user jumped to, which the Timeline view can explain, or -1.
         autosaver: The autosaver of the simulation. It is None for recordings and during lessons.
         has_autosaved: Whether any session has been autosaved since the app started.
+        conclusion: The headline at the end of a dial's run, or "".
+        return_to_dial: Shows the dial from which the session was opened. It is None for any other session.
         exit_message: The text to print in the terminal after the app exits.
     """
 
@@ -85,6 +87,12 @@ class Workspace:
 
         name: str
 
+    @dataclass
+    class DialRequested(Message):
+        """A message that asks the app to open the dial of a lesson's current step."""
+
+        lesson: LessonRun
+
     def __init__(self, screen: Screen[Any], session: Session, settings: Settings) -> None:
         self._screen = screen
         self.settings = settings
@@ -97,6 +105,8 @@ class Workspace:
         self.picked_event_id = -1
         self.autosaver: Autosaver | None = None
         self.has_autosaved = False
+        self.conclusion = ""
+        self.return_to_dial: Callable[[], None] | None = None
         self.exit_message = ""
         self._saved_progress: object = None
         self._demo_end_ns: int | None = None
@@ -152,6 +162,18 @@ class Workspace:
         """Whether the session is a demo, and the cursor is before its end."""
         return self._demo_end_ns is not None and self.session.cursor_time_ns < self._demo_end_ns
 
+    @property
+    def headline(self) -> str:
+        """The result of a lesson's task or of a dial's run if the cursor is at its end, and otherwise ""."""
+        if self.guiding_lesson is not None:
+            return self.guiding_lesson.headline
+        if not self.conclusion or self._demo_end_ns is None:
+            return ""
+        is_at_end = 0 <= self.session.cursor_time_ns - self._demo_end_ns <= SECOND
+        is_original = self.simulation.branch.parent is None
+        is_scripted = all(applied.intervention.scripted for applied in self.simulation.world.applied)
+        return self.conclusion if is_at_end and is_original and is_scripted else ""
+
     @cached_property
     def progress(self) -> ProgressStore:
         """The user's progress in all lessons."""
@@ -176,6 +198,8 @@ class Workspace:
         self.session, self.lesson = session, lesson
         self._saved_progress = lesson.progress_key if lesson is not None else None
         self.picked_event_id, self._demo_end_ns, self.is_comparing = -1, None, False
+        self.conclusion = ""
+        self.return_to_dial = None
         self.set_autosave(lesson is None)
         self.clock.set_speed(self.settings.speed)
         self._screen.post_message(self.Opened())
@@ -200,7 +224,7 @@ class Workspace:
                 call_after_delay(self._screen, BOOT_PAUSE_S, lambda: self._continue_boot(job))
                 return
         self._boot_job = None
-        self.show_notice(self.describe_pause() or self._describe_demo_start())
+        self.show_notice(self.describe_pause() or self.describe_demo_start())
 
     def _read_in_background(self, session: Session) -> None:
         """Keep reading a large file, and show its diagnosis at the end."""
@@ -236,15 +260,19 @@ class Workspace:
         self.autosaver = None  # These breakpoints aren't the user's work, so start again without saving them.
         self.set_autosave(True)
         if start_ns is None:
-            self.show_notice(self._describe_demo_start())
+            self.show_notice(self.describe_demo_start())
         else:
             self._boot_job = self.simulation.iter_run_until(start_ns)
             self._continue_boot(self._boot_job)
 
-    def _describe_demo_start(self) -> str:
+    def describe_demo_start(self) -> str:
+        """Return the notice that says how to watch a demo, or "" if no demo lies ahead."""
         if not self.is_demo_unfinished:
             return ""
         play = self.keymap.describe("play")
+        if self.return_to_dial is not None:
+            step = self.keymap.describe("step.next")
+            return f"Press {step} to step, {play} to run, or {self.keymap.describe('back')} to return to the dial."
         return f"Press {play} to run. The simulation pauses at each key event."
 
     def _offer_comparison(self, beginning: str = "", ending: str = ".") -> str:
@@ -323,6 +351,10 @@ class Workspace:
         """Ask the screen to show a view or a page of the Details view. `name` is a `Page` value or `details`."""
         self._screen.post_message(self.PageRequested(name))
 
+    def show_dial(self, lesson: LessonRun) -> None:
+        """Ask the app to open the dial of a lesson's current step."""
+        self._screen.post_message(self.DialRequested(lesson))
+
     def show_dialog(self, dialog: Screen[T | None], on_result: Callable[[T], object] | None = None) -> None:
         """Open a dialog. When it closes, call `on_result` with its result, unless that is None (canceled)."""
 
@@ -362,12 +394,17 @@ class Workspace:
             return self._offer_comparison(f"{paused} ") or paused
         is_later = isinstance(self.session, Simulation) and reason.time_ns > self._demo_end_ns + SECOND
         if reason.time_ns >= self._demo_end_ns and not is_later:
-            end = f"This is the end of the {'demo' if isinstance(self.session, Simulation) else 'recording'}. "
+            end = f"This is the end of the {self._name_demo()}. "
             why = f"{describe('tab.why')} to see why it happened."
             return self._offer_comparison(end, f", or {why}") or f"{end}Press {why}"
         if name := self._pause_names.get(reason.text):
             return f"Key event: {name}. Press {describe('play')} to continue."
         return f"Press {describe('play')} to continue, or {describe('tab.why')} to see why this happened."
+
+    def _name_demo(self) -> str:
+        if self.return_to_dial is not None:
+            return "run"
+        return "demo" if isinstance(self.session, Simulation) else "recording"
 
     # Long jobs
 

@@ -20,8 +20,10 @@ from textual.style import Style
 from textual.widget import Widget
 from textual.widgets import Input, Label, OptionList, Static
 
+from totemviz.lessons.dials.text import describe_position
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.commands.table import Keymap
+from totemviz.tui.dial.screen import DialScreen
 from totemviz.tui.lesson.panel import CODE_STYLE, render_inline_markup
 from totemviz.tui.lesson.text import Paragraph
 from totemviz.tui.puzzle.screen import PuzzleScreen
@@ -54,6 +56,13 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
         "dialog": _render_dialog(screen),
         "controls": [],
     }
+    if dial := next((each for each in app.screen_stack if isinstance(each, DialScreen)), None):
+        return state | {
+            "headline": describe_position(dial.experiment),
+            "lessonInfo": {},
+            "controls": ["left", "right", "enter", "escape"],
+            "lesson": "",
+        }
     if puzzle := next((each for each in app.screen_stack if isinstance(each, PuzzleScreen)), None):
         level = puzzle.game.level
         return state | {

@@ -26,7 +26,8 @@ from totemviz.web.pages import TEMPLATES, Addresses, render_shared_css
 
 NARROW_SUFFIX = "-narrow.svg"
 _LESSON_LINK = re.compile(r"\]\((?:\.\./)+lessons/([\w-]+)\.toml\)")
-_SIMULATOR_LINK = re.compile(r"\]\((#(?:lesson|run)=)")
+_DIAL_LINK = re.compile(r"\]\((?:\.\./)+lessons/dials/([\w-]+)\.toml\)")
+_SIMULATOR_LINK = re.compile(r"\]\((#(?:lesson|dial|run)=)")
 _WEBSITE_ONLY = re.compile(r"<!-- website: (.*?) -->", re.DOTALL)
 _PICTURE = re.compile(r"(?m)^!\[([^\]]*)\]\(([^)]+)\.svg\)$")
 
@@ -93,6 +94,7 @@ def _adapt_page(page: Path, site_root: str) -> str:
         )
 
     text = _LESSON_LINK.sub(r"](#lesson=\1)", page.read_text(encoding="utf-8"))
+    text = _DIAL_LINK.sub(r"](#dial=\1)", text)
     text = text.replace("](../../../lessons/assignments/", "](../assignments/")
     text = _WEBSITE_ONLY.sub(lambda comment: comment[1].replace("](/", f"]({site_root}"), text)
     text = _SIMULATOR_LINK.sub(rf"]({site_root}index.html\1", text)

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from tests.manual.figures.drawing import NARROW_WIDTHS, WIDE, Drawing, Focus, Part, draw_moment
 from totemviz.debugger.conditions import Condition, compile_condition
 from totemviz.debugger.cursor import StepUnit
+from totemviz.lessons.dials.experiment import Experiment
 from totemviz.session.jobs import run_job
 from totemviz.session.serialize import serialize_session
 from totemviz.session.simulation import Simulation
@@ -20,9 +21,11 @@ from totemviz.state.token import TokenVisit
 from totemviz.state.watched_line import read_watched_value
 from totemviz.totem.effects import Log
 from totemviz.trace.events import Event
+from totemviz.trace.status import State
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.revealable_layers import resolve_layers
 from totemviz.tui.views.cluster.scene_builder import build_scene
+from totemviz.tui.views.dial.picture import draw_dial
 from totemviz.units import SECOND
 
 A, B, C = 1, 2, 3
@@ -118,6 +121,24 @@ class Story:
         self.check(caption, (claim, *claims))
         scene = build_scene(RenderContext(self.session, self.session.cursor_time_ns), self._layers)
         drawings = {width: draw_moment(scene, width, self._hidden, tuple(focus)) for width in (WIDE, *NARROW_WIDTHS)}
+        event = self.session.timeline[self.session.cursor.position]
+        self.steps.append(Step(caption, drawings, event, serialize_session(self.session)))
+
+    def turn_dial(self, experiment: Experiment, value: str, caption: str, *last_fallen: State) -> None:
+        """Add a position of a dial as a step. The caption claims that each chain falls as far as `last_fallen`."""
+        experiment.select(experiment.dial.file.values.index(value))
+        for chain, state in zip(experiment.chains, last_fallen, strict=True):
+            while not chain.is_complete:
+                chain.advance()
+            assert chain.worst_run.fallen[-1].state is state, caption
+        heights = {WIDE: 27} | dict.fromkeys(NARROW_WIDTHS, 20)
+        drawings = {
+            width: Drawing(draw_dial(experiment, width, height).canvas, list(range(height)), [])
+            for width, height in heights.items()
+        }
+        run = experiment.chain.worst_run
+        self.session = Simulation(*resolve_scenario(experiment.chain.create_scenario(run), "figure"))
+        self.wait(run.start_ns / SECOND)
         event = self.session.timeline[self.session.cursor.position]
         self.steps.append(Step(caption, drawings, event, serialize_session(self.session)))
 

@@ -100,7 +100,7 @@ async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alo
 
 async def test_a_new_user_sees_the_hung_disk_in_both_models_within_ten_keys():
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
-        await user.press(*["down"] * START_MENU.index("demos"), "enter")
+        await user.press(*["down"] * START_MENU.index("menu.experiments"), "enter", "enter")
         await user.press("enter")
         await user.press("c")
         user.workspace.session.advance(95 * SECOND)  # Space does the same, at the speed of playback.

@@ -223,25 +223,51 @@ COMMANDS = (
         Command(
             "recordings", "Replay a real cluster", "app.choose_recording", description="Ten recordings of real daemons"
         ),
-        Command("disks", "Compare disks", "app.compare_disks", description="Is a USB stick good enough?"),
+        Command(
+            "dial.stall",
+            "Watch an fsync stall",
+            "app.open_dial('fsync-stall')",
+            description="Turn a dial until a node is lost",
+        ),
+        Command(
+            "dial.switch",
+            "Turn off the switch",
+            "app.open_dial('switch-outage')",
+            description="How long until the nodes reboot?",
+        ),
+        Command(
+            "dial.loss", "Lose packets", "app.open_dial('packet-loss')", description="How much loss can a node survive?"
+        ),
+        Command(
+            "menu.course",
+            "More lessons and puzzles",
+            "app.show_submenu('menu.course')",
+            description="Fencing, quorum, and maintenance",
+        ),
+        Command(
+            "menu.experiments",
+            "More experiments",
+            "app.show_submenu('menu.experiments')",
+            description="Disks, demos, and real recordings",
+        ),
+        Command("disks", "Compare disks", "app.open_dial('system-disk')", description="Is a USB stick good enough?"),
         Command("challenges", "Challenges", "app.choose_challenge", description="Diagnose an outage from its logs"),
         Command("open", "Open my own files", "app.open_files", description="Logs, captures, or corosync.conf"),
-        Command("sandbox", "Sandbox", "app.open_sandbox", description="Write files and inject faults"),
+        Command("sandbox", "Step through the token", "app.open_sandbox", description="A sandbox for writes and faults"),
         Command("resume", "Resume a session", "app.resume", description="Continue an autosaved simulation"),
     ),
 )
 
-START_MENU = (
-    *(f"track.{track.name}" for track in MENU_TRACKS),
-    "challenges",
-    "demos",
-    "recordings",
-    "disks",
-    "open",
-    "sandbox",
-    "resume",
-)
-"""The IDs of the commands on the start screen, in order."""
+_TRACK_COMMANDS = [f"track.{track.name}" for track in MENU_TRACKS]
+
+START_MENU = (_TRACK_COMMANDS[0], "sandbox", "dial.stall", "menu.course", "menu.experiments", "open")
+"""The IDs of the commands on the start screen, in order. A last entry returns to the user's work, if there is any."""
+
+SUBMENUS = {
+    "menu.course": (*_TRACK_COMMANDS[1:], "challenges"),
+    "menu.experiments": ("demos", "recordings", "disks", "dial.switch", "dial.loss", "resume"),
+}
+"""The IDs of the commands in each group of the start screen, by the ID of the command that opens the group."""
 
 
 class Keymap(dict[str, Command]):

@@ -218,6 +218,9 @@ class LessonController:
     def advance(self) -> None:
         """Continue to the next step or the next lesson. If a task or a question is open, show a reminder instead."""
         workspace, run = self.workspace, self.run
+        if run.offers_dial:
+            workspace.show_dial(run)
+            return
         if not self.can_advance:
             advice = f"Follow the instruction marked ▸. For a hint, press {workspace.keymap.describe('lesson.hint')}."
             workspace.show_notice(self.get_freeze_reason() or advice)

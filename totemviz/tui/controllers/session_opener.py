@@ -172,19 +172,21 @@ class SessionOpener:
         else:
             self.open_session(session, job)
 
-    def prompt_for_files(self, open_lesson: Callable[[Path], None]) -> None:
+    def prompt_for_files(self, open_lesson: Callable[[Path], None], open_dial: Callable[[str], None]) -> None:
         """Ask the user for the paths of files from a real cluster, or for pasted text, and then open that input.
 
-        If the user enters a lesson file, `open_lesson` is called with its path instead.
+        If the user enters a lesson or a dial, `open_lesson` or `open_dial` is called with its path instead.
         """
         from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND  # noqa: PLC0415 - most users never open a file
 
         field = PromptField(OPEN_FILES_HELP.format(command=JOURNALCTL_COMMAND))
-        parse = partial(self._read_files, open_lesson)
+        parse = partial(self._read_files, open_lesson, open_dial)
         prompt = PromptDialog("Open my own files", [field], parse, "open", accepts_multiline=True)
         self.workspace.show_dialog(prompt, lambda show: show())
 
-    def _read_files(self, open_lesson: Callable[[Path], None], text: str) -> Callable[[], None]:
+    def _read_files(
+        self, open_lesson: Callable[[Path], None], open_dial: Callable[[str], None], text: str
+    ) -> Callable[[], None]:
         """Read the files that `text` names, or `text` itself if it was pasted, and return a function that shows them.
 
         Raises:
@@ -200,6 +202,8 @@ class SessionOpener:
                 inputs = opener.open_inputs(_parse_inputs(text))
                 if inputs.primary_type is FileType.LESSON:
                     return partial(open_lesson, Path(inputs.sources[FileType.LESSON][0].path))
+                if inputs.primary_type is FileType.DIAL:
+                    return partial(open_dial, str(inputs.sources[FileType.DIAL][0].path))
                 capture_bytes = sum(source.size for source in inputs.sources[FileType.CAPTURE])
                 if capture_bytes > SLOW_CAPTURE_BYTES and sys.platform != "emscripten":  # A browser has no threads.
                     job = run_in_thread(partial(_load_capture, inputs, opener.pop_all()))

@@ -110,6 +110,8 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
             yield Paragraph(run.explanation, GLYPH_FINISHED, "right")
     elif run.phase is Phase.OBSERVE and run.retry_feedback:
         yield Paragraph(run.retry_feedback, GLYPH_WRONG, "wrong")
+    elif run.offers_dial:
+        yield Paragraph("The task is complete. Use the dial to answer the question.", GLYPH_FINISHED, "right")
     elif run.phase is Phase.OBSERVE and run.has_performed_task:
         yield Paragraph("The task is complete. Look at the screen to answer the question.", GLYPH_FINISHED, "right")
     else:
@@ -152,6 +154,8 @@ def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragra
     elif run.needs_new_session or run.phase is Phase.EXPLAIN:
         yield _offer_enter("to continue")
     elif run.question is not None:
+        if run.offers_dial:
+            yield _offer_enter("to open the dial")
         yield from _iter_question(run.question, run.partial_order)
     else:
         if run.near_miss_text:

@@ -231,7 +231,7 @@ class SimulatorScreen(WorkspaceScreen):
         """Handle Escape: close the event filter, the "why" page, or the comparison, or else deselect the node.
 
         Closing the "why" page or the comparison returns to the view that the user came from. During a lesson, both stay
-        open. If none of this applies, go to the start screen.
+        open. If none of this applies, return to the run's dial, or else go to the start screen.
         """
         is_guided = self.workspace.guiding_lesson is not None
         if self._filter.display:
@@ -244,6 +244,8 @@ class SimulatorScreen(WorkspaceScreen):
             self.workspace.show_notice("")
         elif self.selected_node:
             self.selected_node = 0
+        elif self.workspace.return_to_dial is not None:
+            self.workspace.return_to_dial()
         else:
             self.post_message(CommandRequested("menu"))
 
@@ -363,7 +365,9 @@ class SimulatorScreen(WorkspaceScreen):
         view, run = self.views.visible_content, self.workspace.lesson
         is_guided = run is not None and not run.in_free_play
         # Activating the Timeline view would leave the page that the step is about.
-        is_continuing = is_guided and (self.lessons.can_advance or self.page is Page.TIMELINE)
+        is_continuing = is_guided and (
+            self.lessons.can_advance or self.lessons.run.offers_dial or self.page is Page.TIMELINE
+        )
         if isinstance(view, Navigable) and not is_continuing:
             view.activate()
         elif run is not None and run.in_free_play:

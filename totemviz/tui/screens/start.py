@@ -45,12 +45,8 @@ MAX_FRAMES = 40
 FIRST_WRITE_NS = 50 * MS
 """The simulated time that is allowed for the write that precedes the animation."""
 
-LAYERS_BY_SIZE = (
-    ((115, 13), resolve_layers(["stages", "client", "disk"])),
-    ((0, 13), resolve_layers(["stages", "client"])),
-    ((0, 0), resolve_layers([])),
-)
-"""The layers of the picture, by the columns and rows that they need."""
+LAYERS = resolve_layers(["value", "ring", "messages"])
+"""The picture shows only the ring and the value on each node, which need no explanation."""
 
 
 def _draw_logo(rows: Sequence[tuple[str, str]]) -> Content:
@@ -93,7 +89,7 @@ class StartScreen(Screen[None]):
         can_return: Whether a session is open behind this screen.
 
     Attributes:
-        entries: The commands in the menu, beginning with "Continue" if a session is open.
+        entries: The commands in the menu, ending with "Continue" if a session is open.
         menu: The widget that lists them.
     """
 
@@ -103,7 +99,7 @@ class StartScreen(Screen[None]):
 
     def __init__(self, keymap: Keymap, entries: Sequence[Command], *, can_return: bool) -> None:
         super().__init__()
-        self.entries = [RETURN_COMMAND, *entries] if can_return else entries
+        self.entries = [*entries, RETURN_COMMAND] if can_return else entries
         self._can_return = can_return
         self._picture, self._caption, self.menu = ClusterView(), Static(id="caption"), OptionList(compact=True)
         self._footer = KeyFooter(keymap)
@@ -124,6 +120,8 @@ class StartScreen(Screen[None]):
     def on_mount(self) -> None:
         self.watch_palette(self.palette)
         self._fill_menu()
+        if self._can_return:
+            self.menu.highlighted = self.entries.index(RETURN_COMMAND)
         self.call_after_refresh(self._prepare_picture, _get_write_recorder())
 
     def on_resize(self) -> None:
@@ -164,10 +162,9 @@ class StartScreen(Screen[None]):
             return
         session.cursor.move_to(self._frames[self._frame_count % len(self._frames)])
         context = RenderContext(session, session.cursor_time_ns)
-        width, height = self._picture.size
-        layers = next(layers for (columns, rows), layers in LAYERS_BY_SIZE if width >= columns and height >= rows)
-        self._picture.revealed, self._picture.render_context = layers, context
-        self._caption.update(Content(next(iter(narrate(context, layers)), "")), layout=False)
+        self._picture.revealed = LAYERS
+        self._picture.render_context = context
+        self._caption.update(Content(next(iter(narrate(context, LAYERS)), "")), layout=False)
 
     @on(OptionList.OptionSelected)
     def run_entry(self, event: OptionList.OptionSelected) -> None:

@@ -249,7 +249,7 @@ class WorkspaceScreen(Screen[None]):
         if context.hides_cause:
             self._banner.update(Content(notice or HIDDEN_CAUSE_TEXT), layout=False)
         self.narration.palette, self.narration.revealed, self.narration.notice = self.palette, revealed, notice
-        self.narration.headline = run.headline if run is not None else ""
+        self.narration.headline = workspace.headline
         self.narration.render_context = context if context.state.run and not context.hides_cause else None
         self.set_class(len(context.state.nodes) + FRAME_HEIGHT > self.size.height, "-many-nodes")
         self._update_comparison()

@@ -68,10 +68,17 @@ class CanvasWidget(Widget):
         self._canvas = Canvas(0, 0)
         self._is_canvas_current = False
         self._strips: dict[int, Strip] = {}
+        self._changed_rows: set[int] = set()
+        """The rows to repaint. A row can have a new strip before that, because Textual renders more than it paints."""
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         """Return the widget's picture, which must have `width` × `height` cells. Subclasses must implement this."""
         raise NotImplementedError
+
+    def create_canvas(self, width: int, height: int) -> Canvas:
+        """Return the current picture. A widget that doesn't show a session overrides this method instead of `draw`."""
+        context = self.render_context
+        return Canvas(width, height) if context is None else self.draw(context, width, height)
 
     # Drawing
 
@@ -82,10 +89,10 @@ class CanvasWidget(Widget):
         is_resized = (previous.width, previous.height) != (width, height)
         if is_resized or not self._is_canvas_current:
             self._is_canvas_current = True
-            context = self.render_context
-            self._canvas = self.draw(context, width, height) if context and width and height else Canvas(width, height)
+            self._canvas = self.create_canvas(width, height) if width and height else Canvas(width, height)
             kept = () if is_resized else self._strips.items()
             self._strips = {y: strip for y, strip in kept if self._canvas.has_same_row(previous, y)}
+            self._changed_rows |= set(range(height)) - self._strips.keys()
         return self._canvas
 
     def request_redraw(self) -> None:
@@ -111,10 +118,11 @@ class CanvasWidget(Widget):
         if not canvas.width or not canvas.height:  # The widget is hidden, so it draws when it is shown again.
             self._is_canvas_current = False
             self.refresh()
-        elif len(self._strips) < canvas.height:
+        elif self._changed_rows:
             # Textual's work grows with the number of regions, so adjacent rows share one.
-            runs = groupby(range(canvas.height), self._strips.__contains__)
-            changed = [list(rows) for is_unchanged, rows in runs if not is_unchanged]
+            runs = groupby(range(canvas.height), self._changed_rows.__contains__)
+            changed = [list(rows) for is_changed, rows in runs if is_changed]
+            self._changed_rows.clear()
             self.refresh(*(Region(0, rows[0], canvas.width, len(rows)) for rows in changed))
 
     def render_lines(self, crop: Region) -> list[Strip]:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from tests.manual.figures.story import HA_GUESTS, VM_100, A, B, C, Story, set_memory
+from totemviz.lessons.dials.dial import find_dial
+from totemviz.lessons.dials.experiment import Experiment
 from totemviz.sim import interventions as do
 from totemviz.trace.status import Part, State
 from totemviz.tui.views.cluster.rows import corosync, gather_sets, pmxcfs
@@ -74,6 +76,48 @@ def tell_hung_disk(story: Story) -> None:
     story.step(
         "After 76 seconds, A and B form a membership without C. The token timeout was a result of the reset.",
         round(story.elapsed_s) == 76,
+    )
+
+
+def tell_dial(story: Story) -> None:
+    dial = Experiment(find_dial("fsync-stall"), run_count=1)
+    story.turn_dial(
+        dial,
+        "1s",
+        "In the article model, a stall of 1 second holds up the token. In the measured model, nothing waits for the "
+        "disk in this run.",
+        State.TOKEN_STUCK,
+        State.DISK_STALLED,
+    )
+    story.turn_dial(
+        dial,
+        "5s",
+        "A stall of 5 seconds exceeds the token timeout in the article model, but C answers in time to stay a member.",
+        State.TOKEN_TIMEOUT,
+        State.DISK_STALLED,
+    )
+    story.turn_dial(
+        dial,
+        "7s",
+        "After 7 seconds, the consensus timeout has expired too, and C is removed. This completes the article's chain.",
+        State.REMOVED,
+        State.DISK_STALLED,
+    )
+    dial.chain_index = 1
+    story.turn_dial(
+        dial,
+        "45s",
+        "A long stall also blocks pmxcfs in the measured model. The token keeps circulating, but the watchdog counts "
+        "down.",
+        State.REMOVED,
+        State.PMXCFS_BLOCKED,
+    )
+    story.turn_dial(
+        dial,
+        "70s",
+        "A stall of 70 seconds gets C fenced in both models. In the measured model, only the reset stops the token.",
+        State.FENCED,
+        State.REMOVED,
     )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -16,7 +16,7 @@ from totemviz.units import MS, SECOND
 
 _EIGHTHS = " ▁▂▃▄▅▆▇█"
 
-_TOKEN_SHARES = {Tone.SUCCESS: 0.3, Tone.TOKEN: 0.75, Tone.PROBLEM: 0.7}
+TOKEN_SHARES = {Tone.SUCCESS: 0.3, Tone.TOKEN: 0.75, Tone.PROBLEM: 0.7}
 """The strengths of the colors of a normal wait, a long one, and one that exceeds the timeout."""
 
 _HOLD_MARGIN = 1.2
@@ -80,14 +80,31 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> None:
 
 
 def _draw_bars(surface: RunCanvas, top: int, height: int, heights: list[float], colors: Sequence[Blend]) -> None:
-    """Draw a bar in each column. `heights` is in rows, and any value above 0 is visible."""
+    for column, row, text, color, background in iter_bar_pieces(height, heights, colors):
+        surface.put(column, top + row, text, color, background)
+
+
+def iter_bar_pieces(
+    height: int, heights: list[float], colors: Sequence[Blend]
+) -> Iterator[tuple[int, int, str, Blend, Blend | None]]:
+    """Yield (column, row, text, color, background) to draw a chart of `height` rows, with a bar in each column.
+
+    `heights` is in rows, and any value above 0 is visible.
+    """
     eighths = [max(round(rows * 8), rows > 0) for rows in heights]
     for level in range(height):
         fills = [min(8, max(0, count - 8 * level)) for count in eighths]
         for (fill, color), columns in group_columns(zip(fills, colors, strict=True)):
             if fill:
                 background = color if fill == 8 else None  # A full block leaves gaps in some fonts.
-                surface.put(columns.start, top + height - 1 - level, _EIGHTHS[fill] * len(columns), color, background)
+                yield columns.start, height - 1 - level, _EIGHTHS[fill] * len(columns), color, background
+
+
+def judge_token_wait(wait_ns: int, timeout_ns: int, hold_ns: int) -> Tone:
+    """Return the color of a wait for the token, given the token timeout and the hold time, which are 0 if unknown."""
+    if 0 < timeout_ns <= wait_ns:
+        return Tone.PROBLEM
+    return Tone.TOKEN if wait_ns > (hold_ns or SECOND) * _HOLD_MARGIN else Tone.SUCCESS
 
 
 class TokenPlot:
@@ -122,10 +139,7 @@ class TokenPlot:
         wait_ns = self._waits_ns[column]
         # A wait can begin before a reload and end after it.
         timeouts = self._surface.history.series.get_timeouts(self._surface.edges_ns[column] - wait_ns)
-        if 0 < timeouts.token_ns <= wait_ns:
-            return Tone.PROBLEM
-        hold_ns = max(timeouts.hold_ns, self._timeouts[column].hold_ns) or SECOND
-        return Tone.TOKEN if wait_ns > hold_ns * _HOLD_MARGIN else Tone.SUCCESS
+        return judge_token_wait(wait_ns, timeouts.token_ns, max(timeouts.hold_ns, self._timeouts[column].hold_ns))
 
     def _list_timeout_lines(self) -> list[tuple[int, range]]:
         periods = group_columns(timeouts.token_ns for timeouts in self._timeouts)
@@ -137,7 +151,7 @@ class TokenPlot:
         line_color = tint(Tone.PROBLEM if Tone.PROBLEM in self._tones else Tone.DIM, 0.55)
         for token_ns, columns in self._list_timeout_lines():
             surface.put(columns.start, self._to_y(token_ns), "╌" * (len(columns) - 1), line_color)
-        colors = [surface.shade(tone, _TOKEN_SHARES[tone], column) for column, tone in enumerate(self._tones)]
+        colors = [surface.shade(tone, TOKEN_SHARES[tone], column) for column, tone in enumerate(self._tones)]
         _draw_bars(surface, self._top, self._height, [wait_ns / self._row_ns for wait_ns in self._waits_ns], colors)
         surface.put_name(self._bottom, "token wait")
         surface.canvas.explain(0, self._bottom, surface.left, "token timeout")

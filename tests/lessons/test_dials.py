@@ -1,0 +1,182 @@
+"""Tests of the format of dials, of their results, and of `totemviz dial`."""
+
+from __future__ import annotations
+
+import json
+import textwrap
+from pathlib import Path
+
+import apsw
+import pytest
+from msgspec.structs import replace
+
+from tests.commands import run_totemviz
+from totemviz.corosync.conf import parse
+from totemviz.fileio.filetypes import FileType
+from totemviz.lessons.dials import experiment as experiment_module
+from totemviz.lessons.dials.dial import find_dial, list_dial_names
+from totemviz.lessons.dials.disks import Verdict, judge_disk, parse_pveperf
+from totemviz.lessons.dials.experiment import Chain, Experiment
+from totemviz.lessons.dials.text import choose_note
+from totemviz.recording.input_files import InputOpener
+from totemviz.sim.scenario import build_cluster_conf, generate_proxmox_conf
+from totemviz.sim.storage.disk_profiles import get_profile
+from totemviz.trace.status import State
+from totemviz.units import SECOND
+
+GUIDE = (Path(__file__).parents[2] / "assets/docs/guides/write-a-dial.md").read_text(encoding="utf-8")
+EXAMPLE = textwrap.dedent(GUIDE.split("```toml\n")[1].split("```")[0])
+
+
+@pytest.fixture
+def example(tmp_path: Path) -> Path:
+    path = tmp_path / "pause.toml"
+    path.write_text(EXAMPLE, encoding="utf-8")
+    return path
+
+
+def complete_chain(experiment: Experiment, value: object, chain_index: int = 0) -> Chain:
+    experiment.select(experiment.dial.file.values.index(value))
+    chain = experiment.chains[chain_index]
+    while not (chain.is_complete or chain.error):
+        chain.advance()
+    return chain
+
+
+def run_headless(*arguments: object) -> dict:
+    return json.loads(run_totemviz("run", *arguments, "--headless", "--json").stdout)["outcome"]
+
+
+@pytest.mark.slow
+def test_every_position_has_the_outcome_of_a_headless_run(example: Path) -> None:
+    positions = json.loads(run_totemviz("dial", example, "--runs", 2, "--json").stdout)["positions"]
+    runs = [position["runs"][1] for position in positions]
+    assert [sum(each["fell_after_s"] is not None for each in run["dominoes"]) for run in runs] == [1, 2, 3]
+    for run in runs:
+        assert run["outcome"] == run_headless(run["scenario"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("value", "chain_index"), [("45s", 0), ("55s", 1)])
+def test_near_miss_agrees_with_a_headless_run_of_full_length(value: str, chain_index: int) -> None:
+    chain = complete_chain(Experiment(find_dial("fsync-stall"), 1), value, chain_index)
+    faults = ("--fault", f"stall_disk node=3 duration={value} at=12s", "--fault", "write node=1 at=12s")
+    outcome = run_headless("--host-model", chain.model.value, *faults)
+    run = chain.worst_run
+    assert run.outcome.duration_s < outcome["duration_s"]
+    assert run.outcome.states_s == outcome["states_s"]
+    assert [domino.state for domino in run.fallen] == [state for state in chain.states if state in outcome["states_s"]]
+    assert run.next_limit.margin_ns / SECOND == pytest.approx(outcome["watchdog_margin_s"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("stall_s", "state"), [(1, State.TOKEN_TIMEOUT), (5, State.REMOVED)])
+def test_margin_is_how_much_longer_the_stall_could_last(stall_s: int, state: State) -> None:
+    experiment = Experiment(find_dial("fsync-stall"), 1)
+    limit = complete_chain(experiment, f"{stall_s}s").worst_run.next_limit
+    assert limit.state is state
+    for offset_s, falls in ((-0.05, 0), (0.15, 1)):
+        experiment.set_own_value(f"{stall_s + limit.margin_ns / SECOND + offset_s:.3f}s")
+        while not experiment.chain.runs:
+            experiment.chain.advance()
+        assert experiment.chain.count_falls(state) == falls
+
+
+@pytest.mark.slow
+def test_result_that_depends_on_timing_is_marked() -> None:
+    experiment = Experiment(find_dial("fsync-stall"))
+    chain = complete_chain(experiment, "7s", 1)
+    assert [state for state in chain.states if chain.depends_on_timing(state)] == [State.PMXCFS_BLOCKED]
+    assert chain.worst_run.fallen[-1].state is State.PMXCFS_BLOCKED
+    assert choose_note(experiment) != experiment.dial.file.note
+
+
+def test_selected_position_runs_first_and_then_its_neighbors() -> None:
+    experiment = Experiment(find_dial("fsync-stall"), 2)
+    order = []
+    while chain := experiment.find_next_chain():
+        order.append(chain.position.value)
+        chain.runs.append(None)
+    assert order[:8] == ["1s", "1s", "3s", "3s", "100ms", "100ms", "1s", "1s"]
+    assert len(order) == len(experiment.list_all_chains()) + 2
+
+
+def test_run_with_too_many_events_is_abandoned(example: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(experiment_module, "MAX_RUN_EVENTS", 1_000)
+    open_disks = set(apsw.vfs_names())
+    experiment = Experiment(find_dial(str(example)))
+    assert complete_chain(experiment, "1s").error
+    assert experiment.find_next_chain() is not experiment.chain
+    assert set(apsw.vfs_names()) <= open_disks
+    assert run_totemviz("dial", example, "--headless").returncode == 2
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "line"),
+    [
+        ("summary", "subtitle", 2),
+        ("s.0.duration", "s.1.duration", 4),
+        ("0.duration", "0.length", 4),
+        ("0.duration", "0.duration.x", 4),
+        ('"9s"', "9", 5),
+        ('"9s"', '"9000s"', 5),
+        ('"9s"', ", ".join(f'"{number}ms"' for number in range(20)), 5),
+        ("\n\n[dominoes]", "\nruns = 1000\n[dominoes]", 6),
+        ('"removed"', '"\\u001b[2J"', 8),
+        ("node = 3", "node = 4", 13),
+    ],
+)
+def test_mistake_gets_one_error_with_its_line(example: Path, old: str, new: str, line: int) -> None:
+    example.write_text(EXAMPLE.replace(old, new), encoding="utf-8")
+    result = run_totemviz("dial", example, "--headless")
+    assert result.returncode == 2
+    assert f"pause.toml:{line}: " in result.stderr
+    assert result.stderr.rstrip().isprintable()
+
+
+def test_dial_is_recognized_by_its_content(example: Path) -> None:
+    with InputOpener() as opener:
+        assert opener.open_inputs([str(example)]).primary_type is FileType.DIAL
+
+
+@pytest.mark.parametrize("name", list_dial_names())
+def test_bundled_dial_fits_a_cluster_without_its_nodes(name: str) -> None:
+    text = generate_proxmox_conf(2, {"token": 9000}).replace("nodeid: ", "nodeid: 1")
+    scenario = find_dial(name, parse(text, "own.conf")).positions[0].scenario
+    assert scenario.ha.nodes == (11, 12)
+    assert build_cluster_conf(scenario).totem == parse(text, "own.conf").totem
+
+
+@pytest.mark.slow
+def test_worst_run_decides_the_verdict_on_a_disk() -> None:
+    chain = complete_chain(Experiment(find_dial("system-disk"), 1), "nvme")
+    assert judge_disk(chain) is Verdict.GOOD
+    chain.run_count = 3
+    assert judge_disk(chain) is None
+    fast = chain.runs[0]
+    for changes, verdict in (({"longest_s": 4}, Verdict.USABLE), ({"hanging": 1}, Verdict.UNFIT)):
+        slow = fast._replace(outcome=replace(fast.outcome, writes=replace(fast.outcome.writes, **changes)))
+        chain.runs = [fast, slow, fast]
+        assert judge_disk(chain) is verdict
+        assert chain.worst_run is slow
+
+
+@pytest.mark.nightly
+def test_verdicts_agree_with_the_lesson() -> None:
+    positions = json.loads(run_totemviz("dial", "system-disk", "--json").stdout)["positions"]
+    verdicts = [Verdict(position["verdict"]).name for position in positions]
+    assert verdicts == ["GOOD", "GOOD", "USABLE", "USABLE", "WEAK", "UNFIT", "UNFIT"]
+
+
+@pytest.mark.parametrize(
+    ("reads", "seek", "rate", "speed"),
+    [(171.2, 9.84, 33.18, 90), (480, 0.1, 33.18, 300), (110, 0.8, 33, 12), (28, 0.8, 70, 12), (2000, 0.1, 900, 1000)],
+)
+def test_read_rate_and_seek_time_choose_the_write_speed(reads: float, seek: float, rate: float, speed: int) -> None:
+    text = f"BUFFERED READS:    {reads} MB/sec\nAVERAGE SEEK TIME: {seek} ms\nFSYNCS/SECOND:     {rate}"
+    assert get_profile(parse_pveperf(text)).transfer_mb_per_second == speed
+
+
+def test_rate_with_a_comma_is_rejected_because_of_the_comma() -> None:
+    with pytest.raises(ValueError, match="comma"):
+        parse_pveperf("1,850")

@@ -1,0 +1,94 @@
+"""Tests that turn dials on their screen."""
+
+from __future__ import annotations
+
+from itertools import product
+
+import pytest
+
+from tests.tui.harness import drive
+from tests.tui.lesson_player import finish_phase, open_lesson
+from totemviz.lessons.dials.dial import find_dial
+from totemviz.lessons.dials.disks import describe_verdict
+from totemviz.lessons.dials.experiment import Experiment
+from totemviz.sim.host.threads import HostModel
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.screens.start import StartScreen
+from totemviz.tui.views.dial.picture import draw_dial
+
+
+@pytest.fixture(autouse=True)
+def _compute_only_the_selected_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep the work of a test independent of how long it takes."""
+    monkeypatch.setattr(Experiment, "find_next_chain", lambda self: None if self.chain.runs else self.chain)
+
+
+async def test_six_keys_show_the_whole_chain_without_color(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("NO_COLOR", "1")
+    async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
+        await user.press("down", "down", "enter", "right", "right", "right")
+        experiment = user.app.screen.experiment
+        await user.wait_until(lambda: experiment.chain.runs)
+        y = user.find("removed")[1]
+        assert "fsync" in user.lines[y - 1]
+        assert [box[0] for box in user.lines[y + 1].split()] == [*"▀▀▀▀▀▀╰"]
+
+        run = experiment.chain.worst_run
+        await user.press("enter")
+        await user.wait_until(lambda: not user.workspace.is_booting)
+        assert user.workspace.session.cursor_time_ns == run.start_ns
+        assert user.workspace.simulation.scenario.host_model is HostModel.ARTICLE
+        await user.press("escape")
+        assert user.app.screen.experiment.chain.worst_run is run
+        await user.click_text("100 ms")
+        assert experiment.chain.position.value == "100ms"
+        await user.press("escape")
+        assert isinstance(user.app.screen, StartScreen)
+
+
+def test_picture_can_be_drawn_at_any_size() -> None:
+    experiments = [Experiment(find_dial(name)) for name in ("fsync-stall", "system-disk")]
+    while chain := experiments[0].find_next_chain():
+        chain.advance()
+    for experiment, width, height in product(experiments, (1, 6, 20, 45, 80, 200), (1, 8, 17, 23, 60)):
+        picture = draw_dial(experiment, width, height, note="A note.")
+        if width >= 45 and height >= 23:
+            assert all(region.area and region.bottom < height for region in picture.positions + picture.chains)
+
+
+@pytest.mark.slow
+async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
+    experiment = Experiment(find_dial("system-disk"), 1)
+    async with drive(TotemvizApp(on_start=lambda app: app.dials.show(experiment)), (80, 24)) as user:
+        await user.click_text("Add your own disk")
+        await user.submit("900")
+        await user.paste("FSYNCS/SECOND:     33.18")
+        assert [chains[0].position.value for chains in experiment.results[-2:]] == ["usb-stick", "33.18 fsyncs/s"]
+        await user.wait_until(lambda: experiment.chain.runs)
+        verdict = describe_verdict(experiment.chain)
+        assert verdict in user.text
+
+        await user.press("enter")
+        await user.wait_until(lambda: not user.workspace.is_booting)
+        assert verdict not in user.text
+        user.workspace.remove_demo_pauses()
+        user.workspace.session.advance(experiment.chain.worst_run.end_ns)
+        user.workspace.refresh()
+        await user.settle()
+        assert verdict in user.text
+
+
+@pytest.mark.slow
+async def test_lesson_continues_after_a_run_of_its_dial() -> None:
+    async with drive(open_lesson("domino"), (80, 24)) as user:
+        lesson = user.workspace.lesson
+        while not lesson.offers_dial:
+            await finish_phase(user)
+        await user.press("enter")
+        assert [chain.model for chain in user.app.screen.experiment.chains] == [HostModel.ARTICLE]
+        assert lesson.question.question in user.text
+        await user.press("enter")
+        assert user.workspace.lesson is None
+        await user.press("escape", "escape")
+        assert user.workspace.lesson is lesson
+        await finish_phase(user)

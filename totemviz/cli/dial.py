@@ -1,0 +1,68 @@
+"""`totemviz dial`: lists the dials, opens one, or prints its results."""
+
+from __future__ import annotations
+
+from collections.abc import Coroutine
+
+import click
+
+from totemviz.cli.output import print_line
+from totemviz.cli.tui_launch import require_terminal, wait_for_tui
+from totemviz.errors import UserError
+
+
+@click.command()
+@click.argument("name", metavar="[NAME | DIAL.toml]", required=False)
+@click.option("--conf", metavar="FILE", help="Find the limits of the cluster that this corosync.conf describes.")
+@click.option("--no-ha", is_flag=True, help="Disable HA for the guests, so that no node can be fenced.")
+@click.option(
+    "--runs",
+    type=click.IntRange(1, 100),
+    metavar="N",
+    help="Run each position N times, with other seeds and other timing. The bundled dials use 3.",
+)
+@click.option("--headless", is_flag=True, help="Print a table of the values and their outcomes.")
+@click.option("--json", "as_json", is_flag=True, help="Print every run as JSON. This implies --headless.")
+def dial(
+    name: str | None, *, conf: str | None, no_ha: bool, runs: int | None, headless: bool, as_json: bool
+) -> Coroutine[None, None, int] | int:
+    """Vary one value, and find a cluster's limits.
+
+    Each position of a dial is a simulation, such as a disk stall of a certain length. Without a name, this command
+    lists the dials.
+
+    \b
+    Examples:
+      totemviz dial fsync-stall
+      totemviz dial switch-outage --conf corosync.conf --headless
+    """  # noqa: D301 - click needs a literal backspace character
+    from totemviz.corosync.conf import load
+    from totemviz.lessons.dials.dial import find_dial
+    from totemviz.lessons.dials.experiment import Experiment
+
+    if name is None:
+        if any((conf, no_ha, runs, headless, as_json)):
+            raise UserError("The options need a dial. Add its name, as in: totemviz dial fsync-stall")
+        _print_dials()
+        return 0
+    own_cluster = None if conf is None else load(conf)
+    experiment = Experiment(find_dial(name, own_cluster, allows_ha=not no_ha), runs)
+    if headless or as_json:
+        from totemviz.cli.dial_results import print_dial_results
+
+        return print_dial_results(experiment, as_json=as_json)
+    require_terminal(alternative="totemviz dial NAME --headless")
+    from totemviz.tui.app import run_dial
+
+    return wait_for_tui(run_dial(experiment))
+
+
+def _print_dials() -> None:
+    from totemviz.lessons.dials.dial import find_dial, list_dial_names
+
+    names = list_dial_names()
+    width = max(map(len, names))
+    for name in names:
+        print_line(f"{name:<{width}}  {find_dial(name).file.summary}")
+    print_line()
+    print_line("To open a dial, run: totemviz dial NAME")

@@ -1,0 +1,323 @@
+"""The format of a dial's file, and a loader that validates it. The guide "Write a dial" describes every key."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from typing import Annotated, Any, NamedTuple, TypeAlias
+
+import msgspec
+
+from totemviz.corosync.conf import CorosyncConf
+from totemviz.errors import UserError, suggest_names
+from totemviz.fileio.input_streams import read_small_text
+from totemviz.lessons.lessons_directory import find_lessons_dir
+from totemviz.session.settling import find_faults_end_ns
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.interventions import AnyIntervention
+from totemviz.sim.scenario import (
+    HaSpec,
+    Scenario,
+    ScenarioError,
+    build_cluster_conf,
+    convert_to_toml_table,
+    embed_conf,
+    iter_scenario_errors,
+)
+from totemviz.sim.scenario_limits import find_limit_violation
+from totemviz.sim.storage.disk_profiles import get_profile
+from totemviz.sim.strict_toml import TomlError, decode_duration, find_line_number, parse_toml, parse_validation_error
+from totemviz.sim.world import build_node_infos
+from totemviz.state.state_table import NEUTRAL_STATES
+from totemviz.trace.status import State
+from totemviz.units import SECOND, Duration
+
+MAX_VALUES = 16
+MAX_DOMINOES = 8
+MAX_RUNS = 10
+MAX_SCRIPT_TIME = Duration(900 * SECOND)
+
+_DOMINO_STATES = [state.value for state in State if state not in {*NEUTRAL_STATES, State.ACTION}]
+_NODE_FIELDS = ("node", "source", "target")
+_GUIDE_HINT = ". The guide “Write a dial” describes all keys."
+
+Value: TypeAlias = Annotated[str, msgspec.Meta(max_length=40)] | bool | int | float
+_Text: TypeAlias = Annotated[str, msgspec.Meta(max_length=300)]
+
+
+class DialError(UserError):
+    """A missing or invalid dial. The message gives the file, the line, and the fix."""
+
+
+class DialFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """The contents of a dial's file.
+
+    Attributes:
+        summary: The question that the dial answers.
+        label: The heading of a position, in which `{value}` and `{node}` are filled in.
+        note: What the user should know about the scenario.
+        field: The dotted path of the scenario's key that the dial sets, such as `interventions.0.duration`.
+        unit: The text that follows each value, such as `%`.
+        start: The value that is selected at first, or None for the first one.
+        runs: How often each position runs, with different seeds and timing.
+        disk_verdicts: Whether the values are disk types that are judged as system disks.
+        dominoes: The names of the states to watch, for each host model that runs.
+    """
+
+    title: _Text
+    summary: _Text = ""
+    label: _Text = "{value}"
+    note: _Text = ""
+    field: _Text
+    values: tuple[Value, ...]
+    unit: _Text = ""
+    start: Value | None = None
+    runs: int = 3
+    disk_verdicts: bool = False
+    dominoes: dict[HostModel, tuple[_Text, ...]]
+    scenario: Scenario
+
+
+class Position(NamedTuple):
+    """One setting of a dial.
+
+    Attributes:
+        value: The value of the dial's field.
+        label: That value for display, such as `5 s`.
+        heading: The whole setting in words, such as `The disk on C stalls for 5 s`.
+        scenario: The validated scenario, which includes its corosync.conf.
+        target: The label of the node that the first fault strikes, or "" if it doesn't strike a single node.
+    """
+
+    value: Value
+    label: str
+    heading: str
+    scenario: Scenario
+    target: str
+
+
+@dataclass(frozen=True)
+class Dial:
+    """A dial for one cluster. Get one from `find_dial`.
+
+    Attributes:
+        name: The file name without its extension.
+        conf: The user's own cluster, or None for that of the scenario.
+        allows_ha: False to turn HA off even if the scenario uses it.
+    """
+
+    name: str
+    file: DialFile
+    conf: CorosyncConf | None = None
+    allows_ha: bool = True
+
+    @cached_property
+    def chains(self) -> dict[HostModel, tuple[State, ...]]:
+        """The states that are each host model's dominoes."""
+        return {model: tuple(map(State, names)) for model, names in self.file.dominoes.items()}
+
+    @cached_property
+    def positions(self) -> tuple[Position, ...]:
+        """The position for each value in the file."""
+        return tuple(map(self.create_position, self.file.values))
+
+    def limit_to(self, model: HostModel) -> Dial:
+        """Return a dial with only the chain of one host model. A dial without that chain is returned unchanged."""
+        if model not in self.chains:
+            return self
+        return replace(self, file=msgspec.structs.replace(self.file, dominoes={model: self.file.dominoes[model]}))
+
+    def create_position(self, value: Value) -> Position:
+        """Return the position for any value of the dial's field.
+
+        Raises:
+            DialError: The value doesn't result in a valid scenario.
+        """
+        scenario = _set_field(self.file.scenario, self.file.field, value)
+        conf = _validate_scenario(scenario)
+        if self.conf is not None:
+            scenario = _move_to_cluster(scenario, conf, self.conf)
+            conf = _validate_scenario(scenario)
+        if not self.allows_ha:
+            scenario = msgspec.structs.replace(scenario, ha=msgspec.structs.replace(scenario.ha, managed=False))
+        label = self._format_value(value)
+        target = _name_target(find_first_fault(scenario), conf)
+        heading = self.file.label.replace("{value}", label).replace("{node}", target or "a node")
+        return Position(value, label, heading, msgspec.structs.replace(scenario, title=heading), target)
+
+    def _format_value(self, value: Value) -> str:
+        if self.file.field.startswith("disks."):
+            return get_profile(str(value)).short_title
+        if isinstance(value, bool):
+            return "on" if value else "off"
+        return re.sub(r"(?<=\d)(?=[a-z]+$)", " ", str(value)) + self.file.unit
+
+
+def find_first_fault(scenario: Scenario) -> AnyIntervention:
+    """Return the intervention from which a dial counts the time. Those at time 0 only describe the cluster."""
+    return min((action for action in scenario.interventions if action.at), key=lambda action: action.at)
+
+
+def list_dial_names() -> list[str]:
+    """Return the names of the bundled dials in alphabetical order."""
+    return sorted(path.stem for path in (find_lessons_dir() / "dials").glob("*.toml"))
+
+
+def find_dial(name: str, conf: CorosyncConf | None = None, *, allows_ha: bool = True) -> Dial:
+    """Load a bundled dial by its name, or any dial by a path that ends with `.toml`. See `Dial` for the options.
+
+    Raises:
+        UserError: The dial doesn't exist, is invalid, or doesn't fit `conf`.
+        OSError: The file can't be read.
+    """
+    if name.endswith(".toml"):
+        path = Path(name)
+    elif name in list_dial_names():
+        path = find_lessons_dir() / "dials" / f"{name}.toml"
+    else:
+        advice = suggest_names(list_dial_names(), name)
+        raise DialError(f"There is no dial {name!r}; {advice}, or the path of a .toml file.")
+    text = read_small_text(path)
+    try:
+        file = parse_toml(text, DialFile, lambda _: _GUIDE_HINT)
+    except TomlError as error:
+        raise DialError(f"{path}:{error}") from None
+    dial = Dial(path.stem, file, conf, allows_ha)
+    for key_path, message in _iter_errors(dial):
+        raise DialError(f"{path}:{find_line_number(text, key_path)}: {message}")
+    return dial
+
+
+# Validation
+
+
+class _InvalidScenarioError(DialError):
+    """An error in a position's scenario, at the keys `key_path` of that scenario."""
+
+    def __init__(self, key_path: list[str], message: str) -> None:
+        super().__init__(message)
+        self.key_path = key_path
+
+
+def _iter_errors(dial: Dial) -> Iterator[tuple[list[str], str]]:
+    """Yield (key path, message) for the errors in a dial. Each check relies on the earlier ones."""
+    file = dial.file
+    if not 2 <= len(file.values) <= MAX_VALUES or len(set(file.values)) < len(file.values):
+        yield ["values"], f"list 2 to {MAX_VALUES} different values"
+    if file.start is not None and file.start not in file.values:
+        yield ["start"], f"start is {file.start!r}; use one of the values"
+    if not 1 <= file.runs <= MAX_RUNS:
+        yield ["runs"], f"runs is {file.runs}; use 1 to {MAX_RUNS}"
+    if file.disk_verdicts and not file.field.startswith("disks."):
+        yield ["disk_verdicts"], "only disks can get verdicts; use a field such as disks.3"
+    if file.field == "host_model":
+        yield ["field"], "the dominoes select the host models; use another field"
+    if dial.conf is not None and file.field.startswith("cluster."):
+        yield ["field"], "this dial changes the cluster, so it can't use your corosync.conf; remove --conf"
+    yield from _iter_domino_errors(file)
+    yield from _iter_position_errors(dial)
+
+
+def _iter_domino_errors(file: DialFile) -> Iterator[tuple[list[str], str]]:
+    if not file.dominoes:
+        yield ["dominoes"], 'there are no dominoes; add a line such as measured = ["token_timeout", "removed"]'
+    for model, names in file.dominoes.items():
+        key_path = ["dominoes", model.value]
+        if not 1 <= len(names) <= MAX_DOMINOES:
+            yield key_path, f"list 1 to {MAX_DOMINOES} states"
+        for name in names:
+            if name not in _DOMINO_STATES:
+                yield key_path, f"unknown state {name!r}; {suggest_names(_DOMINO_STATES, name)}"
+
+
+def _iter_position_errors(dial: Dial) -> Iterator[tuple[list[str], str]]:
+    try:
+        _validate_scenario(dial.file.scenario)
+    except _InvalidScenarioError as error:
+        yield ["scenario", *error.key_path], str(error)
+    for value in dial.file.values:
+        try:
+            dial.create_position(value)
+        except _InvalidScenarioError as error:
+            yield ["values"], f"can't use the value {value!r}: {error}"
+        except DialError as error:
+            yield ["field"], str(error)
+
+
+def _validate_scenario(scenario: Scenario) -> CorosyncConf:
+    """Return the configuration of a scenario's cluster, or raise `_InvalidScenarioError`."""
+    if violation := find_limit_violation(scenario):
+        raise _InvalidScenarioError(*violation)
+    try:
+        conf = build_cluster_conf(scenario)
+    except ScenarioError as error:
+        raise _InvalidScenarioError(["cluster"], str(error).partition(": ")[2]) from None
+    for key_path, message in iter_scenario_errors(scenario, conf):
+        raise _InvalidScenarioError(key_path, message)
+    if not any(action.at for action in scenario.interventions):
+        raise _InvalidScenarioError([], 'nothing happens in the scenario; add an intervention with at = "12s"')
+    if max(scenario.stop_after, find_faults_end_ns(scenario.interventions)) > MAX_SCRIPT_TIME:
+        raise _InvalidScenarioError([], f"the scenario takes too long; let it end within {MAX_SCRIPT_TIME}")
+    if scenario.has_stop_time and scenario.stop_after <= find_first_fault(scenario).at:
+        raise _InvalidScenarioError(["stop_after"], "the run ends before the first fault; remove stop_after")
+    return conf
+
+
+# The scenario of a position
+
+
+def _set_field(scenario: Scenario, field: str, value: Value) -> Scenario:
+    """Return a scenario with another value at a dotted path. A number in the path is an index into a list."""
+    no_such_field = DialError(f"the scenario has no field {field!r}; use a path such as interventions.0.duration")
+    document = convert_to_toml_table(scenario)
+    *parents, key = field.split(".")
+    table: Any = document
+    for part in parents:
+        if isinstance(table, dict):
+            table = table.setdefault(part, {})
+        elif isinstance(table, list) and part.isdecimal() and int(part) < len(table):
+            table = table[int(part)]
+        else:
+            raise no_such_field
+    if not isinstance(table, dict):
+        raise no_such_field
+    table[key] = value
+    try:
+        return msgspec.convert(document, Scenario, dec_hook=decode_duration)
+    except msgspec.ValidationError as error:
+        message, key_path = parse_validation_error(str(error))
+        if "unknown field" in message:
+            raise no_such_field from None
+        raise _InvalidScenarioError(key_path, message) from None
+
+
+def _move_to_cluster(scenario: Scenario, old: CorosyncConf, new: CorosyncConf) -> Scenario:
+    """Return a scenario for another cluster. Nodes are matched in order, and the last one stands in for any others."""
+    new_ids = sorted(node.nodeid for node in new.nodes)
+    old_ids = sorted(node.nodeid for node in old.nodes)
+    matches = {nodeid: new_ids[min(index, len(new_ids) - 1)] for index, nodeid in enumerate(old_ids)}
+    disk_keys = {str(old_id): str(new_id) for old_id, new_id in matches.items()}
+    guest_nodes = tuple(new_ids) if scenario.ha.get_placement(old) else ()
+    return msgspec.structs.replace(
+        embed_conf(scenario, new),
+        ha=HaSpec(guest_nodes, scenario.ha.boot_time, managed=scenario.ha.managed),
+        disks={disk_keys.get(key, key): disk for key, disk in scenario.disks.items()},
+        interventions=tuple(_replace_nodes(action, matches) for action in scenario.interventions),
+    )
+
+
+def _replace_nodes(action: AnyIntervention, matches: dict[int, int]) -> AnyIntervention:
+    fields = msgspec.structs.asdict(action)
+    changes: dict[str, object] = {name: matches[fields[name]] for name in _NODE_FIELDS if fields.get(name) in matches}
+    if "nodes" in fields:
+        changes["nodes"] = tuple(dict.fromkeys(matches.get(node, node) for node in fields["nodes"]))
+    return msgspec.structs.replace(action, **changes)
+
+
+def _name_target(fault: AnyIntervention, conf: CorosyncConf) -> str:
+    nodeids = [*(getattr(fault, name, 0) for name in _NODE_FIELDS), *getattr(fault, "nodes", ())]
+    labels = [node.letter or node.name for node in build_node_infos(conf) if node.nodeid in nodeids]
+    return labels[0] if len(labels) == 1 else ""

@@ -1,0 +1,124 @@
+"""Verdicts on system disks, and the user's own `pveperf` figures.
+
+The verdicts describe the profiles in `disk_profiles.toml`, not real hardware.
+"""
+
+from __future__ import annotations
+
+import re
+from enum import StrEnum
+
+from totemviz.ha.daemon_base import ROUND_S
+from totemviz.lessons.dials.experiment import Chain
+from totemviz.narration.formatting import format_duration
+from totemviz.sim.storage.disk_profiles import (
+    DISK_PROFILES,
+    HIGH_FSYNCS_PER_SECOND,
+    LOW_FSYNCS_PER_SECOND,
+    MAX_FSYNCS_PER_SECOND,
+    DiskProfile,
+    find_profile_error,
+    get_profile,
+    infer_disk_type,
+)
+from totemviz.trace.status import State
+from totemviz.units import SECOND
+
+SLOW_WRITE_NS = SECOND
+
+_CLUSTER_PROBLEMS = frozenset({State.TOKEN_TIMEOUT, State.REMOVED, State.FENCED})
+_PVEPERF_RATE = re.compile(r"FSYNCS/SECOND:\s*(\S+)")
+_PVEPERF_READS = re.compile(r"BUFFERED READS:\s*([0-9]+(?:\.[0-9]+)?) MB")
+_PVEPERF_SEEK = re.compile(r"AVERAGE SEEK TIME:\s*([0-9]+(?:\.[0-9]+)?) ms")
+
+
+class Verdict(StrEnum):
+    """Whether a disk is good enough as a system disk, judging by the writes to /etc/pve during a backup.
+
+    With a `GOOD` disk, no write is slow. A disk is `UNFIT` if the cluster is affected, or if a write fails or takes as
+    long as an HA round. Any other disk is `USABLE`, or `WEAK` if it has a low fsync rate.
+    """
+
+    GOOD = "good"
+    USABLE = "usable"
+    WEAK = "low fsync rate"
+    UNFIT = "avoid"
+
+
+_PREDICATES = {
+    Verdict.GOOD: "is good enough",
+    Verdict.USABLE: "is usable if backups stay off it",
+    Verdict.WEAK: f"is a poor choice, with fewer than {LOW_FSYNCS_PER_SECOND} fsyncs/s",
+    Verdict.UNFIT: "isn't good enough",
+}
+
+
+def get_disk(chain: Chain) -> DiskProfile:
+    """Return the disk that a chain of a dial with `disk_verdicts` tests."""
+    return get_profile(str(chain.position.value))
+
+
+def find_slowest_write_ns(chain: Chain) -> int | None:
+    """Return the slowest write in the finished runs, or None if there are none or if a write didn't succeed."""
+    times_ns = [run.slowest_write_ns for run in chain.runs]
+    return None if None in times_ns else max(filter(None, times_ns), default=None)
+
+
+def judge_disk(chain: Chain) -> Verdict | None:
+    """Return the verdict of a chain's worst run, or None until all of its runs have finished."""
+    if not chain.is_complete:
+        return None
+    write_ns = find_slowest_write_ns(chain)
+    affects_cluster = any(not _CLUSTER_PROBLEMS.isdisjoint(run.outcome.states_s) for run in chain.runs)
+    if affects_cluster or write_ns is None or write_ns >= ROUND_S * SECOND:
+        return Verdict.UNFIT
+    if get_disk(chain).fsync_per_second < LOW_FSYNCS_PER_SECOND:
+        return Verdict.WEAK
+    return Verdict.GOOD if write_ns < SLOW_WRITE_NS else Verdict.USABLE
+
+
+def describe_verdict(chain: Chain) -> str:
+    """Return the verdict on a disk and its slowest write as sentences, or "" until all runs have finished."""
+    verdict = judge_disk(chain)
+    if verdict is None:
+        return ""
+    disk = get_disk(chain)
+    subject = f"This {disk.title}" if disk.name in DISK_PROFILES else "Your disk"
+    write_ns = find_slowest_write_ns(chain)
+    reason = "Some writes didn't succeed" if write_ns is None else f"A write took up to {format_duration(write_ns)}"
+    return f"{subject} {_PREDICATES[verdict]}. {reason}."
+
+
+def describe_assumptions(disk: DiskProfile) -> str:
+    """Return the caveats about the user's own disk, or "" for a predefined type."""
+    if disk.name in DISK_PROFILES:
+        return ""
+    text = f"This estimate assumes a write speed of {disk.transfer_mb_per_second:,} MB/s."
+    if disk.fsync_per_second > HIGH_FSYNCS_PER_SECOND:
+        text += " Unless the disk is a fast NVMe SSD or has a protected cache, it skips flushes and can lose data."
+    return text
+
+
+def parse_pveperf(text: str) -> str:
+    """Return the name of a disk profile, given the output of `pveperf` or only its FSYNCS/SECOND figure.
+
+    Raises:
+        ValueError: The text doesn't have exactly one valid figure.
+    """
+    rate, *others = _PVEPERF_RATE.findall(text) or [text.strip()]
+    if others:
+        raise ValueError("Paste the output of only one run of pveperf.")
+    if "," in rate:
+        raise ValueError("The number can't contain a comma. Enter it like 1850 or 33.18.")
+    name = f"{rate} fsyncs/s"
+    if not rate[:1].isdigit() or find_profile_error(name):
+        raise ValueError(f"Enter a number from 1 to {MAX_FSYNCS_PER_SECOND}, such as 250.")
+    read_mb_per_second = _find_figure(_PVEPERF_READS, text)
+    seek_ms = _find_figure(_PVEPERF_SEEK, text)
+    disk_type = infer_disk_type(round(float(rate)), read_mb_per_second, seek_ms)
+    return f"{disk_type} at {name}" if disk_type else name
+
+
+def _find_figure(pattern: re.Pattern[str], text: str) -> float | None:
+    match = pattern.search(text)
+    return float(match[1]) if match else None

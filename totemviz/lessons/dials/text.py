@@ -1,0 +1,107 @@
+"""The words for a dial's results, which the screen, the web page, and the command line share."""
+
+from __future__ import annotations
+
+import re
+
+from totemviz.lessons.dials.disks import describe_assumptions, describe_verdict, get_disk
+from totemviz.lessons.dials.dominoes import DialRun, Domino
+from totemviz.lessons.dials.experiment import Chain, Experiment
+from totemviz.narration.formatting import format_duration
+from totemviz.state.state_table import FIELD_PATTERN, get_row
+from totemviz.units import SECOND
+
+_GENERAL_WORDS = {"name": "guest", "peers": "a node"}
+"""A domino has its words before it falls, so it can't name what only a run knows."""
+
+
+def name_domino(domino: Domino, target: str) -> list[str]:
+    """Return the two lines of a domino, such as `pmxcfs` and `blocked`. They are those of its state's card.
+
+    `target` is the label of the node that the fault strikes, or "". It isn't repeated in front of that node's parts.
+    """
+    part, _, condition = domino.state.value.replace("_", " ").rpartition(" ")
+    subject, verb = get_row(domino.state).card or (part or "{who}", condition)
+    who = domino.nodes or target or "nodes"
+    if who == target or not target:
+        subject = subject.removeprefix("{who} ")
+    is_plural = " " in who or who == "nodes"
+
+    def fill(field: re.Match[str]) -> str:
+        if "|" in field[1]:
+            singular, plural = field[1].split("|")
+            return plural if is_plural else singular
+        return who if field[1] == "who" else _GENERAL_WORDS.get(field[1], "")
+
+    subject = FIELD_PATTERN.sub(fill, subject)
+    return [f"node {subject}" if len(subject) == 1 else subject, FIELD_PATTERN.sub(fill, verb).strip()]
+
+
+def format_domino(domino: Domino, target: str) -> str:
+    """Return the words of `name_domino` in one line."""
+    return " ".join(name_domino(domino, target)).removeprefix("nodes ")
+
+
+def format_fall(chain: Chain, run: DialRun, domino: Domino) -> str:
+    """Return when a domino fell, as in `+3.1 s`, or in how many runs if they differ, or "" if it fell in none."""
+    if chain.depends_on_timing(domino.state):
+        return f"in {chain.count_falls(domino.state)} of {len(chain.runs)}"
+    return "" if domino.span is None else f"+{(domino.span.start_ns - run.start_ns) / SECOND:.1f} s"
+
+
+def format_margin(domino: Domino) -> str:
+    """Return the margin of a domino that has one, such as `1.8 s to spare`."""
+    assert domino.margin_ns is not None
+    is_short = domino.margin_ns < SECOND
+    return f"{format_duration(domino.margin_ns if is_short else round(domino.margin_ns, -8))} to spare"
+
+
+def describe_last_fall(chain: Chain, run: DialRun) -> str:
+    """Return the last fallen domino of a run, such as `node C removed at +6.9 s` or `node C fenced in 1 of 3 runs`."""
+    if not run.fallen:
+        return "none"
+    domino = run.fallen[-1]
+    name = format_domino(domino, chain.position.target)
+    fall = format_fall(chain, run, domino)
+    return f"{name} {fall} runs" if chain.depends_on_timing(domino.state) else f"{name} at {fall}"
+
+
+def describe_next_limit(chain: Chain, run: DialRun) -> str:
+    """Return the next domino with a margin, such as `node C removed: 1.8 s to spare`, or "" if there is none."""
+    domino = run.next_limit
+    if domino is None:
+        return ""
+    return f"{format_domino(domino, chain.position.target)}: {format_margin(domino)}"
+
+
+def describe_result(chain: Chain) -> str:
+    """Return the conclusion from a chain's worst run, or "" if no run has finished."""
+    run = chain.worst_run
+    if chain.error or run is None:
+        return chain.error
+    if chain.dial.file.disk_verdicts and chain.is_complete:
+        return describe_verdict(chain)
+    if not run.sentences:
+        return "Nothing went wrong."
+    has_only_the_fault = len(run.outcome.states_s) == 1
+    return f"{run.sentences[0]} Nothing else went wrong." if has_only_the_fault else run.sentences[0]
+
+
+def describe_position(experiment: Experiment) -> str:
+    """Return the selected position and its results so far, for screen readers."""
+    chains = [chain for chain in experiment.chains if chain.runs]
+    results = [f"{chain.model.value.capitalize()} model: {describe_result(chain)}" for chain in chains]
+    return " ".join([f"{experiment.chain.position.heading}.", *results])
+
+
+def choose_note(experiment: Experiment) -> str:
+    """Return the most important remark about the selected position."""
+    run = experiment.chain.worst_run
+    if run is not None and run.outcome.not_modeled:
+        return f"Not modeled: {'; '.join(run.outcome.not_modeled)}."
+    if experiment.dial.file.disk_verdicts:
+        return describe_assumptions(get_disk(experiment.chain)) or experiment.dial.file.note
+    for chain in experiment.chains:
+        if any(map(chain.depends_on_timing, chain.states)):
+            return f"Here, the result depends on timing. The worst of {len(chain.runs)} runs is shown."
+    return experiment.dial.file.note

@@ -1,0 +1,135 @@
+"""Trials, which are simulations that run only for their result. Repeated runs and dials consist of them."""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Callable, Generator, Sequence
+from concurrent.futures import BrokenExecutor
+from dataclasses import dataclass
+from typing import Generic
+
+from msgspec.structs import replace
+
+from totemviz.errors import SimulationLimitError, UserError
+from totemviz.ha.daemon_base import ROUND_S
+from totemviz.session.jobs import Job, T, run_job, run_world_job
+from totemviz.session.process_pool import count_cpus, open_process_pool
+from totemviz.session.settling import SETTLING_CHECK_NS, find_faults_end_ns, iter_remaining_parts_ns
+from totemviz.session.simulation import Simulation
+from totemviz.sim.scenario import DEFAULT_STOP_AFTER, Scenario, parse_scenario, resolve_scenario
+from totemviz.sim.scenario_limits import MAX_EVENTS, MIB
+from totemviz.trace.timeline import CompressedTimeline
+from totemviz.units import MS, Duration
+
+SHIFT_STEP_MS = 6181
+"""The golden section of an HA round. Its multiples cover the round evenly, however many runs there are."""
+
+
+@dataclass(frozen=True)
+class Trial(Generic[T]):
+    """One run of a scenario. It might be sent to another process, so its functions must be picklable.
+
+    Attributes:
+        scenario_text: The scenario as TOML, which includes its corosync.conf.
+        repetition: The number of the run, as for `vary_scenario`.
+        measure: Returns the result, given the simulation with its cursor at the end.
+        can_stop: Returns whether the result is known before the cluster has settled.
+        max_events: The number of events at which the trial fails.
+    """
+
+    scenario_text: str
+    repetition: int
+    measure: Callable[[Simulation], T]
+    can_stop: Callable[[Simulation], bool] | None = None
+    max_events: int = MAX_EVENTS
+
+
+def get_shift_ns(repetition: int) -> int:
+    """Return the time by which a repetition postpones the faults, which is less than an HA round."""
+    return repetition * SHIFT_STEP_MS % (ROUND_S * 1000) * MS
+
+
+def vary_scenario(scenario: Scenario, repetition: int) -> Scenario:
+    """Return a scenario with the seed and the timing of one of its repetitions. Repetition 0 changes neither."""
+    shifted = shift_interventions(scenario, get_shift_ns(repetition))
+    return replace(shifted, seed=(scenario.seed + repetition) % 2**63)
+
+
+def shift_interventions(scenario: Scenario, shift_ns: int) -> Scenario:
+    """Return a scenario whose interventions and end come `shift_ns` later, and aren't tied to the events of one run.
+
+    Interventions at time 0 stay there, because they describe how the cluster starts.
+    """
+    interventions = tuple(
+        replace(action.without_position(), at=Duration(action.at + shift_ns) if action.at else action.at)
+        for action in scenario.interventions
+    )
+    stop_after = Duration(scenario.stop_after + shift_ns) if scenario.has_stop_time else DEFAULT_STOP_AFTER
+    return replace(scenario, interventions=interventions, stop_after=stop_after)
+
+
+def run_trial_job(trial: Trial[T]) -> Job[T]:
+    """Return a job that simulates a trial in this process, and returns its result.
+
+    Yields:
+        An estimate of the progress, from 0 to 1. The work happens only while the job is iterated.
+
+    Raises:
+        SimulationLimitError: The run has too many events.
+    """
+    # The previous cluster is full of reference cycles. A full collection would hold up the user interface.
+    gc.collect(generation=1)
+    scenario, conf = resolve_scenario(parse_scenario(trial.scenario_text, "scenario"), "scenario")
+    scenario = vary_scenario(scenario, trial.repetition)
+    session = Simulation(scenario, conf, CompressedTimeline(max_bytes_in_memory=MIB))
+    world = session.world
+    faults_end_ns = find_faults_end_ns(scenario.interventions)
+    try:
+        for part_ns in iter_remaining_parts_ns(session):
+            for _ in run_world_job(world, world.now_ns + part_ns):
+                _read_new_events(session, trial.max_events)
+                yield world.now_ns / (max(faults_end_ns, world.now_ns) + SETTLING_CHECK_NS)
+            _read_new_events(session, trial.max_events)
+            yield world.now_ns / (max(faults_end_ns, world.now_ns) + SETTLING_CHECK_NS)
+            if trial.can_stop is not None and trial.can_stop(session):
+                break
+        return trial.measure(session)
+    finally:
+        world.close_disks()
+
+
+def _read_new_events(session: Simulation, max_events: int) -> None:
+    """Update the state and the history while the events are still cached, so that they don't have to be decoded."""
+    if session.world.storm_message:
+        raise SimulationLimitError(session.world.storm_message)
+    if session.world.event_count > max_events:
+        raise SimulationLimitError(f"A run reached {max_events:,} events. Use a shorter or less busy scenario.")
+    session.seek_to_simulated_end()
+    session.history.update()
+
+
+def run_trials(trials: Sequence[Trial[T]]) -> Generator[T, None, None]:
+    """Run trials on all CPUs, and yield their results in order. Closing the generator stops the child processes.
+
+    Raises:
+        SimulationLimitError: A run has too many events.
+        UserError: A child process has died.
+    """
+    process_count = min(len(trials), count_cpus())
+    if process_count <= 1:
+        yield from map(_run_trial, trials)
+        return
+    with open_process_pool(process_count) as pool:
+        try:
+            futures = [pool.submit(_run_trial, trial) for trial in trials]
+            yield from (future.result() for future in futures)
+        except BrokenExecutor:
+            raise UserError(
+                "A child process exited unexpectedly. Check that there is enough memory, and that a script calls "
+                'repeat only below: if __name__ == "__main__":'
+            ) from None
+
+
+def _run_trial(trial: Trial[T]) -> T:
+    gc.collect()  # The cluster of a long run has reached the oldest generation.
+    return run_job(run_trial_job(trial))

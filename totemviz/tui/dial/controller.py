@@ -1,0 +1,72 @@
+"""The controller that opens dials, and that leads from a dial to one of its runs and back."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from totemviz.errors import UserError
+from totemviz.lessons.dials.dial import find_dial
+from totemviz.lessons.dials.experiment import Chain, Experiment
+from totemviz.lessons.dials.text import describe_result
+from totemviz.tui.dial.screen import DialScreen
+from totemviz.tui.screens.dialogs import TextDialog
+
+if TYPE_CHECKING:
+    from totemviz.lessons.runner import LessonRun
+    from totemviz.tui.app import TotemvizApp
+
+
+class DialController:
+    """Opens dials in an app, and keeps their results until the app exits."""
+
+    def __init__(self, app: TotemvizApp) -> None:
+        self._app = app
+        self._workspace = app.workspace
+        self._experiments: dict[str, Experiment] = {}
+
+    def open(self, name: str) -> None:
+        """Show a bundled dial, or a file if `name` ends with `.toml`. A dialog shows any error."""
+        try:
+            dial = find_dial(name)
+        except (UserError, OSError) as error:
+            self._workspace.show_dialog(TextDialog("The dial can't be opened", [str(error)]))
+            return
+        if name not in self._experiments or self._experiments[name].dial != dial:
+            self._experiments[name] = Experiment(dial)
+        self.show(self._experiments[name])
+
+    def open_for_lesson(self, lesson: LessonRun) -> None:
+        """Show the dial of a lesson's current step. It has only that step's host model, so it gives nothing away."""
+        assert lesson.step is not None
+        model = lesson.lesson.get_host_model(lesson.index)
+        key = f"{lesson.step.dial}/{model}"
+        if key not in self._experiments:
+            self._experiments[key] = Experiment(find_dial(lesson.step.dial).limit_to(model))
+        self.show(self._experiments[key], lesson)
+
+    def show(self, experiment: Experiment, lesson: LessonRun | None = None) -> None:
+        """Show a dial. If it belongs to a lesson, it repeats the open question, and closing it returns there."""
+        self._workspace.pause()
+        if isinstance(self._app.screen, DialScreen):
+            self._app.pop_screen()
+        task = ""
+        if lesson is not None and lesson.question is not None:
+            question = lesson.render_text(lesson.question.question)
+            task = f"{question} Turn the dial, and then press {self._workspace.keymap.describe('back')} to answer."
+        screen = DialScreen(experiment, self._workspace.keymap, task)
+        screen.set_reactive(DialScreen.palette, self._app.simulator.palette)
+        self._app.push_screen(screen, partial(self._on_close, experiment, lesson))
+
+    def _on_close(self, experiment: Experiment, lesson: LessonRun | None, chain: Chain | None) -> None:
+        workspace = self._workspace
+        if chain is not None:
+            self._app.session_opener.open_demo(chain.create_scenario(chain.worst_run))
+            workspace.conclusion = describe_result(chain)
+            workspace.return_to_dial = partial(self.show, experiment, lesson)
+            if not workspace.is_booting:
+                workspace.show_notice(workspace.describe_demo_start())
+        elif lesson is not None and workspace.lesson is not lesson:
+            workspace.open(lesson.session, lesson, boot=False)
+        elif workspace.return_to_dial is not None or not workspace.has_session:
+            self._app.action_show_start_screen()

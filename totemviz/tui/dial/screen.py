@@ -1,0 +1,228 @@
+"""The screen on which the user turns a dial. It computes the runs between frames, without threads or processes."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import dataclass
+from typing import ClassVar
+
+from textual import events, on
+from textual.app import ComposeResult
+from textual.binding import Binding, BindingType
+from textual.message import Message
+from textual.reactive import var
+from textual.screen import Screen
+
+from totemviz.lessons.dials.disks import parse_pveperf
+from totemviz.lessons.dials.experiment import Chain, Experiment
+from totemviz.lessons.dials.text import choose_note
+from totemviz.tui.commands.table import Keymap
+from totemviz.tui.delayed_call import call_after_delay
+from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.palette import Palette, create_palette
+from totemviz.tui.drawing.theme import DARK
+from totemviz.tui.screens.dialogs import PromptDialog, PromptField
+from totemviz.tui.views.dial.picture import DialPicture, draw_dial
+from totemviz.tui.views.dial.selectors import OWN_DISK_KEY
+from totemviz.tui.widgets.canvas_widget import CanvasWidget
+from totemviz.tui.widgets.footer import KeyFooter, KeyHint
+
+SLICE_S = 0.02
+SLICE_GAP_S = 0.002
+INPUT_PAUSE_S = 0.06
+"""How long the runs wait after an input. Drawing takes many turns of the event loop, and each would follow a slice."""
+
+PROGRESS_INTERVAL_S = 0.3
+
+PVEPERF_PROMPT = (
+    "On your node, run pveperf /var/lib/pve-cluster. It drops the host's caches, so choose a quiet time. "
+    "Paste its output, or enter the FSYNCS/SECOND figure."
+)
+
+
+class DialView(CanvasWidget):
+    """A widget that draws an experiment. `task` replaces the note below the chains unless it is empty."""
+
+    @dataclass
+    class PositionClicked(Message):
+        """A message that the user clicked a position, or dragged the pointer to it."""
+
+        index: int
+
+    @dataclass
+    class ChainClicked(Message):
+        """A message that the user clicked the panel of a host model."""
+
+        index: int
+
+    def __init__(self, experiment: Experiment, task: str) -> None:
+        super().__init__()
+        self._experiment = experiment
+        self._lesson_task = task
+        self._picture = DialPicture(Canvas(0, 0), [], [])
+
+    def create_canvas(self, width: int, height: int) -> Canvas:
+        note = self._lesson_task or choose_note(self._experiment)
+        self._picture = draw_dial(self._experiment, width, height, note=note, flat=self.palette.flat)
+        return self._picture.canvas
+
+    def on_click(self, event: events.Click) -> None:
+        for index, region in enumerate(self._picture.positions):
+            if event.offset in region:
+                self.post_message(self.PositionClicked(index))
+        for index, region in enumerate(self._picture.chains):
+            if event.offset in region:
+                self.post_message(self.ChainClicked(index))
+
+    def on_mouse_move(self, event: events.MouseMove) -> None:
+        for index, region in enumerate(self._picture.positions[: len(self._experiment.results)]):
+            if event.button and event.offset in region:
+                self.post_message(self.PositionClicked(index))
+
+
+class DialScreen(Screen[Chain | None]):
+    """Shows a dial. The screen's result is the chain whose run the user wants to open, or None after Escape.
+
+    Args:
+        experiment: The dial, which keeps its results after the screen has closed.
+        keymap: The commands and their keys.
+        task: What a lesson asks the user to find, or "".
+    """
+
+    AUTO_FOCUS = ""
+    HELP = (
+        "Each position of the dial is a simulation. A domino lights up if its state occurred, and shows how long after "
+        "the fault that was. The next limit shows how much time was left on its timer. Each position runs several "
+        "times with different timing, and the worst run is shown."
+    )
+
+    palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
+
+    def __init__(self, experiment: Experiment, keymap: Keymap, task: str = "") -> None:
+        super().__init__()
+        self.experiment = experiment
+        self._view = DialView(experiment, task)
+        self._footer = KeyFooter(keymap)
+        self._footer.hints = (
+            KeyHint("step.next", "disk" if experiment.dial.file.disk_verdicts else "turn the dial"),
+            *([KeyHint("down", "model", priority=-1)] if len(experiment.chains) > 1 else []),
+            KeyHint("lesson.next", "open this run", priority=1),
+            KeyHint("back", "lesson" if task else "back", priority=1),
+        )
+        self._is_slice_scheduled = False
+        self._resume_at_s = 0.0
+        self._drawn_at_s = 0.0
+
+    def compose(self) -> ComposeResult:
+        yield self._view
+        yield self._footer
+
+    def on_mount(self) -> None:
+        self.watch_palette(self.palette)
+
+    def on_screen_resume(self) -> None:
+        self._show_selection()
+
+    def on_unmount(self) -> None:
+        for chain in self.experiment.list_all_chains():
+            chain.cancel()
+
+    def watch_palette(self, palette: Palette) -> None:
+        self._view.palette = palette
+
+    # Computing
+
+    def _show_selection(self) -> None:
+        self._view.request_redraw()
+        self._resume_at_s = time.monotonic() + INPUT_PAUSE_S
+        self._schedule_slice()
+
+    def _schedule_slice(self) -> None:
+        if not self._is_slice_scheduled:
+            self._is_slice_scheduled = True
+            call_after_delay(self, max(SLICE_GAP_S, self._resume_at_s - time.monotonic()), self._run_slice)
+
+    def _run_slice(self) -> None:
+        self._is_slice_scheduled = False
+        chain = self.experiment.find_next_chain()
+        if chain is None or not self.is_active:  # Behind a dialog, the work would slow down typing.
+            return
+        if time.monotonic() >= self._resume_at_s:
+            self._advance(chain)
+        self._schedule_slice()
+
+    def _advance(self, chain: Chain) -> None:
+        """Continue a chain's run for one slice, and redraw if that has changed the picture."""
+        run_count = len(chain.runs)
+        until_s = time.monotonic() + SLICE_S
+        has_ended = False
+        while not has_ended and time.monotonic() < until_s:
+            chain.advance()
+            has_ended = len(chain.runs) > run_count or bool(chain.error)
+        shows_progress = chain in self.experiment.chains and not chain.runs
+        if has_ended or (shows_progress and until_s >= self._drawn_at_s + PROGRESS_INTERVAL_S):
+            self._drawn_at_s = until_s
+            self._view.request_redraw()
+
+    # Input
+
+    def action_turn(self, steps: int) -> None:
+        self.experiment.select(self.experiment.index + steps)
+        self._show_selection()
+
+    def action_turn_to_end(self, direction: int) -> None:
+        self.action_turn(direction * len(self.experiment.results))
+
+    def action_move(self, rows: int) -> None:
+        """Select another host model. If there is only one, turn the dial, whose positions might be rows."""
+        experiment = self.experiment
+        if len(experiment.chains) == 1:
+            self.action_turn(rows)
+        else:
+            experiment.chain_index = (experiment.chain_index + rows) % len(experiment.chains)
+            self._show_selection()
+
+    @on(DialView.PositionClicked)
+    def select_position(self, message: DialView.PositionClicked) -> None:
+        if message.index == len(self.experiment.results):
+            self.action_ask_for_disk()
+        else:
+            self.action_turn(message.index - self.experiment.index)
+
+    @on(DialView.ChainClicked)
+    def select_chain(self, message: DialView.ChainClicked) -> None:
+        self.experiment.chain_index = message.index
+        self._show_selection()
+
+    def action_open_run(self) -> None:
+        self.dismiss(self.experiment.chain)
+
+    def action_ask_for_disk(self) -> None:
+        if self.experiment.dial.file.disk_verdicts:
+            dialog = PromptDialog("Add your disk", [PromptField(PVEPERF_PROMPT)], parse_pveperf, "add")
+            self.app.push_screen(dialog, self._add_disk)
+
+    def on_paste(self, event: events.Paste) -> None:
+        if self.experiment.dial.file.disk_verdicts:
+            try:
+                self._add_disk(parse_pveperf(event.text))
+            except ValueError as error:
+                self.notify(str(error), severity="warning")
+
+    def _add_disk(self, name: str | None) -> None:
+        if name is not None:
+            self.experiment.set_own_value(name)
+            self._show_selection()
+
+    # With the IDs of the simulator's commands, the user's own keys work here too.
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("left", "turn(-1)", "Previous position", id="step.back"),
+        Binding("right", "turn(1)", "Next position", id="step.next"),
+        Binding("home", "turn_to_end(-1)", "First position", id="start"),
+        Binding("end", "turn_to_end(1)", "Last position", id="end"),
+        Binding("up", "move(-1)", "Previous model", id="up"),
+        Binding("down", "move(1)", "Next model", id="down"),
+        Binding("enter", "open_run", "Open this run", id="lesson.next"),
+        Binding("escape", "dismiss", "Go back", id="back"),
+        Binding(OWN_DISK_KEY, "ask_for_disk", "Add your own disk"),
+    ]
