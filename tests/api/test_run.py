@@ -93,7 +93,7 @@ def test_events_can_be_listed_and_explained(isolated: totemviz.Run) -> None:
         (lambda run: run.inject("partition", nodes=["qnetd"]), "has no QDevice"),
         (lambda run: run.inject("restart", node=1), "already running"),
         (lambda run: run.write(9, "notes", ""), "no node 9"),
-        (lambda run: run.read("Z", "notes"), "no node 'Z'"),
+        (lambda run: run.read("Z", "notes"), "no node “Z”"),
         (lambda run: run.events("fenced"), "node_fenced"),
         (lambda run: run.why("node_fenced"), "has no node_fenced event"),
         (lambda run: run.picture("ring"), "no view 'ring'"),

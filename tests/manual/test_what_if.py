@@ -39,7 +39,8 @@ def test_output_begins_as_shown(command: str) -> None:
 @pytest.mark.parametrize("options", sorted(set(re.findall(r"`(--[a-z]+ [^`]+)`", TEXT))))
 def test_options_in_the_text_are_valid(options: str) -> None:
     arguments = [CONF if word == "corosync.conf" else word for word in shlex.split(options)]
-    result = run_totemviz("export", "--share", *arguments, *(["--qdevice"] if "qdevice_power" in options else []))
+    command = ["run", "--for", "1ms"] if "--runs" in arguments else ["export", "--share"]
+    result = run_totemviz(*command, *arguments, *(["--qdevice"] if "qdevice_power" in options else []))
     assert result.returncode == 0, result.stderr
 
 
