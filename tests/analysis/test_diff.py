@@ -27,7 +27,7 @@ def session() -> Simulation:
     return session
 
 
-def test_compare_runs_reports_differences_between_branches(session: Simulation) -> None:
+def test_compare_runs_reports_differences_between_branches(session: Simulation, snapshot) -> None:
     main, branch = session.branch_tree.branches
     diverged_id = find_first_difference(main.timeline, branch.timeline)
     assert diverged_id == branch.forked_at + 1
@@ -37,13 +37,13 @@ def test_compare_runs_reports_differences_between_branches(session: Simulation) 
     assert comparison.first_difference is not None
     assert isinstance(comparison.first_difference[1].body, ev.Intervened)  # type: ignore[union-attr]
     rows = {row.label: row for row in comparison.rows}
-    assert (rows["your writes"].first, rows["your writes"].second) == ("1 of 1 done", "1 of 2 done, 1 failed")
+    assert (rows["your writes"].first, rows["your writes"].second) == snapshot
     rings = rows["new memberships"]
     assert (rings.first, rings.second) == ("0", "1"), "one ring, on however many nodes"
     assert rows["C"].differs and rows["C"].second == "offline"
     assert rows["A"].first.endswith("of A, B and C, quorum")
     assert rows["A"].second.endswith("of A and B, quorum")
-    assert (rows["VM 130 downtime"].first, rows["VM 130 downtime"].second) == ("none", "11 s so far")
+    assert (rows["VM 130 downtime"].first, rows["VM 130 downtime"].second) == snapshot
     assert "VM 110 downtime" not in rows
     early = {row.label: row for row in compare_runs(main.cursor, branch.cursor, 9 * SECOND).rows}
     assert early["longest time in which no node received a token"].differs, "it is missing still"
@@ -84,9 +84,9 @@ def read_rows(session: Simulation) -> dict[str, str]:
     return {row.label: row.first for row in compare_runs(session.cursor, session.cursor, session.now_ns).rows}
 
 
-def test_a_lost_write_does_not_seem_to_be_safe() -> None:
+def test_a_lost_write_does_not_seem_to_be_safe(snapshot) -> None:
     session = simulate(5, WriteFile(at=at(3), node=1), *(CutPower(at=at(4), node=node) for node in (1, 2, 3)))
-    assert read_rows(session)["your writes"] == "1 of 1 done, but a write was lost"
+    assert read_rows(session)["your writes"] == snapshot
 
 
 def test_a_missing_daemon_is_not_shown_as_a_healthy_or_offline_node() -> None:
@@ -101,9 +101,9 @@ def test_the_comparison_names_the_fenced_nodes(session: Simulation) -> None:
     assert read_rows(session)["fenced so far"] == "nobody"
 
 
-def test_a_node_that_is_about_to_be_fenced_does_not_seem_to_be_safe() -> None:
+def test_a_node_that_is_about_to_be_fenced_does_not_seem_to_be_safe(snapshot) -> None:
     jump = SkewClock(at=at(5), node=3, offset=at(70))
-    assert read_rows(simulate(7, jump, ha=True))["fenced so far"] == "nobody, but the watchdog is counting down on C"
+    assert read_rows(simulate(7, jump, ha=True))["fenced so far"] == snapshot
 
 
 def test_a_node_in_gather_does_not_seem_to_have_lost_all_members() -> None:

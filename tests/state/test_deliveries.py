@@ -69,11 +69,11 @@ def test_every_internal_message_has_a_purpose():
     assert {Purpose.BARRIER, Purpose.SYNC_STATE, Purpose.SYNC_UPDATE, Purpose.STATUS_SYNC, Purpose.HA_LOCK} <= purposes
 
 
-def test_every_packet_of_a_large_write_names_its_file():
+def test_every_packet_of_a_large_write_names_its_file(snapshot):
     run = Run(4, do.WriteFile(at=at(3), node=2, path="big", content="first\n" + "x" * 100_000, replace=False))
     messages = [item for _, item in run.state.deliveries.list_deliveries(1)[-2:]]
     phrases = [phrase for phrase, _ in groupby(describe_message(message.contents) for message in messages)]
-    assert phrases == ["part of a change to big", "a change to big"]
+    assert phrases == snapshot
 
 
 @pytest.mark.parametrize(

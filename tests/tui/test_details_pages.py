@@ -80,13 +80,13 @@ def test_the_cpg_groups_of_a_restarted_corosync_start_empty():
     assert "CPG" not in read_node_page(session, 2)
 
 
-def test_a_directory_counts_only_its_own_entries():
+def test_a_directory_counts_only_its_own_entries(snapshot):
     session = simulate(3)
     session.cursor.move_to(len(session.timeline) - 1)
     page = FilesPage()
     page.selected_path = "nodes"
     (line,) = page._draw_content(session.cursor.state.files.get_tree(1), None, 10)
-    assert line[0][0] == "a directory with 3 entries"
+    assert line[0][0] == snapshot
 
 
 def test_files_are_compared_with_a_node_whose_copy_differs():
@@ -116,7 +116,7 @@ def test_the_node_page_omits_a_killed_process_from_the_cpg_groups():
     assert "C/" not in text
 
 
-def test_a_difference_at_the_end_of_a_long_file_is_visible():
+def test_a_difference_at_the_end_of_a_long_file_is_visible(snapshot):
     session = simulate(5, do.WriteFile(at=at(3), node=1, path="long", content="same\n" * 30 + "old"))
     old = dict(session.cursor.state.files.get_tree(1))
     session.intervene(do.WriteFile(node=1, path="long", content="same\n" * 30 + "new"))
@@ -124,7 +124,7 @@ def test_a_difference_at_the_end_of_a_long_file_is_visible():
     page = FilesPage()
     page.selected_path = "long"
     lines = page._draw_content(session.cursor.state.files.get_tree(1), old, 10)
-    assert [line[-1][0] for line in lines[1:]] == ["⋮ from line 29", "same", "same", "old", "new"]
+    assert [line[-1][0] for line in lines[1:]] == snapshot
     assert lines[0][0][0].startswith(f"− other node (v{old['long'].version}), + this node")
     session.intervene(do.WriteFile(node=1, path="long", content="same\n" * 30 + "old"))
     session.advance(at(1))
@@ -177,10 +177,10 @@ def open_pause(name: str) -> Session:
 
 
 @pytest.mark.slow
-def test_a_missing_log_is_not_called_empty():
+def test_a_missing_log_is_not_called_empty(snapshot):
     page, session = LogPage(), open_pause("pve3.log")
     page.set_reactive(LogPage.render_context, RenderContext(session, session.cursor_time_ns, selected_node=1))
-    assert page.format_empty_message() == "The recording has no log messages from node 1."
+    assert page.format_empty_message() == snapshot
 
 
 def test_pmxcfs_without_quorum_is_synced_only_with_its_own_partition():

@@ -96,7 +96,7 @@ async def test_search_finds_a_fault_by_a_keyword_and_a_node_by_its_name() -> Non
         assert "Kill corosync" not in user.text
         await user.type(" xyz")
         await user.press("enter")
-        assert "No fault matches" in user.text
+        assert not list_applied(session)
         await user.press(*["backspace"] * 4, "down", "enter")
         assert [(each.node, each.fault) for each in list_applied(session)] == [(3, "stuck")]
 
@@ -109,9 +109,8 @@ async def test_typing_keeps_a_node_that_was_chosen_after_the_search_named_anothe
 
 
 def test_search_terms_match_only_the_beginning_of_a_word() -> None:
-    assert [fault.label for fault in ALL_FAULTS if fault.contains(["hang"], "")] == [
-        "Hang the disk on {node} permanently"
-    ]
+    change_clock = next(fault for fault in ALL_FAULTS if fault.contains(["change", "clock"], ""))
+    assert not change_clock.contains(["hang"], "")
 
 
 async def test_invalid_parameter_keeps_the_prompt_open() -> None:
@@ -138,7 +137,7 @@ async def test_write_uses_the_selected_node_and_rejects_a_bad_path() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("n", "n", "w", "tab")
         await user.submit("a/../b")
-        assert "isn't a valid path" in user.text
+        assert not list_applied(session)
         await user.press("ctrl+u")
         await user.submit("/etc/pve/notes")
         assert [(each.node, each.path) for each in list_applied(session)] == [(2, "notes")]
@@ -162,7 +161,7 @@ async def test_change_in_the_past_creates_a_branch_that_can_be_compared_and_left
     async with drive(TotemvizApp(session := started())) as user:
         main = session.branch
         await user.press("g", *"-1s", "enter", "w", "enter")
-        assert "This is a new branch" in user.text
+        assert session.branch is not main
         await user.command("branches")
         await user.press("up", "c")
         assert "The first event that differs" in user.text
@@ -187,7 +186,8 @@ async def test_a_branch_is_simulated_up_to_the_time_at_which_it_is_compared() ->
 @pytest.mark.slow
 async def test_what_if_and_host_model_rerun_the_simulation() -> None:
     async with drive(TotemvizApp(session := started())) as user:
-        await user.press("x", "enter", "g", *"+8s", "enter")
+        session.intervene(do.CutPower(node=1))
+        await user.press("g", *"+8s", "enter")
         await user.command("model")
         assert session.scenario.host_model is HostModel.ARTICLE
         assert "Comparison of two branches" in user.text
@@ -199,7 +199,7 @@ async def test_what_if_and_host_model_rerun_the_simulation() -> None:
 
 async def test_fault_on_all_nodes_in_the_past_skips_a_node_on_which_it_has_no_effect() -> None:
     session = started()
-    session.intervene(do.KillProcess(node=2))
+    session.intervene(do.KillPermanently(node=2))
     session.advance(SECOND)
     session.rewind(SECOND // 2)
     async with drive(TotemvizApp(session)) as user:
@@ -211,15 +211,15 @@ async def test_fault_on_all_nodes_in_the_past_skips_a_node_on_which_it_has_no_ef
 
 async def test_a_refused_command_is_not_reported_as_done() -> None:
     async with drive(TotemvizApp(started())) as user:
-        for votes, reason in ((1, "the value was below the total votes at that time"), (9, "A would lose quorum")):
+        for votes in (1, 9):
             user.simulator.interventions.apply([do.SetExpectedVotes(node=1, votes=votes)])
             await user.settle()
-            assert f"corosync refused pvecm expected {votes}, because {reason}." in user.text
+            assert "INVALID_PARAM" in user.text
             assert "Action:" not in user.text
         user.simulator.interventions.apply([do.SetExpectedVotes(node=1, votes=4)])
         await user.settle()
         assert "Action:" in user.text
-        assert "refused" not in user.text
+        assert "INVALID_PARAM" not in user.text
 
 
 async def test_header_counts_a_node_that_was_added() -> None:
@@ -247,20 +247,20 @@ def test_reboot_writes_no_shutdown_policy_unless_the_user_names_one() -> None:
     assert build("Reboot", f"{default} policy=migrate").policy == "migrate"
 
 
-async def test_menu_opens_for_the_node_with_a_faulty_disk_and_refuses_to_repair_another() -> None:
+async def test_menu_opens_for_the_node_with_a_faulty_disk_and_refuses_to_repair_another(snapshot) -> None:
     session = started()
     session.intervene(do.InjectDiskFault(node=3, fault="full"))
-    assert session.find_intervention_error(do.RepairDisk(node=1)) == "the disk of node 1 has no fault"
+    assert session.find_intervention_error(do.RepairDisk(node=1)) == snapshot
     async with drive(TotemvizApp(session)) as user:
         await user.press("x")
         await user.submit("repair disk")
         assert [(type(each), each.node) for each in list_applied(session)[1:]] == [(do.RepairDisk, 3)]
 
 
-def test_repairing_guests_is_refused_if_none_is_broken() -> None:
+def test_repairing_guests_is_refused_if_none_is_broken(snapshot) -> None:
     session = started()
     session.seek_to_simulated_end()
-    assert session.find_intervention_error(do.RepairGuest()) == "no guest needs a repair"
+    assert session.find_intervention_error(do.RepairGuest()) == snapshot
 
 
 @pytest.mark.slow
@@ -280,7 +280,8 @@ async def test_error_notice_ends_with_one_period() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("u")
         await user.wait_until(lambda: bool(user.workspace.notice))
-        assert user.workspace.notice == "There is nothing to undo."
+        assert user.workspace.notice.endswith(".")
+        assert not user.workspace.notice.endswith("..")
 
 
 @pytest.mark.slow

@@ -99,10 +99,10 @@ def test_unrecorded_values_of_a_node_are_not_shown_as_failures(after_failure: Se
 
 
 @pytest.mark.slow
-def test_links_of_a_dead_node_do_not_seem_to_carry_the_token(after_failure: Session) -> None:
+def test_links_of_a_dead_node_do_not_seem_to_carry_the_token(after_failure: Session, snapshot) -> None:
     lines = format_link_status(after_failure.cursor.state, 14_000 * MS)
     assert lines[0].startswith("  pve1 → pve2 link 0  unknown (was up ")
-    assert lines[3] == "  pve2 → pve3 link 0  up, round trip 217 µs"
+    assert lines[3] == snapshot
     assert "◆" not in "".join(lines), "no node has a choice of links"
 
 

@@ -122,7 +122,7 @@ def test_a_lost_message_is_explained_in_order_and_marked_while_the_node_lacks_it
             assert lacking == [3]
 
 
-def test_a_token_that_is_sent_again_after_a_hold_cancel_does_not_look_like_a_new_hop():
+def test_a_token_that_is_sent_again_after_a_hold_cancel_does_not_look_like_a_new_hop(snapshot):
     session = seek(simulate(2), totem.TokenReleased)
     write = do.WriteFile(at=Duration(session.cursor_time_ns + 50 * US), node=1)
     events = list(simulate(3, write).timeline)
@@ -132,7 +132,7 @@ def test_a_token_that_is_sent_again_after_a_hold_cancel_does_not_look_like_a_new
     canceled = next(row for row in hops if row.event.node == 1 and row.event.time_ns > write.at)
     assert events[canceled.event.cause].body.reason == "hold canceled"
     copies = [row for row in hops if row.event.body.data == canceled.event.body.data]
-    assert [row.note and row.note[0] for row in copies] == [None, "B ignores A's resend."]
+    assert [row.note and row.note[0] for row in copies] == snapshot
 
 
 @pytest.mark.parametrize("model", HostModel)
@@ -272,16 +272,12 @@ def list_rows(session: Session) -> list[Row]:
     return builder.rows
 
 
-def test_a_temporary_file_is_not_shown_as_the_file_that_it_will_replace():
+def test_a_temporary_file_is_not_shown_as_the_file_that_it_will_replace(snapshot):
     write = do.WriteFile(at=at(5), node=1, replace=True)
     session = simulate(6, write)
     rows = [row for row in list_rows(session) if row.kind is RowKind.MESSAGE and row.event.time_ns >= 5 * SECOND]
     labels = [row.text.partition("  ")[2] for row in rows]
-    assert labels[:3] == [
-        "create temp file for 100.conf",
-        "temp file: memory: 2048",
-        "rename temp file to 100.conf",
-    ]
+    assert labels[:3] == snapshot
     cut_ns = rows[1].event.time_ns + 2 * US
     headline = render_headline(simulate(5.01, write, do.CutPower(at=Duration(cut_ns), node=1)).cursor.state, 5010 * MS)
     assert "The write reached only a temporary file, so it didn't change 100.conf." in headline
