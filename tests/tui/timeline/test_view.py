@@ -181,8 +181,8 @@ async def test_why_shows_only_the_causes_and_keeps_them_while_stepping():
 async def test_one_key_lists_the_steps_that_the_main_chain_omits():
     session = run_demo_session(5, 25)
     async with drive(TotemvizApp(session)) as user:
-        await user.press("l")
+        await user.press("a")
         steps = [session.history.describe(card) for card in session.history.cards]
         assert all(step in user.text for step in steps)
-        await user.press("l")
+        await user.press("a")
         assert not all(step in user.text for step in steps)
