@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from totemviz.api.run import Run, simulate
     from totemviz.errors import UserError
 
-__version__ = "1.0.0"
+__version__ = "2.0.0"
 
 __all__ = [  # noqa: RUF022 - the reference page uses this order
     "simulate",
