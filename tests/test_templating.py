@@ -6,11 +6,11 @@ import re
 import subprocess
 import sys
 import tomllib
-from pathlib import Path
 
 import pytest
 from jinja2 import UndefinedError
 
+from tests.paths import ROOT
 from tests.report.reading import open_logs
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lint import warning as lint_warning
@@ -22,7 +22,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.templating import TemplateEngine
 from totemviz.trace.events import BODY_BY_KIND, Event, ProcessKilled
 
-PACKAGE = Path(__file__).parents[1] / "totemviz"
+PACKAGE = ROOT / "totemviz"
 ATTACKS = ["{{ 7 * 7 }}", "{{ cluster.__class__ }}", "{% include 'x' %}", "{node.__class__}", "{#", r"\g<0>"]
 
 

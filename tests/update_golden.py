@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import subprocess
 import sys
-from pathlib import Path
 
-ROOT = Path(__file__).parents[1]
+from tests.paths import ROOT
+
 # syrupy deletes unused snapshots reliably only in a single process.
 UPDATE = ["-m", "pytest", "-m", "golden", "--snapshot-update"]
 GENERATORS = {

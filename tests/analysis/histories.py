@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from functools import cache
-from pathlib import Path
 
 import msgspec
 
+from tests.paths import ROOT
 from tests.sim.runs import run_cluster
 from totemviz.analysis.history import History
 from totemviz.sim.host.threads import HostModel
@@ -15,7 +15,7 @@ from totemviz.sim.scenario import load_scenario
 from totemviz.sim.world import World
 from totemviz.units import SECOND
 
-DEMOS = sorted((Path(__file__).parents[2] / "lessons" / "demos").glob("*.toml"))
+DEMOS = sorted((ROOT / "lessons" / "demos").glob("*.toml"))
 
 
 def index_world(world: World) -> History:

@@ -14,11 +14,11 @@ import pytest
 
 import totemviz
 from tests.commands import run_totemviz
+from tests.paths import ROOT
 from totemviz.session import trials
 from totemviz.session.serialize import load_scenario_from_share_string, restore_session
 from totemviz.units import SECOND
 
-ROOT = Path(__file__).parents[2]
 SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4s at=3s", "--for", "12s"
 
 

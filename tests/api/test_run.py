@@ -14,11 +14,12 @@ import pytest
 import totemviz
 from tests.commands import run_totemviz
 from tests.manual.api_reference import list_members, split_docstring, split_entries
+from tests.paths import TESTS
 from totemviz.lessons.recordings import find_recording
 from totemviz.session.serialize import restore_session
 from totemviz.sim.scenario import load_scenario
 
-CONF = Path(__file__).parents[1] / "corosync" / "data" / "proxmox-5-nodes.conf"
+CONF = TESTS / "corosync" / "data" / "proxmox-5-nodes.conf"
 
 
 @pytest.fixture(scope="module")

@@ -11,13 +11,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from tests.paths import ROOT
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.sim.scenario import parse_scenario, resolve_scenario
 from totemviz.sim.world import World
 from totemviz.units import SECOND
 from totemviz.web.figures import FIGURE
 
-ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "assets/docs"
 UPSTREAM = os.environ.get("TOTEMVIZ_UPSTREAM")
 """A directory with clones of corosync, pve-cluster, pve-ha-manager, and pve-docs."""

@@ -14,11 +14,12 @@ import msgspec
 from tests.conformance.compare import ShadowResult, find_capturing_node, shadow_ring
 from tests.conformance.reachability import load_complete_capture
 from tests.conformance.services import ServiceResult, shadow_services
+from tests.paths import ROOT
 from tests.recording.recordings import DATA, LAB
 from totemviz.corosync.conf import load
 from totemviz.recording.packets.crypto import Keyring
 
-TABLE = Path(__file__).parents[2] / "assets/docs/accuracy/conformance.md"
+TABLE = ROOT / "assets/docs/accuracy/conformance.md"
 RECORDINGS = (
     "coldboot-pve1",
     "coldboot-pve2",

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from tests.ha.case_runner import main
 from tests.ha.states import render_document
+from tests.paths import ROOT
 
 CASES = sorted(path.parent for path in Path(__file__).parent.glob("cases/*/cmdlist"))
 
@@ -29,5 +30,5 @@ def test_log_difference_is_reported(tmp_path, capsys):
 
 
 def test_published_states_document_is_up_to_date():
-    published = Path(__file__).parents[2] / "assets/docs/reference/ha-states.md"
+    published = ROOT / "assets/docs/reference/ha-states.md"
     assert published.read_text(encoding="utf-8") == render_document(), "run: python -m tests.update_golden ha"

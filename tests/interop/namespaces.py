@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests.paths import ROOT
+
 QNETD_HOST_NUMBER = 99
 """The last octet of the QNetd host's address in a test network."""
 HANG_TIMEOUT_S = 900
@@ -20,7 +22,6 @@ UNSHARE_COMMAND = [
 def run_in_namespaces(module: str, directory: Path) -> str:
     """Run `python -m module directory` in new namespaces and return its output."""
     command = [*UNSHARE_COMMAND, sys.executable, "-m", module, directory]
-    root = Path(__file__).parents[2]
     return subprocess.run(
-        command, check=True, timeout=HANG_TIMEOUT_S, cwd=root, stdout=subprocess.PIPE, text=True
+        command, check=True, timeout=HANG_TIMEOUT_S, cwd=ROOT, stdout=subprocess.PIPE, text=True
     ).stdout

@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
 
 import totemviz
 from tests.commands import run_totemviz
+from tests.paths import ROOT
 from totemviz.lessons import assignments
 from totemviz.sim.scenario import generate_proxmox_conf
 
 NAMES = ["two-rooms", "run-twice", "lost-write", "recovery", "minority-wins"]
 SLOW_NAMES = NAMES[:2]
-GUIDE = Path(__file__).parents[2] / "assets/docs/guides/teaching.md"
+GUIDE = ROOT / "assets/docs/guides/teaching.md"
 EXAMPLE = re.findall(r"```toml\n(.*?)```", GUIDE.read_text(encoding="utf-8"), re.DOTALL)[0]
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.commands import run_totemviz
+from tests.paths import ROOT
 from tests.tiers import mark_all_but
 from totemviz.debugger.cursor import StepUnit
 from totemviz.lessons.catalog import find_lesson, load_all_lessons
@@ -175,7 +176,7 @@ def test_text_cannot_refer_to_unknown_ui_elements(new: str, fragment: str, tmp_p
 
 
 def test_example_in_the_authoring_guide_passes_the_check(tmp_path: Path) -> None:
-    guide = Path(__file__).parents[2] / "assets" / "docs" / "guides" / "write-a-lesson.md"
+    guide = ROOT / "assets" / "docs" / "guides" / "write-a-lesson.md"
     (example,) = re.findall(r"```toml\n(title = .*?)```", guide.read_text(encoding="utf-8"), re.DOTALL)
     path = tmp_path / "my-lesson.toml"
     path.write_text(example, encoding="utf-8")

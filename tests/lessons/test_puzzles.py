@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from tests.commands import run_totemviz
 from tests.lessons.solutions import CUT_A_AT_OK, CUT_B_AT_OK, CUT_C_AT_OK, LEVELS, SOLUTIONS, tamper, when_quiet
+from tests.paths import ROOT
 from totemviz.debugger.cursor import Cursor
 from totemviz.lessons.catalog import find_level
 from totemviz.lessons.lessons_directory import find_lessons_dir
@@ -31,7 +32,7 @@ from totemviz.sim import interventions as do
 from totemviz.state.guarantees import Guarantee, Status, check_guarantees
 from totemviz.units import SECOND, Duration
 
-GUIDE = (Path(__file__).parents[2] / "assets/docs/guides/write-a-level.md").read_text(encoding="utf-8")
+GUIDE = (ROOT / "assets/docs/guides/write-a-level.md").read_text(encoding="utf-8")
 EXAMPLE = dedent(re.findall(r"```toml\n(.*?) *```", GUIDE, re.DOTALL)[0])
 EACH_LEVEL = pytest.mark.parametrize(
     "name", [pytest.param(name, marks=[pytest.mark.slow] if name == "break-fencing" else []) for name in LEVELS]

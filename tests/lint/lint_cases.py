@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-DATA = Path(__file__).parents[1] / "corosync" / "data"
+from tests.paths import TESTS
+
+DATA = TESTS / "corosync" / "data"
 
 
 def make_conf_text(votes: list[int], totem: str = "", quorum: str = "", links: int = 2) -> str:

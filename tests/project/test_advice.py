@@ -16,10 +16,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.paths import ROOT
 from tests.project.advised_commands import ADMIN_PROGRAMS, READ_ONLY_COMMANDS, SMALL_STEPS
 from totemviz.report.pve_manual import MANUAL_SECTIONS
 
-ROOT = Path(__file__).parents[2]
 OWN_PROGRAMS = {"totemviz", "python", "python3", "pip", "pipx", "pytest", "source", "cd", "git", "bash"}
 """The programs that install, run, and test totemviz itself."""
 

@@ -5,15 +5,13 @@ from __future__ import annotations
 import re
 from email import message_from_string
 from email.message import Message
-from pathlib import Path
 
 from hatchling.metadata.core import ProjectMetadata
 from hatchling.metadata.spec import DEFAULT_METADATA_VERSION, get_core_metadata_constructors
 from hatchling.plugin.manager import PluginManager
 
 import totemviz
-
-ROOT = Path(__file__).parents[2]
+from tests.paths import ROOT
 
 
 def build_metadata() -> Message:

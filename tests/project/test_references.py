@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from tests.commands import run_totemviz
+from tests.paths import ROOT
 from tests.requirements import JOURNAL_REMOTE
 
-ROOT = Path(__file__).parents[2]
 README = ROOT / "README.md"
 
 
@@ -115,6 +115,6 @@ def test_readme_journalctl_command_includes_all_services_and_boots(tmp_path: Pat
 def test_only_one_module_uses_private_names_of_textual():
     """This doesn't check `self._name`, which looks the same as a widget's own attribute."""
     private = re.compile(r"\btextual\._|\b(?:app|screen|widget|pump|driver)\._[a-z]")
-    package = Path(__file__).parents[2] / "totemviz"
+    package = ROOT / "totemviz"
     users = [path.name for path in package.rglob("*.py") if private.search(path.read_text(encoding="utf-8"))]
     assert users == ["textual_internals.py"]

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.commands import run_totemviz
+from tests.paths import ROOT
 from tests.recording.capture_files import KEY, build_udp_packet, read_frames, write_encrypted_capture, write_frames
 from tests.recording.recordings import DATA, KNET
 from tests.recording.timelines import collect_spans
@@ -21,7 +22,7 @@ from totemviz.recording.packets.crypto import Keyring
 from totemviz.trace.status import Part, State
 from totemviz.units import SECOND
 
-RECORDINGS = Path(__file__).parents[2] / "lessons" / "recordings"
+RECORDINGS = ROOT / "lessons" / "recordings"
 PAUSED, PAUSED_KEY = DATA / "paused-pve1.pcap", DATA / "paused.key"
 HEALTHY, HEALTHY_KEY = RECORDINGS / "one-write" / "pve1.pcap.gz", RECORDINGS / "one-write" / "authkey"
 PAYLOAD_OFFSET = 42

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.paths import TESTS
 from tests.recording.capture_files import (
     Frame,
     build_udp_packet,
@@ -211,7 +212,7 @@ def test_recording_is_consistent_and_deterministic(paths: list[Path]) -> None:
 
 
 def test_names_and_timeouts_come_from_corosync_conf() -> None:
-    conf = load(Path(__file__).parents[1] / "corosync" / "data" / "proxmox-5-nodes.conf")
+    conf = load(TESTS / "corosync" / "data" / "proxmox-5-nodes.conf")
     started = load_recording([KNET], conf=conf).timeline[0]
     assert not started.inferred
     assert started.body.timeouts_ms["token"] == 4950

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from tests.paths import TESTS
 from totemviz.fileio.filetypes import FileType
 from totemviz.fileio.input_streams import InputSource
 from totemviz.recording.inputs import Inputs
 
 CASES = Path(__file__).with_name("cases")
 """Excerpts of logs from public reports of real incidents."""
-SAMPLE_LOGS = Path(__file__).parents[1] / "recording" / "logs" / "data"
+SAMPLE_LOGS = TESTS / "recording" / "logs" / "data"
 
 WRITTEN_S = 1_798_700_000  # December 31, 2026
 

@@ -13,11 +13,11 @@ import statistics
 from collections.abc import Callable
 from functools import cache
 from itertools import pairwise
-from pathlib import Path
 
 import msgspec
 
 from tests.ha.recorded import format_table as ha_table
+from tests.paths import ROOT
 from tests.sim.qdevice_cases import format_table as device_table
 from tests.sim.recorded_logs import get_comparable_lines, get_recorded_lines
 from tests.sim.runs import find_events, make_lab_cluster, run_cluster, run_lab_cluster, seconds
@@ -38,7 +38,7 @@ from totemviz.totem.effects import (
 )
 from totemviz.trace import events as ev
 
-TABLE_PATH = Path(__file__).parents[2] / "assets/docs/accuracy/timing.md"
+TABLE_PATH = ROOT / "assets/docs/accuracy/timing.md"
 MS = 1e6
 DETERMINISTIC, STATISTICAL = 0.02, 0.15
 

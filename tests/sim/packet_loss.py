@@ -13,13 +13,14 @@ from pathlib import Path
 from statistics import mean
 from typing import NamedTuple
 
+from tests.paths import ROOT
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.trace.events import HostLinkChanged
 from totemviz.units import SECOND
 
-PAGE = Path(__file__).parents[2] / "assets/docs/accuracy/packet-loss.md"
+PAGE = ROOT / "assets/docs/accuracy/packet-loss.md"
 ROWS = tuple(product((3, 5, 8), (2, 5, 10, 20, 30)))
 """The number of nodes and the percentage of lost packets, for each row of the table."""
 

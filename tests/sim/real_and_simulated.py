@@ -17,6 +17,7 @@ from typing import NamedTuple
 import msgspec
 
 from tests.ha import recorded
+from tests.paths import ROOT
 from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.export.logfiles import iter_log_lines
 from totemviz.pmxcfs.linux_errno import Errno
@@ -28,7 +29,6 @@ from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
-ROOT = Path(__file__).parents[2]
 RECORDINGS = ROOT / "lessons" / "recordings"
 DATA = Path(__file__).parent / "data"
 PAGE_PATH = ROOT / "assets" / "docs" / "accuracy" / "real-and-simulated.md"

@@ -6,6 +6,7 @@ import re
 from functools import cache
 from pathlib import Path
 
+from tests.paths import TESTS
 from totemviz.corosync.conf import load
 from totemviz.export.logfiles import format_log_line, iter_log_lines
 from totemviz.logcatalog.matcher import COROSYNC
@@ -24,7 +25,7 @@ from totemviz.sim.world import World
 from totemviz.units import Duration
 
 DATA = Path(__file__).parent / "data"
-LAB = Path(__file__).parents[1] / "corosync" / "data" / "lab-3-nodes-udpu.conf"
+LAB = TESTS / "corosync" / "data" / "lab-3-nodes-udpu.conf"
 LINE = re.compile(r"[A-Z][a-z]{2} [0-9]{2} \S+ \[[0-9]+\] \S+ corosync (?P<rest>.*)")
 COMPARED_DEBUG = re.compile(
     r"debug   \[TOTEM \] (entering |The token was lost|The consensus|Creating commit token|got commit token|"

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.paths import ROOT
 from totemviz.errors import UserError
 from totemviz.lessons.paper_scenarios import find_scenario_path, load_quirk_scenarios, simulate_difference_job
 from totemviz.session.jobs import run_job
@@ -52,5 +53,5 @@ def test_all_quirks_are_enabled_by_default() -> None:
 
 def test_published_page_is_up_to_date() -> None:
     """Compare the page with its source. `python -m tests.update_golden paper` regenerates it."""
-    page = (Path(__file__).parents[2] / "assets/docs/accuracy/totem-paper.md").read_text(encoding="utf-8")
+    page = (ROOT / "assets/docs/accuracy/totem-paper.md").read_text(encoding="utf-8")
     assert page == paper_differences.render_markdown(paper_differences.render_quirk_demo_commands)

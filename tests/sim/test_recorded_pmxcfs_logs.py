@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.paths import TESTS
 from tests.sim.runs import run_cluster, seconds
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, MakeDirectory, RestoreLinks, StopClusterServices
@@ -23,7 +24,7 @@ from totemviz.sim.scenario import ClusterSpec
 from totemviz.sim.world import World
 from totemviz.totem.effects import Log
 
-CONF = Path(__file__).parents[1] / "recording" / "data" / "partition-pmxcfs.conf"
+CONF = TESTS / "recording" / "data" / "partition-pmxcfs.conf"
 DOMAINS = ("main", "dcdb", "status", "confdb", "quorum")
 QUORUM = "quorum flag"
 

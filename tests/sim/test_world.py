@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.paths import ROOT
 from tests.sim.runs import SCENARIOS, find_events, run_cluster, run_file, seconds
 from totemviz.corosync.conf import parse
 from totemviz.debugger.cursor import StepUnit
@@ -37,8 +38,7 @@ INVALID_SCENARIOS = tomllib.loads((DATA / "invalid-scenarios.toml").read_text(en
 
 def run_in_subprocess(name: str, cwd: Path, hash_seed: str) -> str:
     """Run a scenario headless in a new process, and return the digest of its timeline."""
-    root = Path(__file__).parents[2]
-    environment = os.environ | {"PYTHONHASHSEED": hash_seed, "PYTHONPATH": str(root)}
+    environment = os.environ | {"PYTHONHASHSEED": hash_seed, "PYTHONPATH": str(ROOT)}
     command = [sys.executable, "-m", "totemviz", "run", str(SCENARIOS / f"{name}.toml"), "--headless", "--json"]
     result = subprocess.run(command, cwd=cwd, env=environment, capture_output=True, check=True)
     return str(json.loads(result.stdout)["digest"])

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from functools import cache
-from pathlib import Path
 from typing import Any
 
 from tests import invariants
 from tests.invariants.order import TotalOrder
+from tests.paths import ROOT
 from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario
@@ -114,7 +114,7 @@ def make_busy_world() -> World:
     return World(scenario, build_cluster_conf(scenario))
 
 
-DEMOS = Path(__file__).parents[2] / "lessons" / "demos"
+DEMOS = ROOT / "lessons" / "demos"
 
 
 @cache

@@ -6,8 +6,9 @@ from itertools import groupby
 
 import pytest
 
+from tests.paths import TESTS
 from tests.state.runs import CROSSED, PATH, Run, at, lose_a_write, write
-from tests.tui.cluster.situations import TESTS, open_files
+from tests.tui.cluster.situations import open_files
 from totemviz.lessons.recordings import find_recording
 from totemviz.narration.message_text import describe_message, label_message
 from totemviz.narration.watched_value_text import format_value

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from itertools import groupby
-from pathlib import Path
 
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from tests.paths import ROOT
 from tests.state.runs import CROSSED, FILES, ORDER, OWNER, PATH, WRITES, Run, at, edit, lose_a_write, write
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, load_scenario
@@ -18,7 +18,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.guarantees import Status, Verdict, check_guarantees
 from totemviz.trace import events as ev
 
-RECORDINGS = Path(__file__).parents[2] / "lessons/recordings"
+RECORDINGS = ROOT / "lessons/recordings"
 
 
 DROPPED = do.DropMessage(at=at(3), target=3), edit(3, 1, 4096)

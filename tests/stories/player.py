@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import shlex
-from pathlib import Path
 
 import msgspec
 
 import totemviz
 from tests import invariants
 from tests.oracle.checks import check_world
+from tests.paths import ROOT
 from tests.stories.script import Line
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.lessons.recordings import find_recording
@@ -17,7 +17,7 @@ from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.units import Duration
 
-DEMOS = Path(__file__).parents[2] / "lessons" / "demos"
+DEMOS = ROOT / "lessons" / "demos"
 MAX_VIOLATIONS = 10
 
 

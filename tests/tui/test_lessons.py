@@ -9,6 +9,7 @@ import pytest
 from textual.widgets import OptionList
 
 from tests.lessons.course_terms import find_terms, list_defined_terms
+from tests.paths import TESTS
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import finish_phase, open_lesson
 from totemviz.debugger.step_sizes import StepSize
@@ -234,7 +235,7 @@ async def test_step_size_follows_the_open_task() -> None:
 
 
 async def test_speed_and_headline_follow_the_step(tmp_path: Path) -> None:
-    source = Path(__file__).parents[1] / "lessons" / "data" / "stalled-disk.toml"
+    source = TESTS / "lessons" / "data" / "stalled-disk.toml"
     path = tmp_path / source.name
     path.write_text(
         source.read_text().replace('"Stall"', '"Stall"\nspeed = 20\nheadline = "It lasts {value:stall.stall_ns}."')
@@ -251,7 +252,7 @@ async def test_speed_and_headline_follow_the_step(tmp_path: Path) -> None:
 
 
 async def test_fault_menu_offers_the_fault_and_the_value_of_the_task(tmp_path: Path) -> None:
-    source = Path(__file__).parents[1] / "lessons" / "data" / "stalled-disk.toml"
+    source = TESTS / "lessons" / "data" / "stalled-disk.toml"
     path = tmp_path / source.name
     path.write_text(source.read_text().replace("Stall the disk on C", "Press {key:fault}, and stall the disk on C"))
     async with drive(open_lesson(str(path))) as user:

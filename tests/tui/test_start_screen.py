@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.paths import TESTS
 from tests.tui.harness import drive
 from tests.tui.sessions import started
 from totemviz.errors import UserError
@@ -23,7 +24,7 @@ from totemviz.tui.settings import Settings
 from totemviz.tui.views.cluster.view import ClusterView
 from totemviz.tui.views.names import Page
 
-LOG = Path(__file__).parents[1] / "recording" / "logs" / "data" / "node-dies.log"
+LOG = TESTS / "recording" / "logs" / "data" / "node-dies.log"
 CONF = """\
 totem {
   version: 2

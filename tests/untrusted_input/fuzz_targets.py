@@ -21,9 +21,9 @@ from typing import Any, NamedTuple, Union, get_args, get_origin, get_type_hints
 
 import msgspec
 
+from tests.paths import TESTS
 from totemviz.units import Duration, SignedDuration
 
-TESTS = Path(__file__).parents[1]
 FRAMES_PER_SAMPLE = 120
 """The number of frames taken from each capture, which is enough to find bugs and keeps runs fast."""
 

@@ -15,6 +15,7 @@ import pytest
 import zstandard
 
 from tests.commands import run_totemviz
+from tests.paths import ROOT
 from totemviz.logcatalog.matcher import compile_pattern
 from totemviz.recording.logs.line_reader import MAX_MESSAGE_LENGTH, clean_line
 from totemviz.totem import wire
@@ -22,7 +23,7 @@ from totemviz.totem.effects import RingId
 from totemviz.trace.compact_token_runs import infer_token_stages
 
 DATA = Path(__file__).with_name("data")
-LESSONS = Path(__file__).parents[2] / "lessons"
+LESSONS = ROOT / "lessons"
 SHUTDOWN = ["systemd-shutdown[1]: Syncing filesystems and block devices.", "systemd-journald[300]: Journal stopped"]
 HEALTHY_LOG = "".join(
     f"2026-09-09T03:{index // 60:02}:{index % 60:02}+02:00 pve1 {text}\n"

@@ -17,7 +17,9 @@ from fontTools.pens.ttGlyphPen import TTGlyphPen
 from fontTools.subset import Options, Subsetter
 from fontTools.ttLib import TTFont
 
-OUTPUT_DIRECTORY = Path(__file__).parents[2] / "totemviz" / "web" / "site"
+from tests.paths import ROOT
+
+OUTPUT_DIRECTORY = ROOT / "totemviz" / "web" / "site"
 SOURCE_FONTS = {
     "regular": ("DejaVuSansMono.ttf", "DejaVuSans.ttf"),
     "bold": ("DejaVuSansMono-Bold.ttf", "DejaVuSans-Bold.ttf"),

@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests.commands import run_totemviz
+from tests.paths import TESTS
 from tests.recording.capture_files import write_encrypted_capture
 from tests.web.browser import BROWSER_TEST, READ_TERMINAL_JS, TIMEOUT_S, BrowserUser, open_site, serve
 from totemviz.lessons.catalog import find_lesson, find_level
@@ -24,8 +25,8 @@ from totemviz.web.build import RELEASE_GLOB
 
 pytestmark = BROWSER_TEST
 
-EXAMPLE_LOGS = Path(__file__).parents[1] / "recording" / "logs" / "data"
-SWITCH_OUTAGE_LOG = Path(__file__).parents[1] / "report/cases/log-switch-outage-two-fenced.txt"
+EXAMPLE_LOGS = TESTS / "recording" / "logs" / "data"
+SWITCH_OUTAGE_LOG = TESTS / "report/cases/log-switch-outage-two-fenced.txt"
 MIN_TAP_SIZE_PX = 44
 FREE_PLAY_SELECTOR = ".running:not(:has(#lesson > *)) #toolbar"
 

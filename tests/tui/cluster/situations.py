@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.interop.qdevice_recorder import build_conf
+from tests.paths import TESTS
 from totemviz.corosync.conf import parse
 from totemviz.debugger.cursor import StepUnit
 from totemviz.recording.input_files import InputOpener
@@ -25,8 +26,6 @@ from totemviz.tui.views.cluster.revealable_layers import ALL_LAYERS
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
 from totemviz.units import SECOND, Duration
-
-TESTS = Path(__file__).parents[2]
 
 
 def at(seconds: float) -> Duration:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from tests.analysis.histories import run_demo, simulate
 from tests.interop.qdevice_recorder import build_conf
+from tests.paths import TESTS
 from tests.sim.runs import seconds
 from totemviz.analysis.history import History
 from totemviz.lessons.recordings import find_recording
@@ -22,7 +23,7 @@ from totemviz.tui.drawing.palette import Blend
 from totemviz.tui.views.timeline.scene import DisplayedRun, KnownFault, TimelineScene
 from totemviz.units import SECOND
 
-CASES = Path(__file__).parents[2] / "report" / "cases"
+CASES = TESTS / "report" / "cases"
 HA = HaSpec(nodes=(1, 2, 3))
 
 
