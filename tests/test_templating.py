@@ -17,7 +17,7 @@ from totemviz.lint import warning as lint_warning
 from totemviz.narration import templates as narration_templates
 from totemviz.narration.event_text import describe_event
 from totemviz.report.explain import build_explain_report
-from totemviz.sim.interventions import INTERVENTION_TYPES, WriteFile
+from totemviz.sim.interventions import INTERVENTION_TYPES, WriteFile, descriptions
 from totemviz.state.cluster import ClusterState
 from totemviz.templating import TemplateEngine
 from totemviz.trace.events import BODY_BY_KIND, Event, ProcessKilled
@@ -40,11 +40,12 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
         ),
     ]
     for subject, source in templates:
-        variables = narration_templates.ENGINE.find_variables(source) - {"cluster", "node", "label"}
+        engine = narration_templates.ENGINE if subject in BODY_BY_KIND.values() else descriptions.ENGINE
+        variables = engine.find_variables(source) - {"cluster", "node", "label"}
         if subject in BODY_BY_KIND.values():
             variables -= {"packet", "is_current", "is_inferred", "is_duplicate"}  # `describe_event` supplies them.
         assert variables <= set(dir(subject)), subject
-        assert_filters_exist(narration_templates.ENGINE, source)
+        assert_filters_exist(engine, source)
 
 
 def assert_filters_exist(engine: TemplateEngine, source: str) -> None:

@@ -61,6 +61,12 @@ class TemplateEngine:
             return self._prepare(source)
         return self.compile(source).template.render(variables or {})
 
+    def describe(self, source: str, subject: object, /, **variables: object) -> str:
+        """Render the template `source` with `variables`, and take any others from the attributes of `subject`."""
+        for name in self.find_variables(source).difference(variables):
+            variables[name] = getattr(subject, name)
+        return self.render(source, variables)
+
     def find_variables(self, source: str) -> frozenset[str]:
         """Return the names of the variables that the template `source` reads in any of its branches."""
         return frozenset() if _is_plain_text(source) else self.compile(source).variables

@@ -10,6 +10,9 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Mapping
 from typing import Any, Literal, NamedTuple, Protocol, TypeAlias, TypeVar
 
+PMXCFS_DOWN_ERROR = "ipcc_send_rec[1] failed: Connection refused"
+"""The error of a Proxmox VE daemon or command that can't connect to pmxcfs."""
+
 
 class SyscallError(Exception):
     """A failed system call of an HA daemon. The message is the reason as it is logged, such as "Permission denied"."""

@@ -12,7 +12,7 @@ import msgspec
 
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.corosync.conf_parser import format_tree
-from totemviz.narration.formatting import join_with_and
+from totemviz.formatting import join_with_and
 
 QDEVICE_SECTION = "quorum.device"
 

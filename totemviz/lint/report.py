@@ -13,13 +13,13 @@ import msgspec
 
 from totemviz.corosync.conf import ConfError, CorosyncConf, count_address_only_nodes, parse_leniently
 from totemviz.fileio.input_streams import InputSource
+from totemviz.formatting import format_count
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.lint.fixes import flatten_edits
 from totemviz.lint.general_rules import WATCHDOG_MS, check_general_rules, is_proxmox
 from totemviz.lint.link_rules import check_links, list_link_settings
 from totemviz.lint.quorum_rules import VoteSummary, calculate_votes, check_quorum
 from totemviz.lint.warning import LintSeverity, LintWarning
-from totemviz.narration.formatting import format_count
 from totemviz.recording.inputs import read_conf_text
 from totemviz.report.document import Report, ReportItem, ReportSection, make_bullet_section
 from totemviz.report.pve_manual import cite_manual

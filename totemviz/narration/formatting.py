@@ -1,4 +1,4 @@
-"""Formatters for durations, node names, sequence numbers, votes, and errors.
+"""Formatters for node names, sequence numbers, votes, and errors.
 
 Node names and protocol limits come from the cluster state, so simulations and recordings are formatted the same way.
 For complete descriptions of events, see `totemviz.narration.event_text`.
@@ -6,21 +6,31 @@ For complete descriptions of events, see `totemviz.narration.event_text`.
 
 from __future__ import annotations
 
-import re
-import tomllib
-from collections.abc import Collection, Iterable, Sized
-from datetime import UTC, datetime
-from pathlib import Path
-from textwrap import TextWrapper
+from collections.abc import Collection, Iterable
 
 from totemviz.corosync.effects import QuorumChanged
+from totemviz.formatting import format_clock_skew as format_clock_skew  # noqa: PLC0414
+from totemviz.formatting import format_count as format_count  # noqa: PLC0414
+from totemviz.formatting import format_duration as format_duration  # noqa: PLC0414
+from totemviz.formatting import format_elapsed as format_elapsed  # noqa: PLC0414
+from totemviz.formatting import format_round_duration as format_round_duration  # noqa: PLC0414
+from totemviz.formatting import format_seconds as format_seconds  # noqa: PLC0414
+from totemviz.formatting import format_time_ago as format_time_ago  # noqa: PLC0414
+from totemviz.formatting import format_time_of_day as format_time_of_day  # noqa: PLC0414
+from totemviz.formatting import format_virtual_time as format_virtual_time  # noqa: PLC0414
+from totemviz.formatting import join_with_and as join_with_and  # noqa: PLC0414
+from totemviz.formatting import pluralize as pluralize  # noqa: PLC0414
+from totemviz.formatting import wrap_around as wrap_around  # noqa: PLC0414
 from totemviz.pmxcfs.linux_errno import get_errno_name, strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
 from totemviz.totem.config import TOTEM_KEYS
 from totemviz.trace.events import UNKNOWN
-from totemviz.units import MS, SECOND, US
+from totemviz.trace.labels import DISK_FAULT_LABELS as DISK_FAULT_LABELS  # noqa: PLC0414
+from totemviz.trace.labels import GATHER_REASONS as GATHER_REASONS  # noqa: PLC0414
+from totemviz.trace.labels import PACKET_LABELS as PACKET_LABELS  # noqa: PLC0414
+from totemviz.trace.labels import PURPOSE_LABELS as PURPOSE_LABELS  # noqa: PLC0414
 
 DEFAULT_MISS_COUNT = TOTEM_KEYS["miss_count_const"].default or 5
 DEFAULT_WINDOW_SIZE = TOTEM_KEYS["window_size"].default or 50
@@ -31,7 +41,6 @@ MAX_LISTED_NODES = 5
 MAX_NAMED_GUESTS = 2
 """The maximum number of guests that are listed by name. Larger groups are counted."""
 
-_NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
 
 RULE_NAMES = {
     "total_order": "total order",
@@ -47,86 +56,12 @@ RULE_NAMES = {
 """The name of each field of `totem.config.Rules`, in the form that follows the word "without"."""
 
 
-def format_seconds(duration_ns: int) -> str:
-    """Format a duration in whole seconds, rounded down, such as `41 s`. All countdowns to fencing use this format."""
-    return f"{duration_ns // SECOND} s"
-
-
-def format_elapsed(shortest_ns: int, longest_ns: int | None = None) -> str:
-    """Format an elapsed time in whole seconds, such as `41 s`, or a range of them, such as `41 to 47 s`.
-
-    Times on the screen have one decimal place, so 40.99 s counts as 41 s. Otherwise, the time is rounded down.
-    """
-    first_s, last_s = (round(time_ns, -8) // SECOND for time_ns in (shortest_ns, longest_ns or shortest_ns))
-    return f"{first_s} to {last_s} s" if first_s < last_s else f"{last_s} s"
-
-
-def format_duration(time_ns: int) -> str:
-    """Format a duration in a suitable unit, such as `160 µs`, `685 ms`, `3.65 s`, `51 min 52 s`, or `13 d 18 h`."""
-    if round(time_ns / US) < 1000:
-        return f"{time_ns / US:.0f} µs"
-    if time_ns < 10 * MS:
-        return f"{time_ns / MS:.1f} ms"
-    if round(time_ns / MS) < 1000:
-        return f"{time_ns / MS:.0f} ms"
-    if time_ns < 10 * SECOND:
-        return f"{time_ns / SECOND:.2f}".rstrip("0").rstrip(".") + " s"
-    if time_ns < 1000 * SECOND:
-        return f"{time_ns / SECOND:.1f} s"
-    minutes, seconds = divmod(time_ns // SECOND, 60)
-    hours, minutes = divmod(minutes, 60)
-    days, hours = divmod(hours, 24)
-    if days:
-        return f"{days} d {hours} h"
-    return f"{hours} h {minutes} min" if hours else f"{minutes} min {seconds} s"
-
-
-def format_time_ago(time_ns: int) -> str:
-    """Format an elapsed time as `62 ms ago`, `41 s ago`, or `50 min ago`, or as `just now` unless it is positive."""
-    if time_ns >= 600 * SECOND:
-        return f"{time_ns // (60 * SECOND)} min ago"
-    if time_ns >= SECOND:
-        return f"{format_elapsed(time_ns)} ago"
-    return f"{format_duration(time_ns)} ago" if time_ns > 0 else "just now"
-
-
-def format_virtual_time(time_ns: int) -> str:
-    """Format a virtual time as seconds with microsecond precision, such as `12.345 678`."""
-    micros = time_ns // 1000
-    return f"{micros // 1_000_000}.{micros // 1000 % 1000:03} {micros % 1000:03}"
-
-
 def format_wall_time(state: ClusterState, time_ns: int) -> str:
     """Format a time since the start of the run as the UTC time of day, such as `03:04:05.678`.
 
     `state` supplies the start time of the run. The offsets of the nodes' own clocks are ignored.
     """
     return format_time_of_day(time_ns + (state.run.epoch_ns if state.run is not None else 0))
-
-
-def format_time_of_day(at_ns: int) -> str:
-    """Format nanoseconds since the Unix epoch as a UTC time of day, such as `03:04:05.678`."""
-    return f"{datetime.fromtimestamp(at_ns // SECOND, UTC):%H:%M:%S}.{at_ns // MS % 1000:03}"
-
-
-def format_clock_skew(ahead_ns: int) -> str:
-    """Describe how far a wall clock is off, such as `is 5 min ahead`, `is 2 s behind` (negative), or `is correct`."""
-    return (
-        f"is {format_round_duration(abs(ahead_ns))} {'ahead' if ahead_ns > 0 else 'behind'}"
-        if ahead_ns
-        else "is correct"
-    )
-
-
-def format_round_duration(time_ns: int) -> str:
-    """Format a duration in the largest unit that divides it, such as `70 s`, `5 min`, or `1 h`.
-
-    A duration that isn't a whole number of seconds is formatted by `format_duration`.
-    """
-    for unit, name in ((3600 * SECOND, "h"), (60 * SECOND, "min"), (SECOND, "s")):
-        if time_ns and time_ns % unit == 0:
-            return f"{time_ns // unit} {name}"
-    return format_duration(time_ns)
 
 
 def format_node(state: ClusterState, nodeid: int) -> str:
@@ -187,20 +122,9 @@ def _find_next_label(label: str) -> str:
     return chr(ord(label) + 1) if len(label) == 1 and label.isascii() else ""
 
 
-def join_with_and(items: Iterable[str], *, if_empty: str = "nobody") -> str:
-    """Join items as in `pve1, pve2 and pve3`. Return `if_empty` if there are no items."""
-    *leading, last = [*items] or [if_empty]
-    return f"{', '.join(leading)} and {last}" if leading else last
-
-
 def name_nodes(names: Collection[str]) -> str:
     """Return a phrase such as `pve1 and pve2`, or `7 nodes` if there are more than `MAX_LISTED_NODES` names."""
     return join_with_and(names) if len(names) <= MAX_LISTED_NODES else f"{len(names)} nodes"
-
-
-def pluralize(subjects: Sized, singular: str, plural: str) -> str:
-    """Return the form of a word that agrees with the number of `subjects`."""
-    return singular if len(subjects) == 1 else plural
 
 
 def format_rules(rules: Iterable[str]) -> str:
@@ -269,11 +193,6 @@ def get_window_size(state: ClusterState) -> int:
     return state.run.limits.get("window_size", DEFAULT_WINDOW_SIZE) if state.run else DEFAULT_WINDOW_SIZE
 
 
-def format_count(count: int, noun: str) -> str:
-    """Format a count with a singular noun whose plural ends in `s`, such as `1 message` or `2 messages`."""
-    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
-
-
 def format_pmxcfs_mode(node: NodeSnapshot) -> str:
     """Return what pmxcfs is doing, such as `syncing`, or "" if that is unknown."""
     names = {"START": "not in its CPG group", "LEAVE": "leaving its CPG group", "START_SYNC": "syncing"}
@@ -283,11 +202,6 @@ def format_pmxcfs_mode(node: NodeSnapshot) -> str:
 def format_node_state(node: NodeSnapshot) -> str:
     """Return a node's corosync state in lowercase, such as `operational` or `down`, or `?` if it is unknown."""
     return node.state.lower() if node.state else "?"
-
-
-_LABELS: dict[str, dict[str, str]] = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
-GATHER_REASONS, PACKET_LABELS = _LABELS["gather_reasons"], _LABELS["packets"]
-DISK_FAULT_LABELS, PURPOSE_LABELS = _LABELS["disk_faults"], _LABELS["purposes"]
 
 
 def format_collapsed_steps(steps: int) -> str:
@@ -301,9 +215,3 @@ def format_sentence(text: str, names: Collection[str] = ()) -> str:
     daemons = "corosync", "knet", "pmxcfs", "pve-ha-crm", "pve-ha-lrm", "sbd", "systemd", "watchdog-mux"
     is_name = text.split(" ", 1)[0].rstrip(":,").removesuffix("'s") in (*names, *daemons)
     return f"{text if is_name else text[:1].upper() + text[1:]}."
-
-
-def wrap_around(phrase: re.Pattern[str], text: str, wrapper: TextWrapper) -> list[str]:
-    """Wrap text into lines without breaking at a space inside a match of `phrase`."""
-    lines = wrapper.wrap(phrase.sub(lambda match: match[0].replace(" ", _NO_BREAK_SPACE), text))
-    return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]

@@ -16,14 +16,12 @@ from totemviz.corosync.conf import ConfError, parse
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.ha import file_formats
 from totemviz.ha.states import ServiceState
-from totemviz.ha.syscalls import SyscallError
+from totemviz.ha.syscalls import PMXCFS_DOWN_ERROR, SyscallError
 from totemviz.state.file_trees import FileTree
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.spans import SpanLog
 from totemviz.state.stalls import find_stall
 from totemviz.trace.status import Part, State
-
-PMXCFS_DOWN_ERROR = "ipcc_send_rec[1] failed: Connection refused"
 
 MAX_STATUS_AGE_S = 30
 """An HA daemon whose status is older than this is shown as possibly dead."""

@@ -1,7 +1,7 @@
-"""Render the Jinja2 templates that describe events and interventions.
+"""Render the Jinja2 templates that describe events.
 
-The templates are in `event_text.toml` and in `sim/interventions/descriptions.toml`. Each one renders
-to a single line. A line break in a template counts as one space, and Jinja2's `{%-` and `-%}` remove that space.
+The templates are in `event_text.toml`. Each one renders to a single line. A line break in a template counts as one
+space, and Jinja2's `{%-` and `-%}` remove that space.
 
 A template's variables are the attributes of the object that it describes, and `cluster`, the state of the cluster.
 In addition to Jinja2's built-in filters, templates can use these:
@@ -32,6 +32,7 @@ from collections.abc import Callable, Sized
 from pathlib import Path
 from typing import Any
 
+from totemviz.formatting import format_percent
 from totemviz.narration import formatting
 from totemviz.narration.formatting import format_host
 from totemviz.state.cluster import ClusterState
@@ -53,14 +54,11 @@ def render_template(source: str, subject: object, cluster: ClusterState, **overr
 
     Args:
         source: The text of a template from one of the package's own files. Never pass text from a user's file.
-        subject: The event body or intervention that the template describes.
+        subject: The event body that the template describes.
         cluster: The state of the cluster, which provides node labels and timeouts.
         **overrides: Variables that are added to the attributes of `subject`, or that replace them.
     """
-    variables = {"cluster": cluster, **overrides}
-    for name in ENGINE.find_variables(source).difference(variables):
-        variables[name] = getattr(subject, name)
-    return ENGINE.render(source, variables)
+    return ENGINE.describe(source, subject, cluster=cluster, **overrides)
 
 
 def _format_endpoint(cluster: ClusterState, nodeid: int | str) -> str:
@@ -85,7 +83,7 @@ ENGINE = TemplateEngine(
         "errno": formatting.format_errno,
         "gather_reason": lambda log_text: formatting.GATHER_REASONS.get(log_text, log_text),
         "guest": formatting.format_guest,
-        "percent": lambda percent: f"{percent:g} %",
+        "percent": format_percent,
         "pluralize": lambda items, singular, plural: singular if _count(items) == 1 else plural,
         "rule_names": formatting.format_rules,
         "quantity": lambda items, noun: formatting.format_count(_count(items), noun),

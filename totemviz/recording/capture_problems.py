@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from totemviz.fileio.input_streams import InputWarning
-from totemviz.narration.formatting import format_count, format_time_of_day
+from totemviz.formatting import format_count, format_time_of_day
 from totemviz.recording.observers.coverage import Period
 from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.packets.pcap import Capture

@@ -9,7 +9,7 @@ from itertools import pairwise
 from textwrap import TextWrapper
 from typing import Any
 
-from totemviz.narration.formatting import wrap_around
+from totemviz.formatting import wrap_around
 from totemviz.report.document import Report, ReportSection
 
 DEFAULT_WIDTH = 80

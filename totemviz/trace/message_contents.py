@@ -29,7 +29,7 @@ _TEMPORARY_SUFFIX = re.compile(r"\.tmp\.\d+$")
 
 
 class Purpose(StrEnum):
-    """Why a message was sent. The `[purposes]` table in `narration/formatting.toml` explains each member."""
+    """Why a message was sent. The `[purposes]` table in `labels.toml` explains each member."""
 
     FILE_CHANGE = auto()
     LOCK = auto()

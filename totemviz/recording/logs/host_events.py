@@ -6,8 +6,8 @@ import re
 from collections.abc import Callable, Mapping
 
 from totemviz.corosync.effects import QuorumChanged, SyncCompleted
+from totemviz.formatting import format_count
 from totemviz.logcatalog.rows import LogEvent, StatedStatus
-from totemviz.narration.formatting import format_count
 from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import DfsmModeChanged
 from totemviz.recording.logs.logged_event import LoggedEvent

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from totemviz.narration.formatting import format_count
+from totemviz.formatting import format_count
 from totemviz.pmxcfs.wire import DCDB_GROUP, DcdbMessageType, DfsmMessageType, StateMessage
 from totemviz.recording.observers.ring_facts import ObservedRing
 from totemviz.recording.observers.traffic import Inference, Traffic

@@ -16,7 +16,7 @@ from typing import NamedTuple
 from zlib import crc32
 
 from totemviz.fileio.input_streams import InputSource, InputWarning, ignore_progress
-from totemviz.narration.formatting import format_time_of_day
+from totemviz.formatting import format_time_of_day
 from totemviz.recording.packets.pcap import Capture, ClockOffset
 from totemviz.units import MS, SECOND, US
 

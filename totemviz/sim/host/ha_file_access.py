@@ -8,7 +8,7 @@ from typing import Any
 
 from totemviz.ha import syscalls
 from totemviz.ha.cluster_fs import LOCK_DIRECTORY
-from totemviz.narration.status_commands import PMXCFS_DOWN_ERROR
+from totemviz.ha.syscalls import PMXCFS_DOWN_ERROR
 from totemviz.pmxcfs.linux_errno import Errno, strerror
 from totemviz.sim.guests import GuestManager
 from totemviz.sim.host import pve_commands

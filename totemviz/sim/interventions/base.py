@@ -2,24 +2,20 @@
 
 from __future__ import annotations
 
-import tomllib
-from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar, Final, Literal, Self, TypeAlias
 
 import msgspec
 
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse
-from totemviz.narration.templates import render_template
+from totemviz.sim.interventions.descriptions import render_card, render_text
 from totemviz.sim.not_modeled import iter_address_changes
 from totemviz.sim.scenario_limits import find_limit_violation
-from totemviz.state.cluster import ClusterState
 from totemviz.trace.events import EventId
 from totemviz.units import Duration
 
 if TYPE_CHECKING:
     from totemviz.sim.interventions.simulation_api import SimulationApi
 
-_DESCRIPTIONS = tomllib.loads(Path(__file__).with_name("descriptions.toml").read_text(encoding="utf-8"))
 
 QNETD: Final = "qnetd"
 """The name of the QNetd host in interventions."""
@@ -38,10 +34,6 @@ def find_unknown_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
     """
     known = [str(node.nodeid) for node in conf.nodes]
     return "" if str(nodeid) in known else f"there is no node {nodeid}; the cluster has {', '.join(known)}"
-
-
-def _format_placeholders(*endpoints: Endpoint) -> str:
-    return " ".join("QDevice" if endpoint == QNETD else f"$node{endpoint}" for endpoint in endpoints)
 
 
 def find_address_change_error(conf: CorosyncConf, new_text: str) -> str:
@@ -103,13 +95,12 @@ class Intervention(
     @property
     def text(self) -> str:
         """A description of the intervention for the user."""
-        return render_template(_DESCRIPTIONS[str(self.__struct_config__.tag)]["text"], self, ClusterState())
+        return render_text(str(self.__struct_config__.tag), self)
 
     @property
     def card(self) -> tuple[str, ...]:
         """The two lines for `Intervened.card`, or an empty tuple if this is ordinary use of the cluster."""
-        lines = _DESCRIPTIONS[str(self.__struct_config__.tag)].get("card", ())
-        return tuple(render_template(line, self, ClusterState(), label=_format_placeholders) for line in lines)
+        return render_card(str(self.__struct_config__.tag), self)
 
     @property
     def is_random(self) -> bool:

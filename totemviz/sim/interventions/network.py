@@ -12,12 +12,13 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.narration.formatting import PACKET_LABELS, join_with_and
+from totemviz.formatting import join_with_and
 from totemviz.sim.interventions.base import QNETD, Endpoint, FieldError, Intervention
 from totemviz.sim.net.links import QNETD_ID, DropRule, LinkRule
 from totemviz.totem.wire import MCAST, ORF_TOKEN
 from totemviz.trace import events as ev
 from totemviz.trace.events import EventId
+from totemviz.trace.labels import PACKET_LABELS
 from totemviz.units import SECOND, US, Duration
 
 if TYPE_CHECKING:

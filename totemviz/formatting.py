@@ -1,0 +1,113 @@
+"""Formatters for times, counts, and lists, which need no knowledge of a cluster."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sized
+from datetime import UTC, datetime
+from textwrap import TextWrapper
+
+from totemviz.units import MS, SECOND, US
+
+_NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
+
+
+def format_seconds(duration_ns: int) -> str:
+    """Format a duration in whole seconds, rounded down, such as `41 s`. All countdowns to fencing use this format."""
+    return f"{duration_ns // SECOND} s"
+
+
+def format_elapsed(shortest_ns: int, longest_ns: int | None = None) -> str:
+    """Format an elapsed time in whole seconds, such as `41 s`, or a range of them, such as `41 to 47 s`.
+
+    Times on the screen have one decimal place, so 40.99 s counts as 41 s. Otherwise, the time is rounded down.
+    """
+    first_s, last_s = (round(time_ns, -8) // SECOND for time_ns in (shortest_ns, longest_ns or shortest_ns))
+    return f"{first_s} to {last_s} s" if first_s < last_s else f"{last_s} s"
+
+
+def format_duration(time_ns: int) -> str:
+    """Format a duration in a suitable unit, such as `160 µs`, `685 ms`, `3.65 s`, `51 min 52 s`, or `13 d 18 h`."""
+    if round(time_ns / US) < 1000:
+        return f"{time_ns / US:.0f} µs"
+    if time_ns < 10 * MS:
+        return f"{time_ns / MS:.1f} ms"
+    if round(time_ns / MS) < 1000:
+        return f"{time_ns / MS:.0f} ms"
+    if time_ns < 10 * SECOND:
+        return f"{time_ns / SECOND:.2f}".rstrip("0").rstrip(".") + " s"
+    if time_ns < 1000 * SECOND:
+        return f"{time_ns / SECOND:.1f} s"
+    minutes, seconds = divmod(time_ns // SECOND, 60)
+    hours, minutes = divmod(minutes, 60)
+    days, hours = divmod(hours, 24)
+    if days:
+        return f"{days} d {hours} h"
+    return f"{hours} h {minutes} min" if hours else f"{minutes} min {seconds} s"
+
+
+def format_time_ago(time_ns: int) -> str:
+    """Format an elapsed time as `62 ms ago`, `41 s ago`, or `50 min ago`, or as `just now` unless it is positive."""
+    if time_ns >= 600 * SECOND:
+        return f"{time_ns // (60 * SECOND)} min ago"
+    if time_ns >= SECOND:
+        return f"{format_elapsed(time_ns)} ago"
+    return f"{format_duration(time_ns)} ago" if time_ns > 0 else "just now"
+
+
+def format_virtual_time(time_ns: int) -> str:
+    """Format a virtual time as seconds with microsecond precision, such as `12.345 678`."""
+    micros = time_ns // 1000
+    return f"{micros // 1_000_000}.{micros // 1000 % 1000:03} {micros % 1000:03}"
+
+
+def format_time_of_day(at_ns: int) -> str:
+    """Format nanoseconds since the Unix epoch as a UTC time of day, such as `03:04:05.678`."""
+    return f"{datetime.fromtimestamp(at_ns // SECOND, UTC):%H:%M:%S}.{at_ns // MS % 1000:03}"
+
+
+def format_clock_skew(ahead_ns: int) -> str:
+    """Describe how far a wall clock is off, such as `is 5 min ahead`, `is 2 s behind` (negative), or `is correct`."""
+    return (
+        f"is {format_round_duration(abs(ahead_ns))} {'ahead' if ahead_ns > 0 else 'behind'}"
+        if ahead_ns
+        else "is correct"
+    )
+
+
+def format_round_duration(time_ns: int) -> str:
+    """Format a duration in the largest unit that divides it, such as `70 s`, `5 min`, or `1 h`.
+
+    A duration that isn't a whole number of seconds is formatted by `format_duration`.
+    """
+    for unit, name in ((3600 * SECOND, "h"), (60 * SECOND, "min"), (SECOND, "s")):
+        if time_ns and time_ns % unit == 0:
+            return f"{time_ns // unit} {name}"
+    return format_duration(time_ns)
+
+
+def join_with_and(items: Iterable[str], *, if_empty: str = "nobody") -> str:
+    """Join items as in `pve1, pve2 and pve3`. Return `if_empty` if there are no items."""
+    *leading, last = [*items] or [if_empty]
+    return f"{', '.join(leading)} and {last}" if leading else last
+
+
+def pluralize(subjects: Sized, singular: str, plural: str) -> str:
+    """Return the form of a word that agrees with the number of `subjects`."""
+    return singular if len(subjects) == 1 else plural
+
+
+def format_count(count: int, noun: str) -> str:
+    """Format a count with a singular noun whose plural ends in `s`, such as `1 message` or `2 messages`."""
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
+
+
+def wrap_around(phrase: re.Pattern[str], text: str, wrapper: TextWrapper) -> list[str]:
+    """Wrap text into lines without breaking at a space inside a match of `phrase`."""
+    lines = wrapper.wrap(phrase.sub(lambda match: match[0].replace(" ", _NO_BREAK_SPACE), text))
+    return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
+
+
+def format_percent(percent: float) -> str:
+    """Format a number from 0 to 100, as in `2.5 %`."""
+    return f"{percent:g} %"
