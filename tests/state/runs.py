@@ -14,7 +14,7 @@ from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario
 from totemviz.sim.world import World
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guarantees import Guarantee, Status, check_guarantees
-from totemviz.state.watched_line import read_watched_value
+from totemviz.state.watched_values import read_watched_value
 from totemviz.totem.config import Rules
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND, Duration

@@ -18,7 +18,8 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.deliveries import Message
 from totemviz.state.guarantees import Guarantee, Status, Verdict, check_guarantees
 from totemviz.state.order_table import Absence, OrderTable, list_order_blocks
-from totemviz.state.watched_line import Presence, WatchedValue, choose_line, read_watched_value
+from totemviz.state.watched_line import Presence, WatchedValue, choose_line
+from totemviz.state.watched_values import read_watched_value
 from totemviz.totem.effects import PacketDelivered, RingId
 from totemviz.trace.events import UNKNOWN, Event
 from totemviz.trace.message_contents import Purpose

@@ -5,7 +5,8 @@ from __future__ import annotations
 from totemviz.ha.file_formats import CRM_COMMANDS_PATH
 from totemviz.narration.formatting import format_nodes
 from totemviz.state.cluster import ClusterState
-from totemviz.state.watched_line import Presence, WatchedLine, WatchedValue, read_watched_value
+from totemviz.state.watched_line import Presence, WatchedLine, WatchedValue
+from totemviz.state.watched_values import read_watched_value
 
 _EMPTY_QUEUE_WORDINGS = {CRM_COMMANDS_PATH: ("no unread HA requests", "no requests", "none")}
 """The wordings for files that their reader empties, so that a write to them doesn't seem to be lost."""

@@ -1,6 +1,6 @@
 """The one line of one file that the views show on every node, such as `memory: 4096` in a guest's configuration.
 
-The line follows the user's latest write, unless the scenario names one. `read_watched_value` returns what a node has.
+The line follows the user's latest write, unless the scenario names one. `watched_values` reads what a node has.
 """
 
 from __future__ import annotations
@@ -8,18 +8,12 @@ from __future__ import annotations
 import re
 from collections import Counter
 from enum import StrEnum, auto
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from totemviz.pmxcfs.vmlist import parse_guest_path
 from totemviz.trace.message_contents import MAX_KEPT_BYTES
 
-if TYPE_CHECKING:
-    from totemviz.state.cluster_data import ClusterData
-    from totemviz.state.files import StoredWrite
-
 DEFAULT_KEY = "memory"
-DEFAULT_FILE = "datacenter.cfg"
-"""The file that is watched before the first write, in a cluster without guests."""
 
 _GUEST_HEADING = re.compile(r"(?:vm|ct): ?\d+")
 
@@ -148,58 +142,3 @@ def choose_line(path: str, old: bytes, new: bytes, current: str) -> WatchedLine:
     )
     line = before.get((key, occurrence), "")
     return WatchedLine(path, key, occurrence=occurrence, removed="" if added or line in after.values() else line)
-
-
-def choose_lost_line(state: ClusterData, write: StoredWrite, current: str) -> WatchedLine:
-    """Return a line in which a lost write differs from the file that remains, preferring the key `current`."""
-    contents = (read_content(state, nodeid, WatchedLine(write.path)) for nodeid in sorted(state.files.replicas))
-    return choose_line(write.path, next(contents, b""), write.content, current)._replace(removed="")
-
-
-def read_content(state: ClusterData, nodeid: int, line: WatchedLine) -> bytes:
-    """Return the content of the file with `line` on a simulated node, which is empty if the node lacks the file."""
-    path = find_watched_path(state, nodeid, line)
-    return state.files.replicas[nodeid].entries[path].data if path else b""
-
-
-def find_watched_line(state: ClusterData) -> WatchedLine | None:
-    """Return the line that the views show, or None for a recording that hasn't shown a write yet.
-
-    Before the first write of a simulation, this is the memory of the first guest.
-    """
-    if state.files.watched is not None or not state.is_simulated:
-        return state.files.watched
-    guest = next(iter(state.guests.values()), None)
-    return WatchedLine(DEFAULT_FILE if guest is None else f"{guest.vmid}.conf")
-
-
-def find_watched_path(state: ClusterData, nodeid: int, line: WatchedLine | None = None) -> str:
-    """Return the path under which a node has the watched file, or "" if the node isn't known to have it."""
-    watched, replica = line or find_watched_line(state), state.files.replicas.get(nodeid)
-    if watched is None or replica is None:
-        return ""
-    if watched.path in replica.entries:
-        return watched.path
-    directories = (f"nodes/{node.info.name}/{kind}" for node in state.nodes.values() for kind in ("qemu-server", "lxc"))
-    paths = (f"{directory}/{watched.file_name}" for directory in directories)
-    return next((path for path in paths if path in replica.entries and watched.matches(path)), "")
-
-
-def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None = None) -> WatchedValue:
-    """Return what a node has in `line`, or by default in the watched line.
-
-    In a capture, this is inferred from the writes that the node has received, because pmxcfs could have rejected them.
-    """
-    watched, replica = line or find_watched_line(state), state.files.replicas.get(nodeid)
-    if watched is not None and replica is not None:
-        entry = replica.entries.get(find_watched_path(state, nodeid, watched))
-        if entry is None or entry.is_directory:
-            return WatchedValue(Presence.NO_FILE if entry is None else Presence.DIRECTORY)
-        content, writer = entry.data, entry.writer
-    elif nodeid in state.nodes and state.nodes[nodeid].dcdb_mode == "LEFT":
-        return WatchedValue(Presence.UNKNOWN)  # corosync still receives the writes, but pmxcfs doesn't.
-    elif watched is not None and (captured := state.files.captured.get((nodeid, watched.path))):
-        content, writer = captured
-    else:
-        return WatchedValue(Presence.UNKNOWN)
-    return watched.select(content)._replace(writer=writer)

@@ -18,7 +18,7 @@ from totemviz.sim.world import build_node_infos
 from totemviz.state.cluster import ClusterState
 from totemviz.state.kept_copies import CopyStatus, get_copy_status
 from totemviz.state.token import TokenVisit
-from totemviz.state.watched_line import read_watched_value
+from totemviz.state.watched_values import read_watched_value
 from totemviz.totem.effects import Log
 from totemviz.trace.events import Event
 from totemviz.trace.status import State

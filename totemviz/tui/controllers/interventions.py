@@ -24,7 +24,7 @@ from totemviz.sim.interventions import (
 )
 from totemviz.sim.interventions.base import QNETD
 from totemviz.state.token import InFlightPacket
-from totemviz.state.watched_line import find_watched_path
+from totemviz.state.watched_values import find_watched_path
 from totemviz.trace.events import DatagramSent
 from totemviz.trace.status import Part
 from totemviz.tui.commands.faults import (

@@ -10,7 +10,8 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import FORMING_STATES, NodeSnapshot
 from totemviz.state.rings import RingGroup, RingStatus, group_rings
-from totemviz.state.watched_line import WatchedLine, choose_lost_line, find_watched_line
+from totemviz.state.watched_line import WatchedLine
+from totemviz.state.watched_values import choose_lost_line, find_watched_line
 from totemviz.state.writes import WriteProgress
 from totemviz.trace.status import Part
 from totemviz.tui.drawing.context import RenderContext

@@ -9,7 +9,8 @@ from totemviz.narration.watched_value_text import format_value, list_absence_wor
 from totemviz.state.cluster import ClusterState
 from totemviz.state.files import StoredWrite
 from totemviz.state.guarantees import Status, Verdict
-from totemviz.state.watched_line import Presence, WatchedLine, has_line, read_content, read_watched_value
+from totemviz.state.watched_line import Presence, WatchedLine, has_line
+from totemviz.state.watched_values import read_content, read_watched_value
 from totemviz.tui.drawing.palette import SENDER_TONES, Tone
 from totemviz.tui.views.cluster.scene import NO_LABEL, Label, create_label
 

@@ -28,7 +28,7 @@ from totemviz.state.kept_copies import find_message_at_stake
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.stalls import find_stall
 from totemviz.state.token import is_duplicate_token
-from totemviz.state.watched_line import read_watched_value
+from totemviz.state.watched_values import read_watched_value
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
 from totemviz.totem.effects import RETRANSMIT_TIMEOUT
