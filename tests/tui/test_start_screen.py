@@ -51,7 +51,7 @@ nodelist {
 async def test_picture_is_centered_and_has_the_colors_of_the_theme() -> None:
     async with drive(TotemvizApp(settings=Settings(theme=LIGHT.name), start_screen=True), (150, 40)) as user:
         picture = user.app.screen.query_one(ClusterView)
-        assert picture.palette.color(Tone.PAGE).hex.lower() == LIGHT.background
+        assert picture.palette.color(Tone.PAGE).name == LIGHT.colors["background"]
         assert picture.region.x == 150 - picture.region.right
 
 

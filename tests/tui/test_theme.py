@@ -8,6 +8,7 @@ from textual.theme import BUILTIN_THEMES
 
 from totemviz.tui.drawing.palette import CURSOR_BACKGROUND, HUES, TINT, Blend, Tone, create_palette
 from totemviz.tui.drawing.theme import THEMES
+from totemviz.tui.themes import build_textual_theme, read_palette
 
 TEXT_TONES = [Tone.HEAD, Tone.TEXT, Tone.DIM, Tone.FAINT, *sorted(HUES)]
 TINTS = [Blend(Tone.PAGE, tone, TINT) for tone in (Tone.PROBLEM, Tone.MEMBERSHIP)]
@@ -28,7 +29,7 @@ def contrast(one: Color, other: Color) -> float:
 
 @pytest.mark.parametrize("theme", [*THEMES, *BUILTIN_THEMES.values()], ids=lambda theme: theme.name)
 def test_every_tone_has_enough_contrast(theme):
-    palette = create_palette(theme)
+    palette = create_palette(theme) if theme in THEMES else read_palette(theme)
     pairs = [*((tone, ground) for tone in TEXT_TONES for ground in BACKGROUNDS), *((Tone.INK, hue) for hue in HUES)]
     for tone, ground in pairs:
         style = palette.style(tone, ground)
@@ -41,3 +42,10 @@ def test_every_tone_has_enough_contrast(theme):
 def test_token_problem_and_data_have_different_colors(theme):
     palette = create_palette(theme)
     assert len({palette.color(tone) for tone in (Tone.TOKEN, Tone.PROBLEM, Tone.DATA)}) == 3
+
+
+@pytest.mark.parametrize("theme", THEMES, ids=lambda theme: theme.name)
+def test_the_app_and_exported_pictures_have_the_same_colors(theme):
+    exported = create_palette(theme)
+    displayed = read_palette(build_textual_theme(theme))
+    assert [displayed.color(tone) for tone in Tone] == [exported.color(tone) for tone in Tone]

@@ -18,7 +18,7 @@ from textual.widgets import OptionList
 
 from totemviz.fileio.atomic import write_atomic
 from totemviz.sanitize import escape_controls_multiline, sanitize_paste
-from totemviz.tui.drawing.palette import Palette, create_palette
+from totemviz.tui.drawing.palette import Palette
 from totemviz.tui.drawing.theme import THEMES
 from totemviz.tui.screens.dialogs import PromptDialog
 from totemviz.tui.settings import Settings
@@ -31,6 +31,7 @@ from totemviz.tui.terminal.line_filters import (
     create_linux_console_filters,
 )
 from totemviz.tui.terminal.textual_internals import is_exiting
+from totemviz.tui.themes import build_textual_theme, read_palette
 
 MAX_PASTE_CHARS = 1_000
 """Maximum number of characters accepted from a paste, unless the field sets its own `max_length`."""
@@ -60,7 +61,7 @@ class BaseApp(App[None]):
         self._colors: dict[str, str] = {}
         self.set_keymap({name: keys for name, keys in settings.keys.items() if keys})
         for theme in THEMES:
-            self.register_theme(theme)
+            self.register_theme(build_textual_theme(theme))
 
     # Appearance
 
@@ -87,7 +88,7 @@ class BaseApp(App[None]):
     def create_palette(self) -> Palette:
         """Return the color palette for drawings, based on the current theme and on the colors that the terminal has."""
         has_few_colors = not self.is_headless and self.console.color_system in ("standard", "windows")
-        return create_palette(self.current_theme, flat=has_few_colors, monochrome=self.no_color)
+        return read_palette(self.current_theme, flat=has_few_colors, monochrome=self.no_color)
 
     def action_save_svg(self) -> None:
         """Save a screenshot as `totemviz-DATE-TIME.svg` in the current directory, and notify the user of the result."""

@@ -12,7 +12,6 @@ from html import escape
 from typing import Any
 
 import msgspec
-from textual.theme import Theme
 
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
@@ -22,7 +21,7 @@ from totemviz.recording.inputs import Inputs
 from totemviz.report.document import Report
 from totemviz.report.explain import build_explain_report
 from totemviz.report.renderers import render_markdown
-from totemviz.tui.drawing.theme import DARK, LIGHT
+from totemviz.tui.drawing.theme import DARK, LIGHT, Theme
 from totemviz.web.timeline_picture import TimelinePicture, draw_incident_picture, render_picture_svg
 
 ANALYZER_PAGE = "analyze.html"

@@ -86,15 +86,15 @@ def render_shared_css() -> str:
     """Return the style sheet that the pages and the manual have in common, with the colors of the program's themes."""
     light, dark = (
         {
-            "background": theme.background,
-            "surface": theme.surface,
-            "border": theme.variables["frame"],
-            "text": theme.foreground,
-            "muted": theme.variables["frame-title"],
-            "link": theme.secondary,
-            "accent": theme.accent,
-            "success": theme.success,
-            "error": theme.error,
+            "background": theme.colors["background"],
+            "surface": theme.colors["surface"],
+            "border": theme.colors["frame"],
+            "text": theme.colors["foreground"],
+            "muted": theme.colors["frame-title"],
+            "link": theme.colors["data"],
+            "accent": theme.colors["token"],
+            "success": theme.colors["success"],
+            "error": theme.colors["problem"],
         }
         for theme in (LIGHT, DARK)
     )

@@ -10,11 +10,11 @@ from typing import Annotated, NamedTuple, TypeAlias
 import msgspec
 from rich.segment import Segment
 from rich.style import Style
-from textual.theme import Theme
 
 from totemviz.recording.merge import MergedRecording
 from totemviz.report.incidents import RecordedIncidents
 from totemviz.tui.drawing.palette import create_palette
+from totemviz.tui.drawing.theme import Theme
 from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.tui.svg.timeline import build_incident_scene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline

@@ -7,9 +7,8 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import NamedTuple, TypeAlias
 
-from textual.geometry import Region
-
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.views.cluster.layout import (
     LayoutRow,
     lay_out_cards,

@@ -37,7 +37,7 @@ def render_image(steps: Sequence[Step], title: str, width: int) -> str:
     dark, light = (list(_render_frames(steps, width, palette)) for palette in (_DARK, _LIGHT))
     svg = render_svg(dark, title)
     light_colors = _match_colors(dark, light)
-    rules = [f"svg{{color:light-dark({_LIGHT.color(Tone.HEAD).hex},{_DARK.color(Tone.HEAD).hex})}}"]
+    rules = [f"svg{{color:light-dark({LIGHT.colors['head'].upper()},{DARK.colors['head'].upper()})}}"]
     for paint, color in sorted(set(re.findall(r'(fill|stroke)="(#\w+)"', svg))):
         rules.append(f'[{paint}="{color}"]{{{paint}:light-dark({light_colors[color]},{color})}}')
     additions = f"<style>:root{{color-scheme:light dark}}{''.join(rules)}</style>\n"

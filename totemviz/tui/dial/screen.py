@@ -68,15 +68,15 @@ class DialView(CanvasWidget):
 
     def on_click(self, event: events.Click) -> None:
         for index, region in enumerate(self._picture.positions):
-            if event.offset in region:
+            if region.contains(*event.offset):
                 self.post_message(self.PositionClicked(index))
         for index, region in enumerate(self._picture.chains):
-            if event.offset in region:
+            if region.contains(*event.offset):
                 self.post_message(self.ChainClicked(index))
 
     def on_mouse_move(self, event: events.MouseMove) -> None:
         for index, region in enumerate(self._picture.positions[: len(self._experiment.results)]):
-            if event.button and event.offset in region:
+            if event.button and region.contains(*event.offset):
                 self.post_message(self.PositionClicked(index))
 
 

@@ -8,9 +8,9 @@ from typing import NamedTuple, TypeVar
 
 from rich.cells import cell_len
 from rich.segment import Segment
-from textual.geometry import Region
 
 from totemviz.sanitize import escape_controls
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Blend, Paint, Palette, Tone
 from totemviz.tui.drawing.text import Line, truncate
 

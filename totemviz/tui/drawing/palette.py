@@ -10,9 +10,10 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple, TypeAlias
 
+from rich.color import Color, blend_rgb
 from rich.style import Style
-from textual.color import Color
-from textual.theme import Theme
+
+from totemviz.tui.drawing.theme import Theme
 
 
 class Tone(StrEnum):
@@ -90,7 +91,11 @@ class Palette:
         if not isinstance(paint, Blend):
             return self._colors[paint]
         tint = self._colors[paint.tint]
-        return tint if self.flat else self._colors[paint.base].blend(tint, paint.share)
+        if self.flat:
+            return tint
+        base = self._colors[paint.base]
+        share = min(1.0, max(0.0, paint.share))
+        return Color.from_triplet(blend_rgb(base.get_truecolor(), tint.get_truecolor(), share))
 
     def style(self, foreground: Paint, background: Paint = Tone.PAGE, bold: bool = False) -> Style:
         """Return the Rich style for text in one color on another."""
@@ -103,56 +108,19 @@ class Palette:
         if self.flat:
             is_solid = foreground is Tone.INK
             return Style(
-                color=self.color(background if is_solid else foreground).rich_color,
-                bgcolor=self.color(Tone.PAGE).rich_color,
+                color=self.color(background if is_solid else foreground),
+                bgcolor=self.color(Tone.PAGE),
                 reverse=is_solid,
                 bold=bold or foreground is Tone.PROBLEM,
             )
         if foreground is Tone.FAINT and isinstance(background, Blend):
             foreground = Tone.DIM  # Faint text is unreadable on a tinted background.
-        return Style(color=self.color(foreground).rich_color, bgcolor=self.color(background).rich_color, bold=bold)
+        return Style(color=self.color(foreground), bgcolor=self.color(background), bold=bold)
 
 
-def create_palette(theme: Theme, *, flat: bool = False, monochrome: bool = False) -> Palette:
-    """Return the colors for drawings in a Textual theme. Grays that the theme doesn't define are mixed from others.
-
-    Args:
-        theme: The theme that supplies the colors.
-        flat: Whether to do without shaded backgrounds, because the terminal has only 16 colors. This is implied by
-            `monochrome` and by an ANSI theme.
-        monochrome: Whether the terminal has no colors.
-    """
-
-    def read_color(name: str) -> Color:
-        # A generated color can have an opacity ("#d5dae1 80%"), which plain text doesn't need.
-        return Color.parse(getattr(theme, name) or theme.to_color_system().generate()[name].split(maxsplit=1)[0])
-
-    page, text = read_color("background"), read_color("foreground")
-
-    def read_gray(name: str, share: float) -> Color:
-        if name in theme.variables:
-            return Color.parse(theme.variables[name])
-        return text if theme.ansi else page.blend(text, share)
-
-    violet = "ansi_magenta" if theme.ansi else "#c3a6ff" if theme.dark else "#6a3fb5"
-    colors = {
-        Tone.PAGE: page,
-        Tone.CARD: read_gray("card", 0.04),
-        Tone.BLOCK: read_gray("block", 0.09),
-        Tone.HEAD: read_gray("head", 1.0),
-        Tone.TEXT: text,
-        Tone.DIM: read_gray("dim", 0.75),
-        Tone.FAINT: read_gray("faint", 0.55),
-        Tone.LINE: read_gray("line", 0.3),
-        Tone.INK: page,
-        Tone.TOKEN: read_color("accent"),
-        Tone.DATA: read_color("secondary"),
-        Tone.PROBLEM: read_color("error"),
-        Tone.SUCCESS: read_color("success"),
-        Tone.MEMBERSHIP: Color.parse(theme.variables.get("membership", violet)),
-    }
-    for tone in SENDER_TONES[1:]:
-        colors[tone] = Color.parse(theme.variables[tone]) if tone in theme.variables else colors[Tone.DATA]
-    if monochrome:  # Converted to gray, red would be darker than ordinary text.
-        colors |= dict.fromkeys((*HUES, *SENDER_TONES), colors[Tone.HEAD])
-    return Palette(colors, flat=flat or monochrome or bool(theme.ansi))
+def create_palette(theme: Theme) -> Palette:
+    """Return the colors for drawings in one of the built-in themes."""
+    aliases = {Tone.PAGE: "background", Tone.INK: "background", Tone.TEXT: "foreground"}
+    aliases |= {tone: "data" for tone in SENDER_TONES if tone not in theme.colors}
+    colors = {tone: Color.parse(theme.colors[aliases.get(tone, tone)]) for tone in Tone}
+    return Palette(colors, flat=False)

@@ -7,11 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import lru_cache
+from io import StringIO
 from itertools import zip_longest
 from typing import TypeAlias
 
 from rich.cells import cell_len, set_cell_size
-from textual.content import Content
+from rich.console import Console
+from rich.text import Text
 
 from totemviz.sanitize import escape_controls
 from totemviz.tui.drawing.palette import Tone
@@ -19,6 +21,9 @@ from totemviz.tui.drawing.palette import Tone
 Span: TypeAlias = tuple[str, Tone]
 Line: TypeAlias = list[Span]
 """Pieces of text that follow each other in one row. `Canvas.put_line` draws them."""
+
+_CONSOLE = Console(file=StringIO())
+"""Rich needs a console to wrap text. Nothing is printed to it."""
 
 
 def choose_label(labels: Iterable[str], width: int) -> str:
@@ -52,7 +57,7 @@ def fit_text(text: str, width: int) -> str:
 
 def wrap_text(text: str, width: int, rows: int) -> list[str]:
     """Wrap `text` into at most `rows` lines of `width` cells. If text is left over, end with an ellipsis."""
-    lines = [line.plain.rstrip() for line in Content(escape_controls(text)).wrap(max(1, width))]
+    lines = [line.plain.rstrip() for line in Text(escape_controls(text)).wrap(_CONSOLE, max(1, width))]
     return lines if len(lines) <= rows else [*lines[: rows - 1], truncate(" ".join(lines[rows - 1 :]), width)]
 
 

@@ -8,39 +8,28 @@ with any type of color blindness can distinguish (yellow, orange, sky blue, blui
 from __future__ import annotations
 
 import tomllib
+from collections.abc import Mapping
 from pathlib import Path
-
-from textual.theme import Theme
+from typing import NamedTuple
 
 _COLORS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
 
 
-def _build_theme(name: str, *, token: str, data: str, problem: str, success: str, membership: str) -> Theme:
-    """Build a theme from five accent colors. A name that ends in "light" selects the light grays."""
+class Theme(NamedTuple):
+    """A built-in theme. Its `colors` have the form `#rrggbb`, and the names that they have in `theme.toml`."""
+
+    name: str
+    is_light: bool
+    colors: Mapping[str, str]
+
+
+def _build_theme(name: str) -> Theme:
+    """Collect the colors of a theme. A name that ends in "light" selects the light grays."""
     is_light = name.endswith("light")
     grays = {gray: shades[is_light] for gray, shades in _COLORS["grays"].items()}
-    return Theme(
-        name=f"totemviz-{name}",
-        primary=token,
-        secondary=data,
-        accent=token,
-        warning=token,
-        error=problem,
-        success=success,
-        foreground=grays["foreground"],
-        background=grays["background"],
-        surface=grays["surface"],
-        panel=grays["panel"],
-        dark=not is_light,
-        variables={
-            **grays,
-            **_COLORS["senders"].get(name, {}),
-            "membership": membership,
-            "border": token,
-            "input-cursor-background": grays["foreground"],
-        },
-    )
+    senders = _COLORS["senders"].get(name, {})
+    return Theme(f"totemviz-{name}", is_light, grays | senders | _COLORS["themes"][name])
 
 
-THEMES = tuple(_build_theme(name, **colors) for name, colors in _COLORS["themes"].items())
+THEMES = tuple(_build_theme(name) for name in _COLORS["themes"])
 DARK, LIGHT, *_ = THEMES

@@ -23,9 +23,9 @@ from rich.color import blend_rgb
 from rich.segment import Segment
 from rich.style import Style
 from rich.terminal_theme import SVG_EXPORT_THEME, TerminalTheme
-from textual.geometry import Region
 
 from totemviz.sanitize import escape_controls
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.svg.glyph_paths import (
     CELL_HEIGHT_PX,
     CELL_WIDTH_PX,

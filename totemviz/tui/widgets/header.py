@@ -5,7 +5,6 @@ Textual's `Tabs` would take a second row and the arrow keys, and doesn't shorten
 
 from __future__ import annotations
 
-from textual.geometry import Region
 from textual.reactive import var
 
 from totemviz.narration.formatting import (
@@ -17,6 +16,7 @@ from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.host_model_labels import list_model_labels
 from totemviz.tui.drawing.node_glyphs import get_node_letter
 from totemviz.tui.drawing.palette import Tone

@@ -6,7 +6,6 @@ from bisect import bisect_left
 from itertools import pairwise
 
 from textual import events
-from textual.geometry import Region
 
 from totemviz.narration.formatting import format_duration
 from totemviz.state.state_table import Severity, get_row
@@ -18,6 +17,7 @@ from totemviz.trace.status import State, Status
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 from totemviz.tui.widgets.messages import SeekToTime

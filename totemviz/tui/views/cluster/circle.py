@@ -10,7 +10,7 @@ from collections import defaultdict
 from functools import lru_cache
 from typing import NamedTuple, TypeAlias
 
-from textual.geometry import Offset
+from totemviz.tui.drawing.geometry import Offset
 
 CELL_ASPECT = 2
 """A terminal cell is about twice as tall as it is wide."""

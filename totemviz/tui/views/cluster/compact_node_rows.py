@@ -10,10 +10,9 @@ from collections.abc import Iterator
 from itertools import groupby
 from typing import NamedTuple
 
-from textual.geometry import Region
-
 from totemviz.state.rings import RingStatus
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import HUES, Blend, Tone
 from totemviz.tui.drawing.text import choose_fitting_wording
 from totemviz.tui.views.cluster.contents import CARD_ROWS

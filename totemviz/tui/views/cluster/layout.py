@@ -10,8 +10,7 @@ from dataclasses import dataclass, replace
 from enum import IntEnum, auto
 from typing import NamedTuple, TypeAlias
 
-from textual.geometry import Region
-
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.views.cluster.contents import CARD_ROWS, PANELS
 from totemviz.tui.views.cluster.parts import CardRow, Panel
 from totemviz.tui.views.cluster.revealable_layers import ROUND_RING_LAYERS, Layer

@@ -5,9 +5,8 @@ Each copy of a message gets a lane of its own below the cards, so that it can be
 
 from __future__ import annotations
 
-from textual.geometry import Region
-
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Blend, Paint, Tone
 from totemviz.tui.drawing.text import choose_fitting_wording
 from totemviz.tui.views.cluster.layout import CardLayout, LayoutRow

@@ -8,9 +8,9 @@ from __future__ import annotations
 from itertools import pairwise
 
 from rich.cells import cell_len
-from textual.geometry import Region
 
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_fitting_wording
 from totemviz.tui.views.cluster.layout import CardLayout, LayoutRow

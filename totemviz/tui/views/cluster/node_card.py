@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from textual.geometry import Region
-
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_fitting_wording
 from totemviz.tui.views.cluster.layout import CardGeometry

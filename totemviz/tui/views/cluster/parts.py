@@ -9,9 +9,8 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from textual.geometry import Region
-
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import HUES, TINT, Blend, Paint, Tone
 from totemviz.tui.drawing.text import choose_label
 from totemviz.tui.views.cluster.revealable_layers import Layer

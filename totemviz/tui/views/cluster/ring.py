@@ -7,10 +7,9 @@ from functools import lru_cache
 from itertools import groupby
 from typing import NamedTuple
 
-from textual.geometry import Region
-
 from totemviz.state.rings import RingStatus
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Blend, Paint, Tone
 from totemviz.tui.drawing.text import choose_label
 from totemviz.tui.views.cluster.corosync_labels import STAGE_NAMES

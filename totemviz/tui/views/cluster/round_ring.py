@@ -7,10 +7,10 @@ from itertools import pairwise
 from statistics import fmean
 
 from rich.cells import cell_len
-from textual.geometry import Offset, Region
 
 from totemviz.state.rings import RingStatus
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
+from totemviz.tui.drawing.geometry import Offset, Region
 from totemviz.tui.drawing.palette import TINT, Blend, Paint, Tone
 from totemviz.tui.drawing.text import choose_fitting_wording, wrap_text
 from totemviz.tui.views.cluster.circle import (

@@ -7,8 +7,6 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
-from textual.geometry import Region
-
 from totemviz.narration.formatting import format_duration
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guarantees import Guarantee, Verdict
@@ -16,6 +14,7 @@ from totemviz.state.rings import RingStatus
 from totemviz.state.watched_line import WatchedLine
 from totemviz.state.writes import WriteProgress
 from totemviz.tui.drawing.canvas import Hotspot
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_fitting_wording
 from totemviz.tui.views.cluster.revealable_layers import VALUE_ONLY, Layer

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from textual.geometry import Region
-
 from totemviz.state.guarantees import Status
 from totemviz.state.rings import RingStatus
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.views.cluster.compact_node_rows import draw_node_rows
 from totemviz.tui.views.cluster.layout import CardLayout, LayoutRow, lay_out_cards, lay_out_round_ring
 from totemviz.tui.views.cluster.marked_packets import draw_marked_packets

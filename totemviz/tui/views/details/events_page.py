@@ -7,7 +7,6 @@ from bisect import bisect_right
 from collections.abc import Callable
 
 from rich.cells import cell_len
-from textual.geometry import Region
 
 from totemviz.narration.event_text import describe_event, get_event_style
 from totemviz.narration.formatting import format_node, format_virtual_time, format_wall_time
@@ -18,6 +17,7 @@ from totemviz.trace.timeline import Timeline
 from totemviz.tui.delayed_call import call_after_delay
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import CURSOR_BACKGROUND, Tone
 from totemviz.tui.drawing.text import Line, fit_text, wrap_text
 from totemviz.tui.views.details.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage

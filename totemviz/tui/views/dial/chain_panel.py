@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from rich.cells import cell_len
-from textual.geometry import Region
 
 from totemviz.lessons.dials.dominoes import Domino
 from totemviz.lessons.dials.experiment import Chain
@@ -11,6 +10,7 @@ from totemviz.lessons.dials.text import describe_result, format_domino, format_f
 from totemviz.narration.formatting import format_duration
 from totemviz.state.state_table import get_row
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.host_model_labels import MODEL_EXPLANATIONS
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_fitting_wording, choose_label, truncate, wrap_text

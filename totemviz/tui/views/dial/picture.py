@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from textual.geometry import Region
-
 from totemviz.lessons.dials.experiment import Experiment
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import truncate, wrap_text
 from totemviz.tui.views.dial.chain_panel import MIN_ROW_HEIGHT, ChainPanel

@@ -9,13 +9,13 @@ from itertools import pairwise
 from math import ceil, log
 
 from rich.cells import cell_len
-from textual.geometry import Region
 
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.lessons.dials.disks import Verdict, find_slowest_write_ns, get_disk, judge_disk
 from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.narration.formatting import format_duration
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import CURSOR_BACKGROUND, Tone
 from totemviz.tui.drawing.text import truncate
 from totemviz.units import MS, SECOND

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-from textual.geometry import Region
-
 from totemviz.lessons.dials.dominoes import DialRun
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_label
 from totemviz.tui.views.timeline.plots import TOKEN_SHARES, iter_bar_pieces, judge_token_wait

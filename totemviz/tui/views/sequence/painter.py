@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from rich.cells import cell_len
-from textual.geometry import Region
 
 from totemviz.narration.formatting import format_duration, format_virtual_time, format_wall_time
 from totemviz.trace.events import WORLD
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.node_glyphs import get_node_letter
 from totemviz.tui.drawing.palette import CURSOR_BACKGROUND, TINT, Blend, Paint, Tone
 from totemviz.tui.drawing.text import choose_label, truncate

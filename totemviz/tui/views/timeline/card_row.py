@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from rich.cells import cell_len
-from textual.geometry import Region
 
 from totemviz.analysis.cards import MAX_MAIN_CARDS, Card, Edge
 from totemviz.tui.drawing.canvas import Hotspot
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import truncate
 from totemviz.tui.views.timeline.run_canvas import FADED_SHARE, RunCanvas, choose_tone, tint

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from msgspec.structs import replace
-from textual.geometry import Region
 
 from totemviz.narration.formatting import format_guest
 from totemviz.narration.glossary import GLOSSARY
@@ -12,6 +11,7 @@ from totemviz.state.spans import Span
 from totemviz.state.state_table import Severity, load_table
 from totemviz.trace.status import Part, State
 from totemviz.tui.drawing.canvas import Hotspot
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Paint, Tone
 from totemviz.tui.drawing.text import choose_label
 from totemviz.tui.views.timeline.lanes import Lane, Segment

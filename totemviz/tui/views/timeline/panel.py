@@ -6,10 +6,9 @@ from functools import cache
 from itertools import groupby
 from typing import NamedTuple
 
-from textual.geometry import Region
-
 from totemviz.analysis.cards import Card
 from totemviz.trace.status import Part
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import truncate
 from totemviz.tui.views.timeline.card_row import CardRow, choose_card_tone, draw_number

@@ -6,13 +6,12 @@ import textwrap
 from bisect import bisect_right
 from typing import NamedTuple
 
-from textual.geometry import Region
-
 from totemviz.analysis.cards import Card
 from totemviz.analysis.why import Reason
 from totemviz.narration.formatting import join_with_and
 from totemviz.trace.events import Event
 from totemviz.tui.drawing.canvas import Hotspot
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.timeline.card_row import draw_number, format_repeats
 from totemviz.tui.views.timeline.run_canvas import RunCanvas

@@ -5,10 +5,10 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from rich.cells import cell_len
-from textual.geometry import Region
 
 from totemviz.analysis.cards import Card, list_outcomes
 from totemviz.trace.timeline import detect_recording_source
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.host_model_labels import MODEL_EXPLANATIONS
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_label, truncate

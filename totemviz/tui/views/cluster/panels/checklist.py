@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from textual.geometry import Region
-
 from totemviz.state.writes import FileOperationProgress
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import Span
 from totemviz.tui.views.cluster.panels.node_lines import draw_node_names, group_nodes, measure_table

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from rich.cells import cell_len
-from textual.geometry import Region
 
 from totemviz.narration.formatting import format_node, format_nodes
 from totemviz.state.commit_table import CommitTable, read_commit_table
 from totemviz.totem.effects import RingId
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import TINT, Blend, Tone
 from totemviz.tui.drawing.text import truncate, wrap_text
 from totemviz.tui.views.cluster.panels.file_sync import draw_file_sync

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from textual.geometry import Region
-
 from totemviz.narration.formatting import format_count, format_node, format_nodes
 from totemviz.state.cluster import ClusterState
 from totemviz.state.file_sync import FileSync
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import TINT, Blend, Tone
 from totemviz.tui.drawing.text import choose_fitting_wording
 from totemviz.tui.views.cluster.revealable_layers import Layer

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from textual.geometry import Region
-
 from totemviz.state.guarantees import Guarantee, Status
 from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.cluster.revealable_layers import Layer
 from totemviz.tui.views.cluster.scene import ClusterScene

@@ -5,11 +5,10 @@ A copy is discarded when both bars cover it. The panel appears while a lost mess
 
 from __future__ import annotations
 
-from textual.geometry import Region
-
 from totemviz.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
 from totemviz.state.multicasts import MulticastProgress
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Blend, Tone
 from totemviz.tui.drawing.text import choose_label
 from totemviz.tui.views.cluster.parts import Card, Panel, Space

@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from rich.cells import cell_len
-from textual.geometry import Region
 
 from totemviz.narration.formatting import format_node
 from totemviz.narration.message_text import describe_message, label_message
@@ -26,6 +25,7 @@ from totemviz.state.order_table import (
     summarize_order_inputs,
 )
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import TINT, Blend, Tone
 from totemviz.tui.drawing.text import choose_fitting_wording, fit_text
 from totemviz.tui.views.cluster.panels.node_lines import draw_node_names, group_nodes, measure_table
@@ -78,7 +78,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     picture = next((picture for known, picture in _recent_pictures if known == inputs), None)
     if picture is None:
         picture = Canvas(*region.size, flat=canvas.flat)
-        _BlockPainter(picture, scene, block, region.reset_offset).draw()
+        _BlockPainter(picture, scene, block, Region(0, 0, *region.size)).draw()
         _recent_pictures.appendleft((inputs, picture))
     canvas.paste(picture, *region.offset)
 

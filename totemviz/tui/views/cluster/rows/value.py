@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from rich.cells import cell_len
-from textual.geometry import Region
 
+from totemviz.tui.drawing.geometry import Region
 from totemviz.tui.drawing.palette import Blend, Paint, Tone
 from totemviz.tui.drawing.text import choose_label, fit_text
 from totemviz.tui.views.cluster.parts import Card, CardRow, Column, Space

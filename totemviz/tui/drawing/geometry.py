@@ -1,0 +1,122 @@
+"""Positions and rectangles on a grid of cells. Columns (`x`) and rows (`y`) count from the top left corner."""
+
+from __future__ import annotations
+
+import math
+from typing import NamedTuple, TypeAlias
+
+Margin: TypeAlias = tuple[int, int, int, int]
+"""The number of cells at the top, right, bottom, and left, as in CSS."""
+
+
+class Offset(NamedTuple):
+    """The column and the row of a cell."""
+
+    x: int
+    y: int
+
+    def get_distance_to(self, other: Offset) -> float:
+        """Return the straight-line distance to another cell."""
+        return math.sqrt((other.x - self.x) ** 2 + (other.y - self.y) ** 2)
+
+
+class Region(NamedTuple):
+    """A rectangle of `width` × `height` cells whose top left cell is (`x`, `y`). A region without cells is false."""
+
+    x: int = 0
+    y: int = 0
+    width: int = 0
+    height: int = 0
+
+    @classmethod
+    def from_corners(cls, left: int, top: int, right: int, bottom: int) -> Region:
+        """Return the region that starts at (`left`, `top`) and ends just before (`right`, `bottom`)."""
+        return cls(left, top, right - left, bottom - top)
+
+    def __bool__(self) -> bool:
+        return self.width * self.height > 0
+
+    @property
+    def right(self) -> int:
+        """The first column after the region."""
+        return self.x + self.width
+
+    @property
+    def bottom(self) -> int:
+        """The first row below the region."""
+        return self.y + self.height
+
+    @property
+    def offset(self) -> Offset:
+        """The top left cell."""
+        return Offset(self.x, self.y)
+
+    @property
+    def size(self) -> tuple[int, int]:
+        """The width and the height."""
+        return self.width, self.height
+
+    @property
+    def column_range(self) -> range:
+        """The columns of the region."""
+        return range(self.x, self.right)
+
+    @property
+    def line_range(self) -> range:
+        """The rows of the region."""
+        return range(self.y, self.bottom)
+
+    def contains(self, x: int, y: int) -> bool:
+        """Return whether the cell (`x`, `y`) is in the region."""
+        return self.x <= x < self.right and self.y <= y < self.bottom
+
+    def contains_region(self, other: Region) -> bool:
+        """Return whether all of `other` is in the region."""
+        has_columns = self.x <= other.x and other.right <= self.right
+        has_rows = self.y <= other.y and other.bottom <= self.bottom
+        return has_columns and has_rows
+
+    def overlaps(self, other: Region) -> bool:
+        """Return whether two regions that aren't empty have a cell in common."""
+        shares_columns = self.x < other.right and other.x < self.right
+        return shares_columns and self.y < other.bottom and other.y < self.bottom
+
+    def union(self, other: Region) -> Region:
+        """Return the smallest region that contains both regions."""
+        left = min(self.x, other.x)
+        top = min(self.y, other.y)
+        return Region.from_corners(left, top, max(self.right, other.right), max(self.bottom, other.bottom))
+
+    def intersection(self, other: Region) -> Region:
+        """Return the part that two overlapping regions have in common."""
+        left = max(self.x, other.x)
+        top = max(self.y, other.y)
+        return Region.from_corners(left, top, min(self.right, other.right), min(self.bottom, other.bottom))
+
+    def translate(self, offset: tuple[int, int]) -> Region:
+        """Return the region moved by (columns, rows)."""
+        columns, rows = offset
+        return Region(self.x + columns, self.y + rows, self.width, self.height)
+
+    def translate_inside(self, container: Region) -> Region:
+        """Return the region moved into `container`. If it doesn't fit, it sticks out at the right or the bottom."""
+        x = max(container.x, min(self.x, container.right - self.width))
+        y = max(container.y, min(self.y, container.bottom - self.height))
+        return Region(x, y, self.width, self.height)
+
+    def grow(self, margin: Margin) -> Region:
+        """Return the region with a margin added around it."""
+        top, right, bottom, left = margin
+        width = max(0, self.width + left + right)
+        height = max(0, self.height + top + bottom)
+        return Region(self.x - left, self.y - top, width, height)
+
+    def shrink(self, margin: Margin) -> Region:
+        """Return what is left of the region inside a margin."""
+        top, right, bottom, left = margin
+        return self.grow((-top, -right, -bottom, -left))
+
+    def split_vertical(self, columns: int) -> tuple[Region, Region]:
+        """Return the first `columns` columns of the region, and the rest."""
+        rest = Region(self.x + columns, self.y, self.width - columns, self.height)
+        return self._replace(width=columns), rest

@@ -1,0 +1,80 @@
+"""Conversions between the colors of the drawings and Textual's themes."""
+
+from __future__ import annotations
+
+from textual.color import Color
+from textual.theme import Theme as TextualTheme
+
+from totemviz.tui.drawing.palette import HUES, SENDER_TONES, Palette, Tone
+from totemviz.tui.drawing.theme import Theme
+
+
+def build_textual_theme(theme: Theme) -> TextualTheme:
+    """Return one of the built-in themes in the form that an app can register."""
+    colors = dict(theme.colors)
+    token = colors.pop("token")
+    data = colors.pop("data")
+    problem = colors.pop("problem")
+    success = colors.pop("success")
+    return TextualTheme(
+        name=theme.name,
+        primary=token,
+        secondary=data,
+        accent=token,
+        warning=token,
+        error=problem,
+        success=success,
+        foreground=colors["foreground"],
+        background=colors["background"],
+        surface=colors["surface"],
+        panel=colors["panel"],
+        dark=not theme.is_light,
+        variables={**colors, "border": token, "input-cursor-background": colors["foreground"]},
+    )
+
+
+def read_palette(theme: TextualTheme, *, flat: bool = False, monochrome: bool = False) -> Palette:
+    """Return the colors for drawings in a Textual theme. Grays that the theme doesn't define are mixed from others.
+
+    Args:
+        theme: The theme that supplies the colors.
+        flat: Whether to do without shaded backgrounds, because the terminal has only 16 colors. This is implied by
+            `monochrome` and by an ANSI theme.
+        monochrome: Whether the terminal has no colors.
+    """
+
+    def read_color(name: str) -> Color:
+        # A generated color can have an opacity ("#d5dae1 80%"), which plain text doesn't need.
+        return Color.parse(getattr(theme, name) or theme.to_color_system().generate()[name].split(maxsplit=1)[0])
+
+    page = read_color("background")
+    text = read_color("foreground")
+
+    def read_gray(name: str, share: float) -> Color:
+        if name in theme.variables:
+            return Color.parse(theme.variables[name])
+        return text if theme.ansi else page.blend(text, share)
+
+    violet = "ansi_magenta" if theme.ansi else "#c3a6ff" if theme.dark else "#6a3fb5"
+    colors = {
+        Tone.PAGE: page,
+        Tone.CARD: read_gray("card", 0.04),
+        Tone.BLOCK: read_gray("block", 0.09),
+        Tone.HEAD: read_gray("head", 1.0),
+        Tone.TEXT: text,
+        Tone.DIM: read_gray("dim", 0.75),
+        Tone.FAINT: read_gray("faint", 0.55),
+        Tone.LINE: read_gray("line", 0.3),
+        Tone.INK: page,
+        Tone.TOKEN: read_color("accent"),
+        Tone.DATA: read_color("secondary"),
+        Tone.PROBLEM: read_color("error"),
+        Tone.SUCCESS: read_color("success"),
+        Tone.MEMBERSHIP: Color.parse(theme.variables.get("membership", violet)),
+    }
+    for tone in SENDER_TONES[1:]:
+        colors[tone] = Color.parse(theme.variables[tone]) if tone in theme.variables else colors[Tone.DATA]
+    if monochrome:  # Converted to gray, red would be darker than ordinary text.
+        colors |= dict.fromkeys((*HUES, *SENDER_TONES), colors[Tone.HEAD])
+    rich_colors = {tone: color.rich_color for tone, color in colors.items()}
+    return Palette(rich_colors, flat=flat or monochrome or bool(theme.ansi))
