@@ -13,6 +13,7 @@ import pytest
 
 from tests.interop.namespaces import QNETD_HOST_NUMBER, run_in_namespaces
 from tests.lint.lint_cases import DATA, WARNING_CASES, make_conf_text
+from tests.paths import TESTS
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
 from totemviz.corosync.conf_parser import ConfSection, format_tree
 from totemviz.lint.fault_tolerance import simulate_failures
@@ -34,7 +35,7 @@ QUORUM = (
     *("two_node: 1", "two_nodes: 1", "expected_votes: 1", "expected_votes: 9", "wait_for_all: 1"),
     *("last_man_standing: 1", "auto_tie_breaker: 1", "device {;model: net;votes: 1;}", "device {;model: net;}"),
 )
-FILES = [*sorted((DATA.parents[1] / "lint" / "confs").glob("*.conf")), *sorted(DATA.glob("*.conf"))]
+FILES = [*sorted((TESTS / "lint" / "confs").glob("*.conf")), *sorted(DATA.glob("*.conf"))]
 HEAD = """
 totem {
     version: 2

@@ -11,6 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.commands import run_totemviz
+from tests.paths import ROOT
 from totemviz.corosync.conf import parse
 from totemviz.fileio.filetypes import FileType
 from totemviz.lessons.dials import experiment as experiment_module
@@ -24,7 +25,7 @@ from totemviz.sim.storage.disk_profiles import get_profile
 from totemviz.trace.status import State
 from totemviz.units import SECOND
 
-GUIDE = (Path(__file__).parents[2] / "assets/docs/guides/write-a-dial.md").read_text(encoding="utf-8")
+GUIDE = (ROOT / "assets/docs/guides/write-a-dial.md").read_text(encoding="utf-8")
 EXAMPLE = textwrap.dedent(GUIDE.split("```toml\n")[1].split("```")[0])
 
 

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import io
 import re
-from pathlib import Path
 from unittest.mock import patch
 
+from tests.paths import ROOT
 from totemviz.cli.tui_launch import require_terminal
 from totemviz.sanitize import SanitizingStream
 from totemviz.tui.controllers.session_opener import _parse_inputs
 from totemviz.web.dependencies import run_build_tool
-
-ROOT = Path(__file__).parents[2]
 
 
 def test_backslashes_separate_directories_only_on_windows() -> None:
