@@ -8,7 +8,7 @@ import pytest
 
 from tests.analysis.histories import run_demo, simulate, start_demo
 from tests.sim.runs import seconds
-from totemviz.analysis.cards import MAX_MAIN_CARDS
+from totemviz.analysis.cards import MAX_MAIN_CARDS, list_outcomes
 from totemviz.analysis.history import History
 from totemviz.analysis.why import explain_event
 from totemviz.sim import interventions as do
@@ -86,6 +86,16 @@ def test_a_late_recovery_stays_in_its_incident_and_a_late_problem_begins_another
     history = report((1, 1, BLOCKED), (1000, 1, RESUMED), (2000, 1, BLOCKED))
     assert [card.number for card in history.cards] == [1, 2, 1]
     assert history.find_incident(1999 * SECOND) is history.incidents[0]
+
+
+def test_an_exit_of_corosync_is_the_main_outcome():
+    assert list_outcomes(run_demo(6).cards)[0].kind == "corosync_exited"
+
+
+@pytest.mark.parametrize("reboot", [True, False])
+def test_a_reboot_is_told_apart_from_a_shutdown(reboot):
+    history = simulate(30, do.ShutDownNode(at=seconds(3), node=3, reboot=reboot))
+    assert (history.spans.get_current(3, Part.HOST).status.detail == "rebooting") == reboot
 
 
 def test_a_clean_stop_loses_no_token():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -81,6 +82,46 @@ def test_hosts_get_their_ids_from_process_ids_and_by_elimination() -> None:
     }
     nodes = open_logs(make_log(lines, "oak"), make_log({0: lines[0]}, "yew")).timeline[0].body.nodes
     assert [(node.nodeid, node.name) for node in nodes] == [(1, "yew"), (2, "oak"), (3, "ash")]
+
+
+def test_two_link_failures_among_five_nodes_are_told_apart_and_in_order() -> None:
+    inputs = open_logs((CASES / "log-one-late-then-one-cut-off.txt").read_text())
+    assert len(inputs.timeline[0].body.nodes) == 5
+    report = build_explain_report(inputs)
+    assert [step["count"] for step in render_json(report)["outcome"]["chain"] if step["kind"] == "knet_down"] == [1, 1]
+    times = re.findall(r"^ +\d+ +(\d\d:\d\d:\d\d)", "\n".join(render_text(report)), re.MULTILINE)
+    assert times and times == sorted(times)
+
+
+def test_host_gets_no_id_if_its_possible_ids_fail_separately() -> None:
+    failure = "corosync[8]: [KNET  ] link: host: {} link: 0 is down"
+    witness = make_log({0: failure.format(2), 60: failure.format(3)}, "oak")
+    member = make_log({90: "corosync[8]: [QUORUM] Members[2]: 2 3"}, "elm")
+    nodes = open_logs(witness, member).timeline[0].body.nodes
+    assert [node.might_be for node in nodes if node.name == "elm"] == [(2, 3)]
+
+
+def test_logged_hosts_are_named_in_order_instead_of_counting_as_the_whole_cluster() -> None:
+    hosts = ["pve1", "pve2", "pve10"]
+    summary = explain(*(make_log({0: EXPIRY}, host) for host in hosts))["summary"]
+    assert re.findall(r"pve\d+", summary) == hosts
+
+
+def test_event_of_another_recording_is_not_taken_for_an_own_one() -> None:
+    first = open_logs(make_log({0: WARNING})).timeline
+    second = open_logs(make_log({0: EXPIRY})).timeline
+    assert first.has_event(first[1])
+    assert not second.has_event(first[1])
+
+
+def test_process_name_in_parentheses_does_not_hide_the_host() -> None:
+    inputs = open_logs((CASES / "log-planned-reboot-warnings.txt").read_text())
+    assert list(inputs.logs.by_host) == ["pve1", "pve2", "pve5"]
+
+
+def test_other_incident_has_the_time_of_what_its_summary_names() -> None:
+    [shutdown] = explain((CASES / "log-nic-hang-both-links.txt").read_text())["other_incidents"]
+    assert "00:35:03" in shutdown
 
 
 def test_wrong_clock_is_moved_to_that_of_the_majority() -> None:

@@ -367,7 +367,13 @@ def _is_same_step(earlier: Card, card: Card) -> bool:
     names_subject = "{who}" in words or "{name}" in words
     if _is_simultaneous(earlier, card) or not names_subject:
         return True
+    if card.span.status.part is Part.KNET:
+        return _collect_links(card) <= _collect_links(earlier)
     return _get_subject(card.span) in map(_get_subject, earlier.spans)
+
+
+def _collect_links(card: Card) -> set[frozenset[int]]:
+    return {frozenset((span.node, peer)) for span in card.spans for peer in span.status.peers}
 
 
 def _have_same_origin(earlier: Card, card: Card) -> bool:

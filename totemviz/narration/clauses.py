@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -21,20 +22,23 @@ class Phraser:
     Attributes:
         names: The name of each node in the text, by node ID.
         now_ns: The time of which the text speaks.
+        is_recorded: Whether the nodes come from a recording, which can miss some of them or their IDs.
     """
 
     names: Mapping[int, str]
     now_ns: int
+    is_recorded: bool = False
 
     @classmethod
     def with_labels(cls, state: ClusterState, now_ns: int) -> Self:
         """Return a phraser that names nodes as the views do."""
-        return cls({nodeid: node.info.letter or node.info.name for nodeid, node in state.nodes.items()}, now_ns)
+        labels = {nodeid: node.info.letter or node.info.name for nodeid, node in state.nodes.items()}
+        return cls(labels, now_ns, state.is_recorded)
 
     @classmethod
     def with_host_names(cls, state: ClusterState, now_ns: int) -> Self:
         """Return a phraser that uses the nodes' host names."""
-        return cls({nodeid: node.info.name for nodeid, node in state.nodes.items()}, now_ns)
+        return cls({nodeid: node.info.name for nodeid, node in state.nodes.items()}, now_ns, state.is_recorded)
 
     def describe(self, group: Sequence[Span], *, follows: Sequence[Span] = ()) -> str:
         """Return a clause, which is in the present tense if all spans are open.
@@ -80,6 +84,14 @@ class Phraser:
 
     def name_nodes(self, nodeids: Collection[int]) -> str:
         """Return the words for some nodes, such as `pve1 and pve2`."""
+        names = [self.names.get(nodeid, f"node {nodeid}") for nodeid in nodeids]
+        if self.is_recorded:
+            return name_nodes(sorted(names, key=_pad_numbers))
         if len(nodeids) > 2 and self.names.keys() == set(nodeids):
             return f"all {len(nodeids)} nodes"
-        return name_nodes([self.names.get(nodeid, f"node {nodeid}") for nodeid in nodeids])
+        return name_nodes(names)
+
+
+def _pad_numbers(name: str) -> str:
+    """Return a sort key that puts `pve2` before `pve10`."""
+    return re.sub("[0-9]+", lambda number: number[0].zfill(10), name)

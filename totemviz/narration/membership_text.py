@@ -54,7 +54,7 @@ def _explain_gather(state: ClusterState, node: NodeSnapshot) -> str:
 def _describe_recovery(state: ClusterState, node: NodeSnapshot) -> list[str]:
     name = format_node(state, node.info.nodeid)
     if "recovery" in state.missing_rules:
-        return [f"Recovery: {name} resends no old messages, because this rule is off."]
+        return [f"Recovery: {name} doesn't resend old messages, because that rule is disabled."]
     purpose = "The new membership takes effect when no member is missing a message."
     if resent := state.multicasts.list_recovery_resends(node.info.nodeid, node.ring_id):
         return [f"Recovery: {name} resends old {name_messages(resent)}.", purpose]

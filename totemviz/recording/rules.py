@@ -72,7 +72,7 @@ class Rule(Enum):
     BLOCKED_PMXCFS = (
         "C5",
         "If pmxcfs stops sending its regular messages for 25 s while its node passes the token, it is blocked. The "
-        "block is dated from its last message, which can be up to 10 s too early.",
+        "hang is assumed to begin at its last message, which can be up to 10 s too early.",
         "The `hung-disk` recording",
     )
     WRITES = (

@@ -28,6 +28,14 @@ _MAX_LOOKUP_LINES = 15
 
 _MAX_NAMED_NODES = 4
 
+_UNEVENTFUL_LOG_HINT = (
+    "A crash, a power loss, or a reset can end a log without any message. If a node went down, export its log "
+    f"again so that it includes the next boot, and add the logs of the other nodes: `{JOURNALCTL_COMMAND}`"
+)
+_UNEVENTFUL_CAPTURE_HINT = (
+    "Check that the capture covers the time of the problem. To step through its packets, run `totemviz replay`."
+)
+
 
 def build_explain_report(inputs: Inputs) -> Report:
     """Read logs and packet captures, and return the report on their worst incident.
@@ -82,10 +90,7 @@ def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
         headline = "totemviz can't reconstruct an incident from this input, but the following messages stand out."
         return headline, [build_meanings_section(notable, end_ns), errors]
     routine = list(groups.values()) if len(lines) <= _MAX_LOOKUP_LINES else []
-    hint = (
-        "A crash, a power loss, or a reset can end a log without any message. If a node went down, export its log "
-        f"again so that it includes the next boot, and add the logs of the other nodes: `{JOURNALCTL_COMMAND}`"
-    )
+    hint = _UNEVENTFUL_LOG_HINT if lines else _UNEVENTFUL_CAPTURE_HINT
     headline = "totemviz doesn't recognize an incident in this input. That doesn't rule one out."
     return headline, [
         make_bullet_section("What to check next", [hint], "hints"),
@@ -100,11 +105,14 @@ def _describe_input(inputs: Inputs) -> Iterator[str]:
     if logs.by_host or inputs.capture is not None:
         yield _describe_coverage(inputs)
     if unmatched := [node.name for node in nodes if node.might_be and node.name != UNNAMED_NODE]:
-        yield f"To match {_name_some(unmatched)} to the node IDs in the logs, also pass corosync.conf."
+        yield (
+            f"The logs don't match {_name_some(unmatched)} to a node ID, so a node might appear under both its name "
+            "and its ID. To avoid that, also pass corosync.conf."
+        )
     elif missing := [node.name for node in nodes if logs.by_host and node.name not in logs.by_host]:
-        yield f"There is no log from {_name_some(missing)}."
+        yield f"Logs from {_name_some(missing)} are missing."
     if len(logs.untimed) > 1:
-        yield f"Lines without a timestamp are only looked up. To export a full log, run `{JOURNALCTL_COMMAND}`."
+        yield f"Lines without a timestamp aren't in the timeline. To export a full log, run `{JOURNALCTL_COMMAND}`."
     yield from (str(warning) for warning in inputs.warnings if not warning.is_damage)
 
 
@@ -124,6 +132,8 @@ def _describe_coverage(inputs: Inputs) -> str:
     first_ns = min(bounds_ns)
     zone = to_datetime(first_ns, inputs.merged.utc_offset_ns).tzname() or ""
     period = f"{format_time(first_ns)} to {format_time(max(bounds_ns), format_day(first_ns))} {zone}"
+    if format_time(first_ns) == format_time(max(bounds_ns)):
+        period = f"only {format_time(first_ns)} {zone}"
     return f"The input has {join_with_and(parts)}, and covers {period.strip()}."
 
 

@@ -59,8 +59,10 @@ class RecordedIncidents:
         return min((card.event_id for card in cards if card.is_problem), default=0)
 
     def get_time_ns(self, incident: Incident) -> int:
-        """Return the local time of an incident's worst step."""
-        return self._epoch_ns + _find_worst_card(incident).time_ns
+        """Return the local time of the step with which an incident's summary opens."""
+        cards = [card for card in incident.cards if card.edge is Edge.START and card.span.row.past]
+        opening = min(cards, key=lambda card: card.span.rank, default=incident.cards[0])
+        return self._epoch_ns + opening.time_ns
 
     def summarize(self, incident: Incident) -> str:
         """Return the worst thing that happened, its cause, and any problem that the same host had just logged."""
@@ -89,7 +91,9 @@ class RecordedIncidents:
             if causes:
                 text += f" ← {', '.join(map(str, causes))}"
             mark = "≈" if self._recording.timeline[card.event_id].inferred else " "
-            prefix = f"{card.number:2}  {format_time(self._epoch_ns + card.time_ns, day)} {mark}"
+            # A node that is cut off can notice that, and lose quorum, just before the other nodes log its removal.
+            time_ns = min([card.time_ns, *(effect.time_ns for cause, effect in arrows if cause is card)])
+            prefix = f"{card.number:2}  {format_time(self._epoch_ns + time_ns, day)} {mark}"
             items.append(ReportItem(text, prefix, tuple(map(quote_line, self._find_lines(card)[:1]))))
         title = f"What happened on {day}" if day else "What happened"
         return ReportSection(f"{title} (≈ inferred, ← likely cause)", tuple(items))

@@ -128,6 +128,11 @@ class ClusterData:
         return self.run is None or self.run.has_pmxcfs
 
     @property
+    def is_recorded(self) -> bool:
+        """Whether the events come from logs or captures instead of a simulation."""
+        return self.run is not None and self.run.world == "recorded"
+
+    @property
     def has_times(self) -> bool:
         """Whether the times of the events mean anything. A log without timestamps has only the order of its lines."""
         return not self.is_from_logs or bool(self.run and self.run.epoch_ns)

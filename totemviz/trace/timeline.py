@@ -331,8 +331,8 @@ class CompressedTimeline(Timeline):
                 number += 1
 
     def has_event(self, event: Event) -> bool:
-        """Return whether the timeline has an event with the ID of `event`. The contents aren't compared."""
-        return event.id < len(self)
+        """Return whether the timeline has an equal event. Events are decoded on demand, so they have no identity."""
+        return event.id < len(self) and self[event.id] == event
 
     def position_at(self, time_ns: int) -> int:
         """Return the ID of the last event at or before `time_ns`, or -1 if there is none."""

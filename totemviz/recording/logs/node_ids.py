@@ -18,6 +18,9 @@ from totemviz.units import SECOND
 _HA_NOTICES_NS = 20 * SECOND
 """The HA master checks the membership every 10 seconds, so it notices a departure within two rounds."""
 
+_SAME_FAILURE_NS = 2 * SECOND
+"""knet pings each peer separately, so it notices the links of one failure at slightly different times."""
+
 
 def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -> list[NodeInfo]:
     """Return all nodes that the inputs mention, in the order of their IDs.
@@ -44,8 +47,13 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
 
     _eliminate(candidates, ids)
     nodes = {nodeid: NodeInfo(nodeid, name) for name, nodeid in ids.items()}
+    groups = [*({nodeid} for nodeid in known_ids), *_iter_groups(logs)]
     for host in sorted(candidates.keys() - ids.keys()):
-        info = _assume_id(host, candidates[host] - nodes.keys(), singled_out, mentioned, set(nodes))
+        possible = candidates[host] - nodes.keys()
+        if _are_interchangeable(possible, singled_out, groups):
+            info = _assume_id(host, possible)
+        else:
+            info = _invent_id(host, possible, mentioned, set(nodes))
         nodes[info.nodeid] = info
     for nodeid in mentioned - nodes.keys():
         nodes[nodeid] = NodeInfo(nodeid, f"node {nodeid}")
@@ -110,10 +118,38 @@ def _eliminate(candidates: dict[str, set[int]], ids: dict[str, int]) -> None:
                 ids[host] = remaining.pop()
 
 
-def _assume_id(host: str, possible: set[int], singled_out: set[int], mentioned: set[int], taken: set[int]) -> NodeInfo:
-    """Give a host one of its possible IDs if no line distinguishes them, and otherwise an ID that no node has."""
-    if possible and possible.isdisjoint(singled_out):
-        nodeid = min(possible, key=lambda nodeid: (not host.endswith(str(nodeid)), nodeid))
-        return NodeInfo(nodeid, host, is_id_assumed=True)
+def _iter_groups(logs: Logs) -> Iterator[set[int]]:
+    """Yield each set of IDs to which something happened together, such as leaving or losing their links to a host."""
+    for lines in logs.by_host.values():
+        link_failures: dict[int, set[int]] = {}
+        since_ns = 0
+        for line in lines:
+            if line.event is LogEvent.NEW_MEMBERSHIP:
+                yield from map(set, parse_changes(line))
+            elif line.event is LogEvent.LINK_DOWN:
+                if line.time_ns - since_ns > _SAME_FAILURE_NS:
+                    since_ns = line.time_ns
+                link_failures.setdefault(since_ns, set()).add(int(line.values["peer"]))
+            elif "peer" in line.values and line.message and line.message.statuses:
+                yield {int(line.values["peer"])}
+        yield from link_failures.values()
+
+
+def _are_interchangeable(possible: set[int], singled_out: set[int], groups: list[set[int]]) -> bool:
+    """Return whether it makes no difference which of some IDs a host has, because they fail only together or never."""
+    if not possible:
+        return False
+    stay_together = all(possible <= group or possible.isdisjoint(group) for group in groups)
+    return stay_together or possible.isdisjoint(singled_out)
+
+
+def _assume_id(host: str, possible: set[int]) -> NodeInfo:
+    """Give a host one of its possible IDs, preferably the number in its name."""
+    nodeid = min(possible, key=lambda nodeid: (not host.endswith(str(nodeid)), nodeid))
+    return NodeInfo(nodeid, host, is_id_assumed=True)
+
+
+def _invent_id(host: str, possible: set[int], mentioned: set[int], taken: set[int]) -> NodeInfo:
+    """Give a host an ID that no node has."""
     unused = next(nodeid for nodeid in count(1) if nodeid not in mentioned and nodeid not in taken)
     return NodeInfo(unused, host, is_id_assumed=True, might_be=tuple(sorted(possible or mentioned - taken)))

@@ -64,7 +64,9 @@ _LEADING_TIMESTAMP = re.compile(
 )
 _FACILITY = rf"(?:(?i:kern|kernel|user|daemon|auth|authpriv|syslog|local\d)\.(?i:{_LEVELS}) )?"
 _SYSLOG = re.compile(
-    rf"{_FACILITY}(?P<node>[\w.:-]+) {_FACILITY}" r"(?P<program>[\w@./-]+(?:\([^)\s]*\))?)(?:\[(?P<pid>\d+)\])?: ?"
+    rf"{_FACILITY}(?P<node>[\w.:-]+) {_FACILITY}"
+    # systemd puts the name of a process in parentheses until the process has executed its program.
+    r"(?P<program>[\w@./-]+(?:\([^)\s]*\))?|\([\w@.-]+\))(?:\[(?P<pid>\d+)\])?: ?"
 )
 _RFC5424 = re.compile(r"(?P<node>\S+) (?P<program>[\w@./-]+) (?P<pid>\d+|-) \S+ (?:-|\[.*?\]) (?:\ufeff)?")
 _COROSYNC_FILE_HEADER = re.compile(rf"\[(?P<pid>\d+)\] (?P<node>\S+) corosync ?(?P<level>{_LEVELS})? *(?=\[)")

@@ -124,7 +124,9 @@ def _read_power(host: Host) -> Status:
     if host.is_boot_stalled:
         return Status(Part.HOST, State.BOOT_STALLED)
     if not processes.powered:
-        return Status(Part.HOST, State.FENCED if host.was_fenced else State.OFF)
+        if host.was_fenced:
+            return Status(Part.HOST, State.FENCED)
+        return Status(Part.HOST, State.OFF, detail="rebooting" if host.is_boot_scheduled else "powered off")
     if not _is_executing(host):
         return Status(Part.HOST, State.FROZEN, deadline_ns=processes.frozen_until_ns)
     return Status(Part.HOST, State.SHUTTING_DOWN if host.is_shutting_down else State.OK)

@@ -73,7 +73,7 @@ class RenderContext(msgspec.Struct, frozen=True):
     @property
     def is_recording(self) -> bool:
         """Whether the session is a recording, in which some values are unknown."""
-        return self.state.run is not None and self.state.run.world == "recorded"
+        return self.state.is_recorded
 
 
 def choose_displayed_node(selected_node: int, state: ClusterState) -> int:
