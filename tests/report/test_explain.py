@@ -11,6 +11,7 @@ import pytest
 
 import totemviz
 from tests.commands import run_totemviz
+from tests.recording.capture_files import read_frames, write_frames
 from tests.report.reading import CASES, SAMPLE_LOGS, open_logs
 from totemviz.analysis.outcome import Outcome
 from totemviz.lessons.recordings import find_recording
@@ -193,6 +194,13 @@ def test_empty_logs_beside_captures_are_only_notes() -> None:
     assert tuple(report["outcome"]) == Outcome.__struct_fields__
     assert not report["warnings"] and any("pve1.log" in note for note in report["notes"])
     assert totemviz.load(*paths).nodes == ("pve1", "pve2", "pve3")
+
+
+def test_uneventful_capture_gets_no_advice_about_logs(tmp_path: Path) -> None:
+    directory = find_recording("one-write").directory
+    idle = write_frames(tmp_path / "idle.pcap", read_frames(directory / "pve1.pcap.gz")[:60])
+    [hint] = json.loads(run_totemviz("explain", "--json", idle, directory / "authkey").stdout)["hints"]
+    assert "journalctl" not in hint
 
 
 def test_logs_alone_show_an_overwritten_majority() -> None:
