@@ -94,15 +94,16 @@ def test_unrecorded_values_of_a_node_are_not_shown_as_failures(after_failure: Se
     compared = {row.label: row.second for row in compare_nodes(after_failure.cursor.state, 1, 3)}
     traced = {origin.name: origin.value for origin in find_node_value_origins(after_failure.cursor, 3)}
     for values in (compared, traced):
-        assert (values["pmxcfs"], values["quorum"]) == ("synced", "?")
+        assert (values["pmxcfs"], values["quorum"]) == ("synced", "✓")
         assert "token timer" not in values
+    assert after_failure.cursor.state.nodes[1].quorate is None, "nothing shows the quorum of the dead node"
 
 
 @pytest.mark.slow
 def test_links_of_a_dead_node_do_not_seem_to_carry_the_token(after_failure: Session, snapshot) -> None:
     lines = format_link_status(after_failure.cursor.state, 14_000 * MS)
-    assert lines[0].startswith("  pve1 → pve2 link 0  unknown (was up ")
-    assert lines[3] == snapshot
+    assert not any("pve1 →" in line for line in lines)
+    assert lines[1] == snapshot
     assert "◆" not in "".join(lines), "no node has a choice of links"
 
 
