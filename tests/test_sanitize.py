@@ -80,6 +80,7 @@ def _find_terminal_writes(tree: ast.AST) -> list[str]:
     return uses
 
 
+@pytest.mark.slow
 def test_only_allowed_modules_write_to_terminal():
     uses_by_module = {
         str(path.relative_to(PACKAGE)): _find_terminal_writes(ast.parse(path.read_text(encoding="utf-8")))

@@ -71,6 +71,7 @@ def test_line_breaks_are_joined_in_the_source_but_not_in_values():
     assert TemplateEngine().render("\none\n  two {{ text }}\n", {"text": "a\n  b "}) == "one two a\n  b "
 
 
+@pytest.mark.slow
 def test_jinja2_is_imported_only_when_a_template_is_rendered():
     code = "import sys, totemviz.sim.world, totemviz.report.explain; sys.exit('jinja2' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)

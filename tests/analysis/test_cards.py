@@ -40,6 +40,7 @@ def test_a_healthy_cluster_has_no_cards():
     assert simulate(8, do.WriteFile(at=seconds(5), node=1)).cards == []
 
 
+@pytest.mark.slow
 def test_the_dominoes_of_the_article_form_one_chain():
     (incident,) = run_demo(1, 90, HostModel.ARTICLE).incidents
     chain = incident.main_chain()
@@ -102,6 +103,7 @@ def test_a_clean_stop_loses_no_token():
     assert "token_lost" not in {card.kind for card in run_demo(6).cards}
 
 
+@pytest.mark.slow
 def test_every_state_gets_a_card_a_lane_and_an_explanation_from_its_row():
     for state in sorted(set(State) - NEUTRAL_STATES - {State.ACTION}):
         history = report((1, 3, Status(Part.DISK, state, "name", (1,), detail="detail")), (200, 1, RESUMED))

@@ -1,5 +1,7 @@
 """Tests that each displayed value is traced to the event that last changed it."""
 
+import pytest
+
 from tests.sim.runs import run_cluster, seconds
 from totemviz.analysis.value_origins import find_node_value_origins, iter_cluster_wide_value_origins
 from totemviz.debugger.cursor import Cursor
@@ -7,6 +9,7 @@ from totemviz.sim.interventions import CutLinks, WriteFile
 from totemviz.trace.events import get_event_kind
 
 
+@pytest.mark.slow
 def test_values_of_isolated_node_are_traced_to_events():
     world = run_cluster(14, WriteFile(node=1, at=seconds(3)), CutLinks(nodes=(3,), at=seconds(4)))
     cursor = Cursor(world.timeline)

@@ -25,6 +25,7 @@ def list_kinds(history: History, topic: Topic) -> list[str]:
     return [reason.card.kind for reason in explain(history, Cursor(history.timeline), topic) if reason.card]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("time_s", "kind"), [(9, "pmxcfs_blocked"), (40, "watchdog_overdue"), (99, "fenced")])
 def test_the_topic_is_the_worst_problem_at_the_cursor(time_s, kind):
     kinds = list_kinds(run_demo(1), ask(run_demo(1), time_s))

@@ -22,6 +22,7 @@ from totemviz.units import SECOND
 SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4s at=3s", "--for", "12s"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "field"),
     [
@@ -165,6 +166,7 @@ def test_outcome_has_the_side_that_lacked_the_qdevice_vote_before_a_repair() -> 
     assert outcome.qdevice_votes_for == ("pve1", "pve2")
 
 
+@pytest.mark.slow
 def test_median_of_two_writes_lies_between_them() -> None:
     writes = "write node=1 path=a at=11s", "write node=1 path=b at=15s"
     outcome = (

@@ -63,6 +63,7 @@ def test_write_is_replicated_and_fails_without_quorum() -> None:
     assert (writes.by_ha, writes.succeeded, writes.failed) == (False, 2, 1)
 
 
+@pytest.mark.slow
 def test_events_can_be_listed_and_explained(isolated: totemviz.Run) -> None:
     lost = isolated.events("quorum_changed", node="C")[-1]
     assert (lost.node, lost.fields["quorate"], round(lost.time_s)) == ("pve3", False, 27)
@@ -151,6 +152,7 @@ def test_a_qdevice_does_not_change_the_letters_of_ten_nodes() -> None:
     assert list(run.outcome().letters.items()) == [(f"pve{i}", letter) for i, letter in enumerate("ABCDEFGHIJ", 1)]
 
 
+@pytest.mark.slow
 def test_saved_run_opens_in_the_simulator(isolated: totemviz.Run, tmp_path: Path) -> None:
     isolated.save(tmp_path / "run.toml")
     session = restore_session(*load_scenario(tmp_path / "run.toml"))

@@ -90,6 +90,7 @@ def find_unbacked_sentences(text: str) -> list[str]:
     ]
 
 
+@pytest.mark.slow
 def test_every_absolute_statement_and_duration_has_evidence() -> None:
     texts = load_taught_texts().items()
     unbacked = [f"{location}: {sentence}" for location, text in texts for sentence in find_unbacked_sentences(text)]

@@ -24,6 +24,7 @@ CONF = ROOT / "tests" / "corosync" / "data" / "proxmox-5-nodes.conf"
 EXPECTED_ERRORS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
 
 
+@pytest.mark.slow
 def test_headless_run_prints_statistics_as_json(tmp_path: Path) -> None:
     out, pcap = tmp_path / "run.jsonl", tmp_path / "run.pcap"
     run_totemviz("export", "--for", "5s", "--seed", 7, "--out", out, "--pcap", pcap)
@@ -67,6 +68,7 @@ def test_export_filters_the_transcript_and_writes_a_database(tmp_path: Path) -> 
     assert '"host_model":"article"' in (tmp_path / "run.jsonl").read_text().partition("\n")[0]
 
 
+@pytest.mark.slow
 def test_share_string_reproduces_the_run_and_can_be_narrated(tmp_path: Path) -> None:
     scenario = tmp_path / "one.toml"
     scenario.write_text('[[interventions]]\nat = "2s"\naction = "drop_message"\ntarget = 3\n\n'
@@ -91,6 +93,7 @@ def build_scenario_from(*options: object) -> tuple[Scenario, CorosyncConf]:
     return load_scenario_from_share_string(result.stdout.strip())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [1, 5])
 def test_nodes_option_sets_the_cluster_size(count: int) -> None:
     summary = json.loads(run_totemviz("run", "--nodes", count, "--headless", "--for", "3s", "--json").stdout)
@@ -154,6 +157,7 @@ def test_lint_reports_timeouts_and_repeats_the_summary_in_a_short_terminal(monke
         )
 
 
+@pytest.mark.slow
 def test_lesson_list_and_version() -> None:
     assert "domino" in run_totemviz("lesson").stdout
     commit = r" \(\d{4}-\d\d-\d\d, [0-9a-f]{9}\)" if (ROOT / ".git").exists() else ""
@@ -172,6 +176,7 @@ def invalid_files(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command_line",
     [pytest.param(line, marks=pytest.mark.needs("linux")) if "/dev/" in line else line for line in EXPECTED_ERRORS],

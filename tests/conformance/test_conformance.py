@@ -51,6 +51,7 @@ def test_all_datagrams_and_service_messages_match_recording(name: str) -> None:
     assert format_row(name, ring, services) in TABLE.read_text().splitlines()
 
 
+@pytest.mark.slow
 def test_replay_resynchronizes_after_missing_frame_or_late_start(tmp_path: Path) -> None:
     """The missing frame is a join, so our state machine first forms a different ring."""
     frames = read_frames(DATA / "coldboot-pve2.pcap.gz")
@@ -99,6 +100,7 @@ RUNS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", RUNS)
 def test_captures_of_simulated_nodes_match_completely(name: str, tmp_path: Path) -> None:
     nodes, seconds, loss, interventions = RUNS[name]
@@ -144,6 +146,7 @@ def test_one_line_mutation_of_totem_is_detected(damage: str, monkeypatch: pytest
     assert result.matched < result.outbound or result.off_time > 5
 
 
+@pytest.mark.slow
 def test_delayed_packets_of_busy_host_still_match(tmp_path: Path) -> None:
     """The host armed its next timer before the delay, so the next packet follows sooner than usual."""
     frames, joins = [], 0

@@ -44,6 +44,7 @@ def follow_save(session: Simulation, size: StepSize) -> list[tuple[int, object, 
     return stops
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [{"nodes": 5}, {"ha": True}, {"host_model": HostModel.ARTICLE}], ids=str)
 def test_save_takes_at_most_16_steps_and_its_content_is_followed_in_detail(options):
     session = simulate(5, **options)
@@ -60,6 +61,7 @@ def test_finest_step_shows_every_message_of_a_save_on_every_node():
     assert sorted(node for _, stage, node in stops if stage == "applied") == [1, 1, 1, 2, 2, 2, 3, 3, 3]
 
 
+@pytest.mark.slow
 def test_stage_shows_the_token_again_while_a_write_is_stuck():
     session = simulate(8, HANG, ha=True)
     session.intervene(WriteFile(node=3))
@@ -67,6 +69,7 @@ def test_stage_shows_the_token_again_while_a_write_is_stuck():
     assert session.cursor_time_ns < 11 * SECOND
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [StepSize.STAGE, StepSize.ACTIVITY])
 @pytest.mark.parametrize("create_session", [lambda: start_write(DROP), lambda: simulate(10, CUT)], ids=["write", "cut"])
 def test_each_step_has_its_own_sentence_and_can_be_taken_back(create_session, size):
@@ -116,6 +119,7 @@ def test_stages_stop_at_a_scheduled_fault():
     assert session.cursor.event.body.action == "power_loss"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [StepSize.STAGE, StepSize.HOP])
 def test_a_simulation_stops_where_a_search_of_its_finished_timeline_does(size: StepSize):
     session = start_write()
@@ -126,6 +130,7 @@ def test_a_simulation_stops_where_a_search_of_its_finished_timeline_does(size: S
     assert walk(replay, size, 60) == stops
 
 
+@pytest.mark.slow
 def test_stage_does_not_wait_for_a_flush_on_a_node_whose_pmxcfs_has_failed():
     fault = InjectDiskFault(at=Duration(6 * SECOND), node=3, fault="full")
     session = simulate(42, fault, WriteFile(at=Duration(25 * SECOND), node=1), ha=True)

@@ -34,6 +34,7 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes():
     assert downtime_row.first == "none, but it runs twice", "zero downtime must not look like a success"
 
 
+@pytest.mark.slow
 def test_late_report_of_a_lost_lock_does_not_date_the_end_of_the_watchdog_updates():
     """The LRM hangs in the failed pmxcfs, so it reports the loss only when pmxcfs is restarted."""
     world = run_cluster(
@@ -73,6 +74,7 @@ def test_maintenance_moves_guests_and_daemon_failures_fence_nodes():
     assert resets == [(1, 271), (3, 271)], "both nodes are reset ten seconds after the last watchdog ping"
 
 
+@pytest.mark.slow
 def test_guest_added_to_ha_later_is_migrated_by_ha():
     world = run_cluster(
         60,

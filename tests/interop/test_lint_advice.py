@@ -84,6 +84,7 @@ def load_sample_confs() -> dict[str, str]:
     return {path.stem: read_text(path) for path in FILES} | generated
 
 
+@pytest.mark.slow
 def test_each_fix_resolves_its_warning() -> None:
     """This includes files that have several problems at once."""
     pairs = [*combinations(QUORUM, 2), *((option, "") for option in QUORUM)]

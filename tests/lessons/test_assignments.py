@@ -48,11 +48,13 @@ def test_the_list_has_all_assignments():
     assert [line.split()[0] for line in run_totemviz("assignment").stdout.split("\n\n")[0].splitlines()] == NAMES
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [case(name) for name in NAMES])
 def test_the_solution_passes(check, name):
     assert check(name, get_solution(name)) == "Solved."
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [case(name) for name in NAMES])
 def test_the_starting_file_follows_the_rules_but_misses_a_requirement(check, name):
     requirements = assignments.load_assignment(assignments.find_assignment_path(name)).requirements
@@ -68,6 +70,7 @@ def test_an_empty_file_and_cheats_fail(check, name):
     assert "`break_watchdog` isn't allowed" in check(name, handout + format_intervention("break_watchdog"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["lost-write", "minority-wins"])
 def test_changing_the_votes_through_a_write_fails(check, name):
     conf = generate_proxmox_conf(3).replace("config_version: 3", "config_version: 4").replace("votes: 1", "votes: 3", 1)
@@ -81,6 +84,7 @@ def test_a_cheat_in_a_saved_branch_fails(check):
     assert "`break_watchdog` isn't allowed" in check("run-twice", get_solution("run-twice") + session)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "old", "new", "expected"),
     [
@@ -117,6 +121,7 @@ def test_favoring_one_room_fails(check, tmp_path, old, new, expected):
     assert expected in check("two-rooms", answer)
 
 
+@pytest.mark.slow
 def test_a_run_that_was_saved_from_the_simulator_counts(check, tmp_path):
     (tmp_path / "start.toml").write_text(run_totemviz("assignment", "lost-write").stdout, encoding="utf-8")
     run = totemviz.simulate(tmp_path / "start.toml").advance("3s").inject("drop_message")
@@ -131,6 +136,7 @@ def test_the_work_is_limited(check, monkeypatch):
     assert "too large" in check("lost-write", get_solution("lost-write"))
 
 
+@pytest.mark.slow
 def test_the_example_in_the_guide_works(check, tmp_path):
     (tmp_path / "mine.toml").write_text(EXAMPLE, encoding="utf-8")
     answer = run_totemviz("assignment", tmp_path / "mine.toml").stdout

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.lessons.course_terms import find_bold_terms, find_terms, list_course_texts
 from totemviz.narration.glossary import GLOSSARY
 
 
+@pytest.mark.slow
 def test_each_term_is_defined_where_it_first_appears() -> None:
     defined, used_too_early = set(), {}
     for name, index, text in list_course_texts():

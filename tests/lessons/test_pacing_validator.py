@@ -46,10 +46,12 @@ def validate(*replacements: tuple[str, str]) -> list[str]:
     return list(validate_lesson(parse_lesson(text, Path("mine.toml"))))
 
 
+@pytest.mark.slow
 def test_well_paced_lesson_passes() -> None:
     assert validate() == []
 
 
+@pytest.mark.slow
 def test_task_that_stays_unchecked_is_reported() -> None:
     problems = validate(('"write_started", node = 1', '"change_queued", node = 1, count = 2'))
     assert "The task “Press {key:write}.” stays unchecked" in problems[0]
@@ -63,6 +65,7 @@ def test_skipped_event_is_reported_unless_the_prediction_is_about_another_check(
     assert validate(runs_on, ("predict = {", 'predict = { about = "last",')) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("speed", "fragment"), [("0.5", "takes 1"), ("10", "less than a second")])
 def test_unsuitable_speed_is_reported_with_a_better_one(speed: str, fragment: str) -> None:
     (problem,) = validate(("speed = 1", f"speed = {speed}"))

@@ -42,6 +42,7 @@ def test_bundled_lesson_is_valid(name: str) -> None:
     assert list(validate_lesson(lesson)) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("steps", range(11))
 def test_first_lesson_tolerates_extra_steps_and_undo(steps: int) -> None:
     """Check that the scripted write still counts if it ends early, and that undo doesn't remove it."""
@@ -91,6 +92,7 @@ def test_lesson_continues_at_the_furthest_point_after_stepping_back() -> None:
     assert [done for _, done in run.tasks] == [True, True, False]
 
 
+@pytest.mark.slow
 def test_failed_task_pauses_playback_and_its_advice_works() -> None:
     """Check that going back 30 seconds, as the feedback advises, leaves time to restore the links."""
     run = LessonRun.open(find_lesson("watchdog"))
@@ -133,6 +135,7 @@ def test_simulation_does_not_advance_during_a_question() -> None:
     assert run.session.pause_reason is not None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "fragment"),
     [
@@ -175,6 +178,7 @@ def test_text_cannot_refer_to_unknown_ui_elements(new: str, fragment: str, tmp_p
         validate_ui_references(parse_lesson(path.read_text(), path))
 
 
+@pytest.mark.slow
 def test_example_in_the_authoring_guide_passes_the_check(tmp_path: Path) -> None:
     guide = ROOT / "assets" / "docs" / "guides" / "write-a-lesson.md"
     (example,) = re.findall(r"```toml\n(title = .*?)```", guide.read_text(encoding="utf-8"), re.DOTALL)

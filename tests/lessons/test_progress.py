@@ -52,6 +52,7 @@ def test_resume_reopens_the_recording_of_the_step(tmp_path: Path) -> None:
     assert new.session.cursor.event == old.session.cursor.event
 
 
+@pytest.mark.slow
 def test_free_play_is_not_saved(tmp_path: Path) -> None:
     run = play_until(1)
     run.start_free_play()
@@ -66,6 +67,7 @@ def test_free_play_is_not_saved(tmp_path: Path) -> None:
         complete_phase(run)
 
 
+@pytest.mark.slow
 def test_finished_lesson_restarts_and_stays_marked(tmp_path: Path) -> None:
     run = play_until(99)
     ProgressStore(tmp_path).save(run)
@@ -77,6 +79,7 @@ def test_finished_lesson_restarts_and_stays_marked(tmp_path: Path) -> None:
     assert ProgressStore(tmp_path).get_glyph(run.lesson) == "✓"
 
 
+@pytest.mark.slow
 def test_concurrent_instances_keep_each_others_progress(tmp_path: Path) -> None:
     stale_store = ProgressStore(tmp_path)
     run = play_until(1)
@@ -95,6 +98,7 @@ def test_concurrent_instances_keep_each_others_progress(tmp_path: Path) -> None:
     )
 
 
+@pytest.mark.slow
 def test_outdated_record_restarts_the_lesson(tmp_path: Path) -> None:
     run = play_until(2)
     progress = ProgressStore(tmp_path)

@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 from tests.commands import run_totemviz
 from tests.lessons.solutions import CUT_A_AT_OK, CUT_B_AT_OK, CUT_C_AT_OK, LEVELS, SOLUTIONS, tamper, when_quiet
 from tests.paths import ROOT
+from tests.tiers import mark_all_but
 from totemviz.debugger.cursor import Cursor
 from totemviz.lessons.catalog import find_level
 from totemviz.lessons.lessons_directory import find_lessons_dir
@@ -68,6 +69,7 @@ def test_the_rule_defeats_the_solution_at_a_moment_that_can_be_shown(name: str) 
     assert all(moment.kind.rule != game.level.rule for moment in game.attack.story.moments)
 
 
+@pytest.mark.slow
 @EACH_LEVEL
 def test_the_guarantees_on_the_screen_agree_with_the_verdict(name: str) -> None:
     game = win_and_replay(name)
@@ -86,11 +88,12 @@ def test_the_guarantees_on_the_screen_agree_with_the_verdict(name: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", LEVELS)
+@pytest.mark.parametrize("name", mark_all_but(["break-order", "break-resend"], LEVELS, pytest.mark.nightly))
 def test_exhaustive_search_finds_no_problem(name: str) -> None:
     assert check_level(LEVELS[name]).problems == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "moves", "defense"),
     [
@@ -254,6 +257,7 @@ def test_the_guide_describes_every_field_goal_and_verb() -> None:
     assert [name for name in names if not re.search(rf"`\[?{name}\]?`", GUIDE)] == ["path"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fields", "problem"),
     [

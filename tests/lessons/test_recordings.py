@@ -52,6 +52,7 @@ def test_option_without_a_name_lists_the_recordings(command: str) -> None:
     assert f"totemviz {command} --example NAME" in result.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["replay", "explain"])
 def test_option_reads_the_same_files_as_the_directory(command: str) -> None:
     directory = find_recording("packet-loss").directory

@@ -186,6 +186,7 @@ def test_invalid_duration_is_rejected(typed: str) -> None:
         parse_typed_duration(typed)
 
 
+@pytest.mark.slow
 def test_hints_omit_completed_actions() -> None:
     run = LessonRun.open(load_all_lessons()["quorum"])
     run.session.intervene(CutLinks(nodes=(3,)))

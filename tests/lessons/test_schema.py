@@ -61,5 +61,6 @@ def test_catalog_finds_lessons_by_name() -> None:
         find_lesson("chess")
 
 
+@pytest.mark.slow
 def test_every_lesson_is_in_exactly_one_track() -> None:
     assert sorted(COURSE_ORDER) == sorted(load_all_lessons())

@@ -30,6 +30,7 @@ def make_conf(votes: list[int], totem: str = "", quorum: str = "", links: int = 
     return parse(make_conf_text(votes, totem, quorum, links), "c")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FILES)
 def test_report_matches_golden_file(name: str, monkeypatch: pytest.MonkeyPatch, update_snapshots: bool) -> None:
     monkeypatch.chdir(DATA)
@@ -136,6 +137,7 @@ def test_error_on_several_lines_keeps_its_full_hint() -> None:
     assert "lines 5, 8: this node has no nodeid; add 'nodeid: N' with a unique number" in render_report(conf, errors)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("votes", "quorum", "expected"),
     [
@@ -180,7 +182,7 @@ OPTIONS = (
 )
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_reported_fault_tolerance_matches_power_cuts() -> None:
     """Check both the simulation and the vote arithmetic, which replaces it for large clusters."""
     rng = Random(40)

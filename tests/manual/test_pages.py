@@ -49,6 +49,7 @@ def list_example_commands() -> list[str]:
     return sorted({command.partition(" > ")[0] for command in commands if command.split()[:1] == ["totemviz"]})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", PAGES)
 def test_generated_page_is_current(page: str) -> None:
     assert (DOCS / page).read_text(encoding="utf-8") == render_page(page), "run: python -m tests.update_golden manual"
@@ -90,6 +91,7 @@ def example_files(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", list_example_commands())
 def test_example_command_runs(command: str, example_files: Path) -> None:
     """An interactive command must get as far as asking for a terminal, and the files that it names must exist."""
@@ -102,6 +104,7 @@ def test_example_command_runs(command: str, example_files: Path) -> None:
         assert result.returncode == 0, result.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("section", ["explain", "lint", "run"])
 def test_json_fields_are_documented(section: str, example_files: Path) -> None:
     text = (DOCS / "reference/json.md").read_text(encoding="utf-8").split(f"## {section}\n")[1].split("\n## ")[0]

@@ -52,7 +52,7 @@ def test_python_session_is_current(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     assert doctest.DocTestRunner().run(session).failed == 0
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_script_plots_the_downtime(monkeypatch: pytest.MonkeyPatch) -> None:
     matplotlib = MagicMock()
     monkeypatch.setitem(sys.modules, "matplotlib", matplotlib)

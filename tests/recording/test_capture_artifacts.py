@@ -134,6 +134,7 @@ def test_out_of_order_frames_are_sorted_with_a_warning(tmp_path: Path) -> None:
         assert "The time goes back by" in mixed.summary.warnings[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["-", "/dev/stdin"])
 def test_capture_is_read_from_standard_input(name: str) -> None:
     command = [sys.executable, "-m", "totemviz", "replay", name, "--json"]
@@ -177,6 +178,7 @@ def test_truncated_timeline_file_keeps_its_complete_lines(tmp_path: Path) -> Non
         Timeline.load(uncompressed)
 
 
+@pytest.mark.slow
 def test_token_runs_give_the_same_events_as_single_datagrams(monkeypatch: pytest.MonkeyPatch) -> None:
     paths = [path for path in sorted(DATA.glob("*.pcap.gz")) if "knet" in path.name or "pve1" in path.name]
     digests = [load_recording([path]).timeline.digest() for path in paths]

@@ -36,6 +36,7 @@ def find_accusations(capture: Path, key: Path) -> set[tuple[State, int]]:
     return {(span.state, span.node) for span in spans if span.is_notable(end_ns)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("capture", "sample"),
     # The samples of the first capture are pongs, a leave message, and a commit token.
@@ -49,6 +50,7 @@ def test_one_missing_frame_accuses_no_healthy_node(capture: Path, sample, tmp_pa
         assert find_accusations(path, PAUSED_KEY) <= expected, index
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cipher", ["aes256", "none"])
 def test_every_flipped_bit_is_reported(cipher: str, tmp_path: Path, exhaustive: bool) -> None:
     """The frames include each kind of packet, and a duplicate as `tcpdump -i any` records it."""
@@ -86,6 +88,7 @@ def damage_capture(content: bytes, kind: str) -> bytes:
     return content[: start + 30]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["length", "payload", "gap", "gzip", "truncated"])
 def test_damage_is_reported_in_every_format(kind: str, tmp_path: Path) -> None:
     path = tmp_path / "pve1.pcap"

@@ -148,6 +148,7 @@ def test_three_files_become_one_timeline() -> None:
     assert set(hops.values()) == {1}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wrong", [1, 2])
 @pytest.mark.parametrize("ahead_s", [(37, 37), (-0.8, -0.8), (0.005, 0.005), (-37, 0), (0, -18.5)], ids=str)
 def test_clock_skew_between_captures_is_corrected(wrong: int, ahead_s: tuple[float, float], tmp_path: Path) -> None:
@@ -503,6 +504,7 @@ def find_senders(recording: Recording) -> set[int]:
     return {event.node for event in recording.timeline if isinstance(event.body, DatagramSent)}
 
 
+@pytest.mark.slow
 def test_address_reused_by_another_node_is_tracked(tmp_path: Path) -> None:
     """Node 3 dies, and node 4 replaces it at the same address."""
     four = ClusterSpec(nodes=4, transport=Transport.UDPU)

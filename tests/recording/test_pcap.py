@@ -31,6 +31,7 @@ def read_payloads(path: Path) -> list[bytes]:
 # File formats
 
 
+@pytest.mark.slow
 @given(
     st.integers(0, 2**32 - 1),
     st.integers(0, 999_999_999),

@@ -32,6 +32,7 @@ def write_file(session: Simulation, path: str) -> Simulation:
     return session
 
 
+@pytest.mark.slow
 def test_each_changed_session_gets_its_own_file():
     first, second, empty = start_simulation(), start_simulation(), start_simulation()
     autosavers = [Autosaver(session) for session in (first, second, empty)]
@@ -48,6 +49,7 @@ def test_each_changed_session_gets_its_own_file():
     assert (autosavers[2].has_file, autosavers[2].has_unsaved_changes) == (False, False)
 
 
+@pytest.mark.slow
 def test_resuming_preserves_the_original_autosave():
     autosaver = Autosaver(session := write_file(start_simulation(), "old.cfg"))
     session.intervene(WriteFile(node=2))
@@ -98,6 +100,7 @@ def test_switching_branches_triggers_a_save():
     assert load_scenario(path)[0].session.current == main.name
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("forks", [False, True])
 def test_the_summary_describes_the_moment_at_which_the_session_resumes(forks):
     autosaver = Autosaver(session := start_simulation())

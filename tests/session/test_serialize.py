@@ -68,6 +68,7 @@ def assert_same_session(first: Simulation, second: Simulation) -> None:
         assert state(expected[1].cursor.state) == state(actual[1].cursor.state)
 
 
+@pytest.mark.slow
 def test_each_branch_is_restored_at_its_exact_time() -> None:
     session = Simulation(Scenario(), build_cluster_conf(Scenario()))
     session.advance(3 * SECOND)
@@ -104,6 +105,7 @@ def test_session_survives_share_string_and_file(session: Simulation, tmp_path: P
         assert_same_session(session, restore_session(*saved))
 
 
+@pytest.mark.slow
 def test_headless_run_reproduces_the_current_branch(session: Simulation) -> None:
     for branch in session.branches:
         session.switch_branch(branch)
@@ -133,6 +135,7 @@ def test_damaged_share_string_gives_one_line_error(session: Simulation) -> None:
             assert loaded == load_scenario_from_share_string(good)[0]
 
 
+@pytest.mark.slow
 def test_inconsistent_session_is_rejected(session: Simulation) -> None:
     saved = serialize_session(session)
     assert saved.session is not None
@@ -145,6 +148,7 @@ def test_inconsistent_session_is_rejected(session: Simulation) -> None:
             restore_session(invalid, session.conf)
 
 
+@pytest.mark.slow
 def test_a_reopened_what_if_branch_keeps_its_name():
     session = simulate(4, CutPower(at=at(3), node=1))
     name = run_job(session.what_if_job(find_last_event(session.timeline, "intervened"))).name
@@ -153,6 +157,7 @@ def test_a_reopened_what_if_branch_keeps_its_name():
     assert reopened.branch.name == name
 
 
+@pytest.mark.slow
 def test_a_reopened_branch_keeps_its_name_and_undo_returns_to_its_parent():
     session = simulate(4)
     session.seek(session.timeline.position_at(3 * SECOND), 3 * SECOND)

@@ -28,6 +28,7 @@ def test_mean_rate_matches_profile(name):
     assert rate == pytest.approx(DISK_PROFILES[name].fsync_per_second, rel=0.15)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", DISK_PROFILES)
 def test_median_and_p99_match_profile(name):
     profile = msgspec.structs.replace(DISK_PROFILES[name], stalls_per_million_syncs=0)
@@ -37,6 +38,7 @@ def test_median_and_p99_match_profile(name):
     assert latencies[SAMPLES * 99 // 100] == pytest.approx(profile.sync_p99_ns, rel=0.10)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", DISK_PROFILES)
 def test_stall_rate_matches_profile(name):
     # With zero variance, any latency above the median is a stall.

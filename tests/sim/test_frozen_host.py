@@ -26,6 +26,7 @@ def list_starts(*faults: str, since_s: float, until_s: int = 16) -> list[tuple[s
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("freezes", [[freeze(2, 7)], [freeze(2, 4), freeze(5, 4)], [freeze(2, 2), freeze(3.5, 5.5)]])
 def test_the_ha_daemons_start_in_order_after_the_freeze(freezes):
     starts = list_starts(*freezes, since_s=2, until_s=9)
@@ -33,6 +34,7 @@ def test_the_ha_daemons_start_in_order_after_the_freeze(freezes):
     assert len(starts) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("process", ["corosync", "pmxcfs"])
 def test_a_restart_ends_after_the_freeze(process):
     restart = f"restart_service node=1 process={process} downtime=4s at=5s"
@@ -45,11 +47,13 @@ def test_a_boot_continues_after_the_freeze():
     assert all(time_s >= 12 for _, time_s in starts[1:])
 
 
+@pytest.mark.slow
 def test_a_power_loss_ends_the_freeze_and_cancels_its_starts():
     faults = freeze(2, 12), "power_loss node=1 at=5s", "restart node=1 at=6s"
     assert list_starts(*faults, since_s=2) == list_starts(*faults[1:], since_s=5)
 
 
+@pytest.mark.slow
 def test_a_guest_starts_after_the_freeze():
     crash = "crash_guest node=1 vmid=110 at=15s"
     time_s = dict(list_starts(crash, since_s=5, until_s=40))["guest"]
@@ -65,6 +69,7 @@ def list_guest_stops(*faults: str) -> list[tuple[str, float]]:
     return [(event.body.reason, event.time_ns / SECOND) for event in stops]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["set vm:110 --state stopped", "crm-command relocate vm:110 pve2"])
 def test_a_guest_stops_after_the_freeze(command):
     request = f'ha_manager node=1 command="{command}" at=5s'

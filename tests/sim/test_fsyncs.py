@@ -122,6 +122,7 @@ def test_all_workload_writes_succeed(measured: World) -> None:
     assert min(results) >= 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "size"), WORKLOADS)
 def test_article_model_syncs_every_transaction(kind: str, size: int) -> None:
     world = run_cluster(4.0, *make_workload(BEGIN_S, kind, size, 60), host_model=HostModel.ARTICLE)

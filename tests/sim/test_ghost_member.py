@@ -57,6 +57,7 @@ def find_crash_time_s() -> float:
     raise AssertionError("no crash time produces a ghost member")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faithful", [True, False])
 def test_survivors_wait_for_a_ghost_member(faithful: bool) -> None:
     world = run_with_crash_at(find_crash_time_s(), quirks=Quirks(barrier_abort_keeps_joinlists=faithful))

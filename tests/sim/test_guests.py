@@ -81,6 +81,7 @@ def test_large_configuration_is_written_in_one_call():
     assert len([call for calls in list_syscalls(run) for call in calls if call.startswith("write")]) == 2
 
 
+@pytest.mark.slow
 def test_guest_is_removed_if_disk_creation_fails():
     run = run_measured(
         do.MakeDirectory(at=at(5), node=3, path="priv/lock/storage-ceph"),
@@ -110,6 +111,7 @@ def test_calls_fail_when_pmxcfs_is_killed():
     assert [result for result, _ in list_results(run)] == [-103, -107]
 
 
+@pytest.mark.slow
 def test_power_loss_terminates_running_commands():
     run = run_measured(
         do.CreateGuest(at=at(5), node=3, duration=at(4)),
@@ -152,6 +154,7 @@ def test_storage_lock_makes_other_commands_wait():
     assert len(expiry_requests) == 3, "the lock's time is set to 0 about once a second"
 
 
+@pytest.mark.slow
 def test_lock_of_a_dead_node_blocks_until_it_expires():
     run = run_measured(
         do.MakeDirectory(at=at(5), node=3, path="priv/lock/storage-ceph"),
@@ -216,6 +219,7 @@ def test_migration_waits_for_a_frozen_target():
     assert list_guest_nodes(run) == [2]
 
 
+@pytest.mark.slow
 def test_the_running_ha_master_learns_of_an_added_node():
     run = run_cluster(22, do.AddNode(at=at(8)), ha=HaSpec(nodes=(1, 2, 3)))
     changes = [(event.node, body.name, body.new) for event, body in find_events(run.timeline, HaStateChanged)]

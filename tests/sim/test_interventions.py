@@ -135,6 +135,7 @@ def test_changed_timeout_applies_to_new_timers() -> None:
     assert check(session.timeline) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("after_ms", "warning_count"), [(2000, 0), (2800, 1)])
 def test_token_warning_can_be_disabled_while_its_timer_runs(after_ms: int, warning_count: int) -> None:
     """Check that `timer_function_orf_token_warning` rereads the percentage when it expires."""
@@ -160,6 +161,7 @@ def test_all_keys_except_heartbeat_keys_are_reloadable() -> None:
             session.intervene(do.SetTimeout(key=key, value=60))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("action", "fragment"),
     [
@@ -196,6 +198,7 @@ def test_duplicated_packet_arrives_twice() -> None:
     assert [type(event.body) for event in get_delivery_events(session, flight)] == [ev.DatagramReceived] * 2
 
 
+@pytest.mark.slow
 def test_added_node_joins_with_its_vote() -> None:
     session = start_simulation()
     session.intervene(do.AddNode())

@@ -40,6 +40,7 @@ def test_stopped_pmxcfs_blocks_writes_only_after_a_group_change() -> None:
     assert longest_gap_ms(world, 2, 5, 25) < 686
 
 
+@pytest.mark.slow
 def test_corosync_queues_events_for_a_stopped_pmxcfs() -> None:
     """Check that the backlog exceeds the shared memory, and drains immediately after SIGCONT."""
     world = run_cluster(

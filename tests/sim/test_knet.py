@@ -26,7 +26,13 @@ def list_link_changes(world: World, node: int, host: int) -> list[tuple[str, flo
 
 def test_pings_of_a_healthy_cluster_cost_no_events_and_no_steps() -> None:
     monitored, unmonitored = run_cluster(20), run_cluster(20, network=WITHOUT_MONITORING)
-    assert [*monitored.timeline] == [*unmonitored.timeline]
+    # The links report their status only while they come up.
+    assert len(find_events(monitored.timeline, object, after_s=2)) == len(
+        find_events(unmonitored.timeline, object, after_s=2)
+    )
+    assert [event.time_ns for event, _ in find_events(monitored.timeline, ev.DatagramSent)] == [
+        event.time_ns for event, _ in find_events(unmonitored.timeline, ev.DatagramSent)
+    ]
     assert monitored.scheduler.steps == unmonitored.scheduler.steps
 
 

@@ -89,6 +89,7 @@ def test_redundant_link_survives_a_switch_failure() -> None:
     assert 27.4 < knet[2][0] < 29.2
 
 
+@pytest.mark.slow
 def test_failover_works_with_overlapping_failures_and_a_reboot() -> None:
     text = (TESTS / "corosync/data/proxmox-5-nodes.conf").read_text()
     failures = [FailSwitch(at=seconds(at_s), duration=seconds(60)) for at_s in (5, 5.5)]
@@ -128,6 +129,7 @@ def test_an_outage_applies_to_a_new_node_until_it_ends(fault: FailSwitch | FlapL
     assert {timeline[event.cause].time_ns for event, _ in changes} == {fault.at}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("faults", "expected"),
     [

@@ -52,6 +52,7 @@ def read_stored_version(path: Path) -> int:
         return int(connection.execute("SELECT version FROM tree WHERE inode = 0").fetchone()[0])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("point", range(POINTS))
 @pytest.mark.parametrize("model", list(HostModel))
 def test_database_opens_and_cluster_converges_after_power_loss(model: HostModel, point: int, tmp_path: Path) -> None:
@@ -85,6 +86,7 @@ def test_database_opens_and_cluster_converges_after_power_loss(model: HostModel,
     assert sent_packets[0].time_ns >= seconds(at_s + 0.3)
 
 
+@pytest.mark.slow
 def test_power_loss_clears_all_volatile_state() -> None:
     """Cover a paused process, a pending daemon start, and the unsynced ring ID file."""
     world = make_world(HostModel.MEASURED)
@@ -105,6 +107,7 @@ def test_power_loss_clears_all_volatile_state() -> None:
     assert get_tree_rows(world, VICTIM) == get_tree_rows(world, 1)
 
 
+@pytest.mark.slow
 def test_node_recovers_from_power_loss_during_a_stalled_sync() -> None:
     world = make_world(HostModel.ARTICLE)
     world.run_until(int(seconds(FIRST_S + 0.1)))

@@ -70,6 +70,7 @@ def test_qdevice_votes_at_startup_and_after_restart() -> None:
     assert [host.daemon and host.daemon.votequorum.total_votes for host in world.hosts.values()] == [3, 3]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ha_managed", [True, False])
 @pytest.mark.parametrize("has_device", [True, False])
 def test_survivor_of_two_nodes_depends_on_qdevice_and_ha(ha_managed: bool, has_device: bool) -> None:

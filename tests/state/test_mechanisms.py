@@ -41,6 +41,7 @@ def test_a_copy_is_kept_until_two_readings_cover_it():
     assert find_message_at_stake(state, state.nodes) is None
 
 
+@pytest.mark.slow
 def test_the_sets_show_which_node_was_just_added():
     added = [
         (event.node, event.body.failed, set(state.nodes[event.node].added_to_sets))
@@ -50,6 +51,7 @@ def test_the_sets_show_which_node_was_just_added():
     assert [entry[1:] for entry in added] == [((), set())] * 3 + [((D,), {D})] * 3
 
 
+@pytest.mark.slow
 def test_the_commit_table_fills_row_by_row_and_shows_what_recovery_resends():
     tables, resent = [], set()
     for event, state in replay(mechanism_runs.recover_a_message()):
@@ -67,6 +69,7 @@ def test_the_commit_table_of_a_real_recovery_names_the_node_that_lacked_a_messag
     assert {row.nodeid: len(row.lacks) for row in table.rows} == {2: 0, 3: 1}
 
 
+@pytest.mark.slow
 def test_the_sync_has_the_leader_and_the_updates_that_pmxcfs_logs():
     logged = []
     for event, state in replay(mechanism_runs.catch_up()):  # noqa: B007 - the final state is used below
@@ -79,6 +82,7 @@ def test_the_sync_has_the_leader_and_the_updates_that_pmxcfs_logs():
     assert sync.versions[A] == sync.versions[B] > sync.versions[C] and sync.has_differences
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "leader", "versions"), [("catch-up", 1, [32, 32, 19]), ("lost-write", 2, [16, 18, 18])]
 )

@@ -56,6 +56,7 @@ def get_buffered_seqs(machine: TotemStateMachine) -> set[int]:
     return {*machine.regular.slots} | {message.seq for message in recovered if message.ring_id == machine.old_ring_id}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 5, 6])
 def test_derived_receive_state_matches_daemons(seed):
     world, rng, now_ns = make_lossy_world(seed), Random(seed), 0

@@ -34,6 +34,7 @@ def make_spans(reports):
     return spans
 
 
+@pytest.mark.slow
 @given(REPORTS)
 def test_every_chain_leads_from_a_root_to_its_span(reports):
     spans = make_spans(reports)

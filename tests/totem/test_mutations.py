@@ -15,6 +15,7 @@ def test_scenario_passes_without_mutation(scenario: Callable[[], None]) -> None:
     scenario()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name.replace(" ", "-"))
 def test_mutant_is_detected(mutant: Mutant) -> None:
     with apply_mutant(mutant), pytest.raises(Exception) as failure:

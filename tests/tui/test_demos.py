@@ -43,6 +43,7 @@ async def test_keys_that_the_screen_offers_show_the_cascade_in_both_models() -> 
             assert "C fenced" in heading and "C removed" in heading
 
 
+@pytest.mark.slow
 async def test_later_pause_shows_the_effect_of_its_fault_and_offers_the_comparison() -> None:
     scenario = Scenario(stop_after=at(9), interventions=(do.WriteFile(at=at(4), node=1), HANG))
     async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_demo(scenario))) as user:
@@ -56,6 +57,7 @@ async def test_later_pause_shows_the_effect_of_its_fault_and_offers_the_comparis
         assert "c article model" in user.lines[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "model", "expected"),
     [(HANG, HostModel.ARTICLE, "measured"), (HANG, HostModel.MEASURED, "article"), (CUT, HostModel.MEASURED, "")],
@@ -67,6 +69,7 @@ async def test_other_model_is_offered_only_for_a_disk_fault(fault: object, model
         assert f"{model} model" in user.lines[0]
 
 
+@pytest.mark.slow
 async def test_escape_closes_the_causes_and_the_comparison_and_returns_to_the_previous_view() -> None:
     async with drive(TotemvizApp(simulate(5.1, HANG))) as user:
         await user.press("3", "y", "escape")

@@ -145,6 +145,7 @@ def test_a_paused_pmxcfs_that_has_fallen_behind_is_not_called_synced():
     assert "paused" in page and "synced" not in page
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("time_s", "actions", "expected"),
     [

@@ -87,6 +87,7 @@ def test_invalid_parameters_are_explained(label: str, text: str, message: str) -
         build(label, text)
 
 
+@pytest.mark.slow
 async def test_search_finds_a_fault_by_a_keyword_and_a_node_by_its_name() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("x")
@@ -101,6 +102,7 @@ async def test_search_finds_a_fault_by_a_keyword_and_a_node_by_its_name() -> Non
         assert [(each.node, each.fault) for each in list_applied(session)] == [(3, "stuck")]
 
 
+@pytest.mark.slow
 async def test_typing_keeps_a_node_that_was_chosen_after_the_search_named_another() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("x", "b", "space", "right")
@@ -113,6 +115,7 @@ def test_search_terms_match_only_the_beginning_of_a_word() -> None:
     assert not change_clock.contains(["hang"], "")
 
 
+@pytest.mark.slow
 async def test_invalid_parameter_keeps_the_prompt_open() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("x")
@@ -123,6 +126,7 @@ async def test_invalid_parameter_keeps_the_prompt_open() -> None:
         assert (user.app.screen, list_applied(session)) == (user.simulator, [])
 
 
+@pytest.mark.slow
 async def test_fault_on_all_nodes_is_undone_and_redone_as_one_change() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("x", "left", "enter")
@@ -143,6 +147,7 @@ async def test_write_uses_the_selected_node_and_rejects_a_bad_path() -> None:
         assert [(each.node, each.path) for each in list_applied(session)] == [(2, "notes")]
 
 
+@pytest.mark.slow
 async def test_packet_in_flight_and_links_can_be_changed() -> None:
     session = started()
     while not session.cursor.state.packets_in_flight:
@@ -171,6 +176,7 @@ async def test_change_in_the_past_creates_a_branch_that_can_be_compared_and_left
         assert session.branch is main
 
 
+@pytest.mark.slow
 async def test_a_branch_is_simulated_up_to_the_time_at_which_it_is_compared() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         session.intervene(do.CutPower(node=3))
@@ -197,6 +203,7 @@ async def test_what_if_and_host_model_rerun_the_simulation() -> None:
         assert "≠" in user.text
 
 
+@pytest.mark.slow
 async def test_fault_on_all_nodes_in_the_past_skips_a_node_on_which_it_has_no_effect() -> None:
     session = started()
     session.intervene(do.KillPermanently(node=2))
@@ -230,6 +237,7 @@ async def test_header_counts_a_node_that_was_added() -> None:
         assert "4 nodes" in user.lines[0]
 
 
+@pytest.mark.slow
 async def test_share_dialog_shows_the_whole_string_or_says_how_to_get_it(monkeypatch: pytest.MonkeyPatch) -> None:
     async with drive(TotemvizApp(started()), size=(80, 24)) as user:
         await user.command("share")
@@ -247,6 +255,7 @@ def test_reboot_writes_no_shutdown_policy_unless_the_user_names_one() -> None:
     assert build("Reboot", f"{default} policy=migrate").policy == "migrate"
 
 
+@pytest.mark.slow
 async def test_menu_opens_for_the_node_with_a_faulty_disk_and_refuses_to_repair_another(snapshot) -> None:
     session = started()
     session.intervene(do.InjectDiskFault(node=3, fault="full"))

@@ -7,6 +7,7 @@ import sys
 from graphlib import TopologicalSorter
 
 import grimp
+import pytest
 
 
 def test_ui_has_no_import_cycle() -> None:
@@ -16,6 +17,7 @@ def test_ui_has_no_import_cycle() -> None:
     TopologicalSorter({name: graph.find_modules_directly_imported_by(name) & modules for name in modules}).prepare()
 
 
+@pytest.mark.slow
 def test_the_first_frame_does_not_load_the_log_readers() -> None:
     """They and their catalog take a tenth of the startup time."""
     program = "import sys, totemviz.cli, totemviz.tui.app; print(*sys.modules)"

@@ -153,6 +153,7 @@ async def test_menu_of_the_first_track_fits_on_a_small_screen() -> None:
         assert user.app.screen.query_one(OptionList).max_scroll_y == 0, user.text
 
 
+@pytest.mark.slow
 async def test_request_to_test_a_prediction_is_next_to_the_task() -> None:
     async with drive(open_lesson("system-disk"), (80, 24)) as user:
         await user.press("a")
@@ -200,6 +201,7 @@ async def test_reaching_the_card_that_the_task_names_completes_it() -> None:
         assert user.workspace.lesson.phase is not Phase.TASK
 
 
+@pytest.mark.slow
 async def test_extra_enter_stays_on_the_timeline() -> None:
     async with drive(open_lesson("real-recording"), (80, 24)) as user:
         await finish_phase(user)
@@ -207,6 +209,7 @@ async def test_extra_enter_stays_on_the_timeline() -> None:
         assert (user.workspace.lesson.index, user.simulator.page) == (1, Page.TIMELINE)
 
 
+@pytest.mark.slow
 async def test_defined_term_links_to_the_glossary() -> None:
     async with drive(open_lesson("aru")) as user:
         x, y = user.find("token's aru")
@@ -214,6 +217,7 @@ async def test_defined_term_links_to_the_glossary() -> None:
         assert "All received up to. " in user.text
 
 
+@pytest.mark.slow
 async def test_question_freezes_the_cluster_until_a_click_answers_it() -> None:
     async with drive(open_lesson("system-disk")) as user:
         run, position = user.workspace.lesson, user.workspace.session.cursor.position
@@ -226,6 +230,7 @@ async def test_question_freezes_the_cluster_until_a_click_answers_it() -> None:
         assert run.predictions == {0: 1}
 
 
+@pytest.mark.slow
 async def test_step_size_follows_the_open_task() -> None:
     async with drive(open_lesson("four-stages")) as user:
         await user.press("w", "enter")
@@ -234,6 +239,7 @@ async def test_step_size_follows_the_open_task() -> None:
         assert user.simulator.step_size is StepSize.STAGE
 
 
+@pytest.mark.slow
 async def test_speed_and_headline_follow_the_step(tmp_path: Path) -> None:
     source = TESTS / "lessons" / "data" / "stalled-disk.toml"
     path = tmp_path / source.name
@@ -251,6 +257,7 @@ async def test_speed_and_headline_follow_the_step(tmp_path: Path) -> None:
         assert user.workspace.clock.speed == 1
 
 
+@pytest.mark.slow
 async def test_fault_menu_offers_the_fault_and_the_value_of_the_task(tmp_path: Path) -> None:
     source = TESTS / "lessons" / "data" / "stalled-disk.toml"
     path = tmp_path / source.name
@@ -358,6 +365,7 @@ async def test_a_repair_runs_the_outage_again_and_compares_the_downtime() -> Non
         assert user.workspace.state.qdevice is not None
 
 
+@pytest.mark.slow
 async def test_numbered_files_are_named_without_their_placeholder() -> None:
     async with drive(open_lesson("flow-control")) as user:
         assert "qemu-server/101.conf and 39 more" in user.text

@@ -37,6 +37,7 @@ async def test_arrow_keys_step_by_the_chosen_size() -> None:
         assert session.cursor.position == start
 
 
+@pytest.mark.slow
 async def test_going_to_a_distant_time_stops_at_the_event_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in ("workspace_state", "controllers.playback"):
         monkeypatch.setattr(f"totemviz.tui.{module}.MAX_EVENTS_PER_PLAY", 3000)
@@ -76,6 +77,7 @@ async def test_space_runs_and_pauses_and_no_frame_timer_remains() -> None:
         assert not [timer for timer in set(user.simulator._timers) - timers if timer._task is not None]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("speed", "backward"), [(1.0, False), (0.001, False), (2.0, True)])
 def test_clock_moves_virtual_time_in_proportion_to_real_time(speed: float, backward: bool) -> None:
     session, real_s = started(), [0.0]
@@ -123,6 +125,7 @@ async def test_go_to_accepts_times_offsets_numbers_and_words() -> None:
         assert "'1e9' is not a duration" in user.text
 
 
+@pytest.mark.slow
 async def test_breakpoint_pauses_a_jump_and_can_be_deleted() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.command("breakpoints")
@@ -137,6 +140,7 @@ async def test_breakpoint_pauses_a_jump_and_can_be_deleted() -> None:
         assert not session.breakpoints
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("duration_s", "has_dialog"), [(0.75, False), (1.25, True)])
 async def test_progress_dialog_appears_only_after_a_second(monkeypatch, duration_s: float, has_dialog: bool) -> None:
     clock = SimpleNamespace(now_s=0.0, monotonic=lambda: clock.now_s)
@@ -156,6 +160,7 @@ async def test_progress_dialog_appears_only_after_a_second(monkeypatch, duration
         await user.wait_until(lambda: results == ["done"] and user.app.screen is user.simulator)
 
 
+@pytest.mark.slow
 async def test_long_job_shows_progress_and_can_be_canceled(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 0.0)
     async with drive(TotemvizApp(session := started())) as user:
@@ -178,6 +183,7 @@ async def test_end_of_a_recording_is_explained() -> None:
         assert "end of the recording" in user.text
 
 
+@pytest.mark.slow
 async def test_problem_commands_go_to_the_membership_change() -> None:
     async with drive(TotemvizApp(session := partition())) as user:
         end_ns = session.cursor_time_ns
@@ -185,6 +191,7 @@ async def test_problem_commands_go_to_the_membership_change() -> None:
         assert 2 * SECOND < session.cursor_time_ns < end_ns
 
 
+@pytest.mark.slow
 async def test_tab_cycles_the_pages_and_the_details_view_remembers_its_page() -> None:
     async with drive(TotemvizApp(started())) as user:
         for page in (*DETAILS_PAGES, *DETAILS_PAGES[:2]):
@@ -195,6 +202,7 @@ async def test_tab_cycles_the_pages_and_the_details_view_remembers_its_page() ->
         assert user.workspace.session.panel == DETAILS_PAGES[1]
 
 
+@pytest.mark.slow
 async def test_filter_takes_letters_and_escape_clears_it() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.command("filter")
@@ -215,6 +223,7 @@ async def test_event_list_is_browsed_without_moving_until_enter() -> None:
         assert session.cursor.position == position - 2
 
 
+@pytest.mark.slow
 async def test_origin_of_a_value_leads_to_its_event() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         position = session.cursor.position
@@ -235,8 +244,8 @@ async def test_mouse_selects_nodes_opens_faults_and_switches_views() -> None:
         await user.click_text("B pve2")
         assert user.simulator.selected_node == 2
         await user.click_text("C pve3", button=3)
-        await user.click_text("Isolate C")
-        assert session.world.applied[0].intervention.nodes == (3,)
+        await user.click_text("power to C")
+        assert session.world.applied[0].intervention.node == 3
         await user.click_text("3 Sequence")
         assert user.simulator.page is Page.SEQUENCE
         await user.click_text("w write")
@@ -247,6 +256,7 @@ async def test_mouse_selects_nodes_opens_faults_and_switches_views() -> None:
         assert user.simulator.page is Page.PACKET
 
 
+@pytest.mark.slow
 async def test_click_outside_closes_a_menu_but_not_a_prompt() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("s")
@@ -274,6 +284,7 @@ async def test_dragging_the_time_bar_moves_the_cursor() -> None:
         assert times_ns[0] < times_ns[1] == times_ns[3]
 
 
+@pytest.mark.slow
 async def test_escape_clears_the_selection_before_it_leaves() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("up")
@@ -301,6 +312,7 @@ async def test_details_pages_scroll_with_the_keys_and_the_wheel() -> None:
         assert user.lines[y][:60] != before[y][:60]
 
 
+@pytest.mark.slow
 async def test_the_clock_and_the_time_axes_are_up_to_date_after_every_step() -> None:
     session = partition()
     session.intervene(CutPower(node=1))

@@ -84,6 +84,7 @@ async def test_pictures(size: tuple[int, int], snapshot: SnapshotAssertion) -> N
         assert matches(user, snapshot, "replay"), user.text
 
 
+@pytest.mark.slow
 async def test_a_level_can_be_won_and_shared_with_the_mouse() -> None:
     async with drive(open_level("break-order"), (80, 24)) as user:
         for text in ("enter start", "8192 ▸ B", "d delay", "enter deliver", "enter deliver", "enter see", "s share"):
@@ -93,6 +94,7 @@ async def test_a_level_can_be_won_and_shared_with_the_mouse() -> None:
         assert user.workspace.progress.get_fewest_moves("break-order") == 1
 
 
+@pytest.mark.slow
 async def test_a_failed_attack_is_explained_and_can_be_undone() -> None:
     async with drive(open_level("break-recovery"), (80, 24)) as user:
         assert "without recovery and state transfer" in user.lines[0]
@@ -108,6 +110,7 @@ async def test_a_failed_attack_is_explained_and_can_be_undone() -> None:
         assert "Solved in 2 moves" in user.text
 
 
+@pytest.mark.slow
 async def test_a_shared_solution_is_not_the_viewers_progress() -> None:
     async with drive(open_level("break-order", is_shared=True)) as user:
         assert "Someone solved this level in 1 move." in user.text

@@ -90,6 +90,7 @@ async def test_paging_a_menu_in_a_tiny_window_is_harmless() -> None:
         assert user.app.screen is user.simulator
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", ["s", "x", "escape", "ctrl+p"])
 async def test_menu_survives_every_narrow_width(key: str) -> None:
     async with drive(TotemvizApp(started()), (14, 12)) as user:
@@ -99,12 +100,14 @@ async def test_menu_survives_every_narrow_width(key: str) -> None:
         assert user.app.is_running
 
 
+@pytest.mark.slow
 async def test_second_enter_after_choosing_a_theme_is_harmless() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("ctrl+p", *"theme", "enter", "down", "enter", "enter")
         assert (user.app.theme, user.app.screen) == ("totemviz-light", user.simulator)
 
 
+@pytest.mark.slow
 async def test_burst_of_keys_reaches_the_dialogs_that_it_opens() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("x", *"stall", "right", "enter", *"7s", "enter", "w", "B", "enter")
@@ -113,6 +116,7 @@ async def test_burst_of_keys_reaches_the_dialogs_that_it_opens() -> None:
         assert applied[0].duration == 7 * 10**9
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keys", [("q",), ("x", "escape", "q"), ("space", "q"), ("?", "ctrl+q"), ("escape", "q")])
 async def test_input_after_a_quit_key_is_dropped(keys: tuple[str, ...]) -> None:
     async with drive(TotemvizApp(started())) as user:

@@ -14,6 +14,7 @@ from totemviz.tui.controllers.origin_and_link_dialogs import format_link_status
 from totemviz.units import MS
 
 
+@pytest.mark.slow
 async def test_recording_is_two_selections_from_the_start_screen() -> None:
     recording = find_recording("one-write")
     async with drive(TotemvizApp(start_screen=True)) as user:
@@ -31,6 +32,7 @@ async def test_recording_is_two_selections_from_the_start_screen() -> None:
         assert "18:52:17." in user.lines[0], "the cursor is just before the first write"
 
 
+@pytest.mark.slow
 async def test_one_key_stacks_the_recording_and_its_simulation(tmp_path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     session = find_recording("corosync-paused").open_session()
@@ -48,6 +50,7 @@ async def test_one_key_stacks_the_recording_and_its_simulation(tmp_path, monkeyp
     assert "MEASURED MODEL" in (tmp_path / "timeline.svg").read_text()
 
 
+@pytest.mark.slow
 async def test_failed_download_is_reported(monkeypatch) -> None:
     def fail(_recording: ExampleRecording) -> None:
         raise UserError("Can't download the recording.")

@@ -24,6 +24,7 @@ from totemviz.tui.settings import Settings
 ALL_SIZES = pytest.mark.parametrize("size", [(45, 30), (80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
 
 
+@pytest.mark.slow
 @ALL_SIZES
 async def test_start(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
     async with drive(TotemvizApp(start_screen=True), size) as user:
@@ -32,6 +33,7 @@ async def test_start(size: tuple[int, int], snapshot: SnapshotAssertion) -> None
         assert matches(user, snapshot, "menu"), user.text
 
 
+@pytest.mark.slow
 async def test_start_picture_appears_although_the_process_is_held_up(monkeypatch: pytest.MonkeyPatch) -> None:
     lags_s = count(step=0.003)  # Each reading of the clock takes longer than the pause between two slices of work.
     monkeypatch.setattr(timer, "_time", SimpleNamespace(get_time=lambda: monotonic() + min(next(lags_s), 1)))
@@ -69,6 +71,7 @@ async def test_simulator(size: tuple[int, int], snapshot: SnapshotAssertion) -> 
     assert not changed, "\n".join(changed)
 
 
+@pytest.mark.slow
 @ALL_SIZES
 async def test_lesson(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
     async with drive(open_lesson("four-stages"), size) as user:
@@ -76,6 +79,7 @@ async def test_lesson(size: tuple[int, int], snapshot: SnapshotAssertion) -> Non
         assert matches(user, snapshot, "task"), user.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("theme", "no_color"), [("totemviz-light", ""), ("totemviz-dark", "1")])
 async def test_current_view_and_menu_item_stand_out(theme: str, no_color: str, monkeypatch: pytest.MonkeyPatch) -> None:
     if no_color:

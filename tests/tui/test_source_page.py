@@ -91,6 +91,7 @@ def test_each_token_is_attributed_to_the_one_function_that_sent_it(run):
     }
 
 
+@pytest.mark.slow
 def test_a_log_line_is_found_by_its_text(run):
     lines = {event.body.text: event for event in run if isinstance(event.body, totem.Log)}
     assert all(find_event_sources(event) for event in lines.values())
@@ -102,6 +103,7 @@ def test_a_log_line_is_found_by_its_text(run):
         assert {find_event_sources(event)[0].name for text, event in lines.items() if text.startswith(begin)} == {name}
 
 
+@pytest.mark.slow
 async def test_page_shows_the_highlighted_lines_at_every_event():
     session = Playable(domino().timeline)
     async with drive(TotemvizApp(session), size=(78, 18)) as user:

@@ -55,6 +55,7 @@ async def test_picture_is_centered_and_has_the_colors_of_the_theme() -> None:
         assert picture.region.x == 150 - picture.region.right
 
 
+@pytest.mark.slow
 async def test_picture_shows_a_write_and_escape_has_nowhere_to_go() -> None:
     async with drive(TotemvizApp(start_screen=True)) as user:
         await user.wait_until(lambda: "100.conf" in user.text)
@@ -79,6 +80,7 @@ async def test_menu_shows_each_description_in_full_or_not_at_all(width: int) -> 
         assert "(1/" in user.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("entries", "lesson"), [(["How a cluster stays"], COURSE_ORDER[0]), (["More lessons", "Failures and"], "rebooted")]
 )
@@ -107,6 +109,7 @@ async def test_work_is_autosaved_when_something_else_is_opened_and_can_be_resume
         assert user.simulator.page == "sequence"
 
 
+@pytest.mark.slow
 async def test_run_is_copied_as_a_string_and_saved_as_a_file() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("w", "enter")
@@ -117,6 +120,7 @@ async def test_run_is_copied_as_a_string_and_saved_as_a_file() -> None:
         assert "totemviz session.toml" in user.workspace.exit_message
 
 
+@pytest.mark.slow
 async def test_error_in_a_large_capture_is_shown_on_the_start_screen(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(session_opener, "SLOW_CAPTURE_BYTES", 0)
     capture = find_recording("one-write").directory / "pve1.pcap.gz"

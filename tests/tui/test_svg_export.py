@@ -35,6 +35,7 @@ def simulate_write(duration_ns: int) -> tuple[Simulation, range]:
     return session, range(first, session.cursor.position + 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("duration_ns", [MS // 10, MS, 5 * SECOND])
 def test_moments_cover_the_range_in_order(duration_ns: int) -> None:
     session, events = simulate_write(duration_ns)
@@ -92,6 +93,7 @@ def test_command_line_writes_the_timeline_and_an_animation(tmp_path: Path) -> No
     assert "quit" not in read_screen(animation)
 
 
+@pytest.mark.slow
 def test_command_line_compares_the_host_models(tmp_path: Path) -> None:
     (tmp_path / "run.toml").write_text(POWER_LOSS)
     options = "--compare --timeline t.svg --animation a.svg --view timeline --size 80x24 --from 3s --for 3.001s"

@@ -39,6 +39,7 @@ def has_warning(path: Path) -> bool:
     return bool(report["warnings"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("compress", [gzip.compress, lzma.compress, zstandard.compress], ids=["gzip", "xz", "zstd"])
 def test_truncated_compressed_log_is_reported(compress: Callable[[bytes], bytes], tmp_path: Path) -> None:
     path, half = tmp_path / "syslog.1", len(HEALTHY_LOG) // 2
@@ -89,6 +90,7 @@ def test_log_without_a_host_name_can_be_replayed() -> None:
     assert "this node" in run_totemviz("export", "--narrate", DATA / "no-host.log").stdout
 
 
+@pytest.mark.slow
 def test_lint_survives_a_bad_ring_number_and_a_token_that_never_rests() -> None:
     assert run_totemviz("lint", DATA / "ringnumber.conf").returncode in (0, 2)
     assert "would take too long" in " ".join(run_totemviz("lint", DATA / "seqno.conf").stdout.split())

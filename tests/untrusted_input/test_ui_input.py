@@ -42,6 +42,7 @@ async def test_save_prompt_rejects_invalid_names_and_stays_open(app, tmp_path):
     assert {path.name for path in tmp_path.glob("*") if path.is_file()} == {"mine.txt", "n" * 250}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command_id", ["goto", "filter"])
 async def test_huge_paste_is_truncated_and_sanitized(app, command_id):
     async with drive(app) as user:

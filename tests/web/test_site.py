@@ -58,6 +58,7 @@ def test_pages_invent_no_address() -> None:
     assert not [name for name, html in pages.items() if "://" in html or "og:image" in html]
 
 
+@pytest.mark.slow
 def test_front_page_links_to_the_simulator_the_analyzer_and_every_lesson(pages: dict[str, str]) -> None:
     links = {link.removeprefix("./") for link in re.findall('<a [^>]*href="(.*?)"', pages["index.html"])}
     assert {"#play", "analyze.html"} <= links
@@ -105,6 +106,7 @@ def test_importing_a_partly_unpacked_package_fetches_its_bundle(
     assert importlib.import_module("partly_unpacked").bundle == "later"
 
 
+@pytest.mark.slow
 async def test_dialog_is_mirrored_as_buttons_that_work() -> None:
     async with drive(TotemvizApp(started()), (50, 40)) as user:
         driver = BrowserDriver(user.app)
@@ -132,6 +134,7 @@ async def test_command_palette_is_mirrored_as_buttons_that_work() -> None:
         await user.wait_until(lambda: user.app.simulator.page is Page.SEQUENCE)
 
 
+@pytest.mark.slow
 async def test_start_menu_is_mirrored_and_keeps_its_keys() -> None:
     async with drive(TotemvizApp(start_screen=True), (100, 32)) as user:
         BrowserDriver(user.app)  # This hides the menu in the terminal.
@@ -139,6 +142,7 @@ async def test_start_menu_is_mirrored_and_keeps_its_keys() -> None:
         assert re.findall(r'data-option="(\d+)" class="selected"', render_page_state(user.app)["lesson"]) == ["1"]
 
 
+@pytest.mark.slow
 async def test_color_scheme_applies_to_the_running_app_and_to_later_ones(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TOTEMVIZ_THEME", "")
     async with drive(TotemvizApp(started()), (50, 40)) as user:

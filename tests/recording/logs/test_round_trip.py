@@ -104,6 +104,7 @@ def has_occurred(truth: list[Span], span: Span, node: NodeInfo | None, shift_ns:
     return False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "faults", "duration_s", "expected"), RUNS)
 def test_every_state_in_the_logs_occurred(nodes: int, faults: str, duration_s: int, expected: State) -> None:
     world = World(*build_scenario(ClusterOptions(nodes=nodes, ha=True, fault=tuple(faults.split("; ")))))

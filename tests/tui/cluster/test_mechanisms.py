@@ -34,6 +34,7 @@ def draw(situation: str, size: tuple[int, int]) -> str:
     return render(get_context(situation), size, resolve_layers(["token" if "copy" in situation else "membership"]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("situation", SITUATION_NAMES)
 def test_picture(situation, snapshot):
     assert draw(situation, (80, 19)) == snapshot(extension_class=TextSnapshot)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from tests.tui import sessions
 from tests.tui.cluster.situations import simulate
 from tests.tui.harness import drive
@@ -17,6 +19,7 @@ from totemviz.tui.views.cluster.revealable_layers import Subject
 from totemviz.units import SECOND
 
 
+@pytest.mark.slow
 async def test_subject_follows_the_user_and_a_chosen_one_stays_until_the_next_action() -> None:
     async with drive(TotemvizApp(started(make_default_scenario())), (80, 24)) as user:
         subjects = user.simulator.subjects
@@ -36,6 +39,7 @@ async def test_subject_follows_the_user_and_a_chosen_one_stays_until_the_next_ac
         assert subjects.subject is Subject.MEMBERSHIP
 
 
+@pytest.mark.slow
 async def test_idle_sandbox_has_at_most_100_words() -> None:
     async with drive(TotemvizApp(started(make_default_scenario()))) as user:
         assert len(re.findall(r"[\w.]+", user.text)) <= 100
@@ -57,6 +61,7 @@ async def test_header_does_not_call_five_nodes_three() -> None:
         assert "5 nodes" in user.lines[0]
 
 
+@pytest.mark.slow
 async def test_time_bar_forgets_the_marks_of_the_previous_session() -> None:
     async with drive(TotemvizApp(sessions.simulate(3, "power_loss node=3 at=2s"))) as user:
         assert user.simulator.scrubber.ticks.times["✖"]

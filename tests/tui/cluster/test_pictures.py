@@ -191,6 +191,7 @@ def test_restarted_corosync_does_not_inherit_the_send_queue():
     assert not build_scene(RenderContext(session, session.cursor_time_ns)).nodes[1].corosync.detail
 
 
+@pytest.mark.slow
 def test_node_that_logs_show_as_isolated_is_drawn_as_isolated():
     session = SITUATIONS["logs"]()
     statuses = set()

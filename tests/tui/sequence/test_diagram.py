@@ -62,6 +62,7 @@ def read_lines(canvas: Canvas) -> list[str]:
     return [canvas.get_text(y).rstrip() for y in range(canvas.height)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "size"),
     [
@@ -122,6 +123,7 @@ def test_a_lost_message_is_explained_in_order_and_marked_while_the_node_lacks_it
             assert lacking == [3]
 
 
+@pytest.mark.slow
 def test_a_token_that_is_sent_again_after_a_hold_cancel_does_not_look_like_a_new_hop(snapshot):
     session = seek(simulate(2), totem.TokenReleased)
     write = do.WriteFile(at=Duration(session.cursor_time_ns + 50 * US), node=1)
@@ -135,6 +137,7 @@ def test_a_token_that_is_sent_again_after_a_hold_cancel_does_not_look_like_a_new
     assert [row.note and row.note[0] for row in copies] == snapshot
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", HostModel)
 def test_every_fsync_is_marked_in_the_same_way_however_short_it_is(model: HostModel):
     timeline = simulate(3.1, do.WriteFile(at=at(3), node=1), nodes=7, host_model=model).timeline
@@ -168,6 +171,7 @@ def test_only_routine_rows_are_folded(name):
             assert row in shown
 
 
+@pytest.mark.slow
 def test_the_laps_of_two_rings_are_not_counted_together():
     session = simulate(16, do.CutLinks(at=at(3), nodes=(2,)))
     builder = RowBuilder(ClusterState())
@@ -176,6 +180,7 @@ def test_the_laps_of_two_rings_are_not_counted_together():
     assert "more hops" in folds[-1].text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "count"), [(2, 3), (2, 5), (3, 4), (3, 7), (3, 8), (5, 6), (5, 11), (8, 17)])
 def test_laps_are_folded_only_after_the_resend_that_restores_the_ring(nodes, count):
     session = simulate(9, do.DropToken(at=at(4.321), count=count), nodes=nodes)
@@ -197,6 +202,7 @@ def test_idle_laps_are_counted():
     assert rows[2].text.startswith("18 more laps with seq")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("detail", Detail)
 @pytest.mark.parametrize("size", [(20, 2), (45, 8), (100, 30)], ids=str)
 def test_cursor_is_visible_at_every_event(detail, size):
@@ -225,6 +231,7 @@ def test_filter_hides_other_events():
     assert 1 < len([*filter(None, only_a)]) < len([*filter(None, everything)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [3, 5, 8])
 def test_no_label_covers_the_mark_of_a_lost_packet(nodes):
     drop = do.DropMessage(at=at(3), target=2)
@@ -241,6 +248,7 @@ def test_no_label_covers_the_tip_of_a_packet_that_only_one_node_has_missed():
     assert joins and all({*line} & {*"▶◀▷◁"} for line in joins)
 
 
+@pytest.mark.slow
 def test_a_merge_detect_message_is_drawn_to_the_nodes_of_other_rings() -> None:
     session = simulate(13, do.CutLinks(at=at(2), nodes=(3,)))
     builder = RowBuilder(ClusterState())
@@ -249,6 +257,7 @@ def test_a_merge_detect_message_is_drawn_to_the_nodes_of_other_rings() -> None:
     assert [row for row in sent if row.event.node == 3][-1].targets == (1, 2)
 
 
+@pytest.mark.slow
 def test_a_node_is_not_said_to_change_the_aru_if_the_hops_before_it_are_hidden():
     changes = ("raises aru.", "lowers aru.")
     for nodeid in (1, 2, 3):
@@ -272,6 +281,7 @@ def list_rows(session: Session) -> list[Row]:
     return builder.rows
 
 
+@pytest.mark.slow
 def test_a_temporary_file_is_not_shown_as_the_file_that_it_will_replace(snapshot):
     write = do.WriteFile(at=at(5), node=1, replace=True)
     session = simulate(6, write)
@@ -284,6 +294,7 @@ def test_a_temporary_file_is_not_shown_as_the_file_that_it_will_replace(snapshot
     assert "doesn't undo" not in headline
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("delay_ns", [50 * US, 200 * MS])
 def test_a_duplicate_token_is_shown_as_ignored(delay_ns):
     hops = (row for row in list_rows(simulate(6)) if row.kind is RowKind.TOKEN and row.event.time_ns > 5 * SECOND)
@@ -308,12 +319,14 @@ def test_only_the_resend_that_replaces_a_lost_token_looks_like_a_hop():
     ]
 
 
+@pytest.mark.slow
 def test_an_idle_ring_leaves_room_for_the_drops_of_several_seconds_ago():
     session = simulate(14, do.DropToken(at=at(8.2), count=3), nodes=5, ha=True)
     lines = read_lines(draw(session, len(session.timeline) - 1, (100, 25)))
     assert sum("✕" in line for line in lines) == 3
 
 
+@pytest.mark.slow
 def test_hidden_messages_precede_the_laps_that_count_them_and_include_all_ha_locks():
     builder = RowBuilder(ClusterState())
     builder.add_events(simulate(25, ha=True).timeline)
@@ -323,6 +336,7 @@ def test_hidden_messages_precede_the_laps_that_count_them_and_include_all_ha_loc
     assert not any(row.text.endswith("  lock") for row in rows)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_hung", [False, True])
 def test_an_fsync_is_red_only_if_it_stalls(is_hung: bool):
     faults = [do.InjectDiskFault(at=at(2.9), node=2, fault="stuck")] * is_hung
@@ -341,6 +355,7 @@ def test_a_lifeline_is_stalled_from_the_row_of_a_pause_to_the_row_of_its_end():
     assert not stalled[ev.ProcessResumed]
 
 
+@pytest.mark.slow
 def test_a_hidden_message_follows_the_folded_laps_that_precede_it() -> None:
     builder = RowBuilder(ClusterState())
     builder.add_events(simulate(8, ha=True).timeline)
@@ -365,6 +380,7 @@ def test_an_unrelated_change_does_not_announce_the_watched_value():
     assert "has memory: 2048" not in list_texts(simulate(5, nodes=1, ha=True))
 
 
+@pytest.mark.slow
 def test_a_resync_announces_the_watched_value():
     actions = do.CutPower(at=at(3), node=3), do.WriteFile(at=at(12), node=1), do.StartNode(at=at(13), node=3)
     texts = list_texts(simulate(22, *actions))

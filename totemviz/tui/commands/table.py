@@ -127,7 +127,7 @@ COMMANDS = (
         Command("node.next", "Select the next node", "cycle_node(1)", "n", "node"),
         Command("subject", "Change the subject", "change_subject", "v", "subject"),
         Command("zoom", "Change the zoom level", "zoom", "z", "zoom"),
-        Command("timeline.steps", "List all steps of the incident", "toggle_all_steps", "a", "all steps"),
+        Command("timeline.steps", "List all steps", "toggle_all_steps", "a", "all steps"),
         Command("filter", "Filter the events", "filter", caption="filter"),
         Command("compare.next", "Compare models or runs", "compare_runs", "c", "compare"),
         Command("tab.why", "Explain why this happened", "explain", "y", "why"),
