@@ -14,6 +14,7 @@ pytestmark = BROWSER_TEST
 
 PAGE = "manual/how-it-works/totem.html"
 MEASURE_TEXT_HEIGHT_JS = "text => parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().d"
+MEASURE_TEXT_STRETCH_JS = "text => text.getScreenCTM().a / text.getScreenCTM().d"
 LIST_PLAY_STATES_JS = "svg => svg.getAnimations({ subtree: true }).map(animation => animation.playState)"
 
 
@@ -41,8 +42,10 @@ def test_reader_controls_a_figure(site: Path) -> None:
         page.clock.run_for(60_000)  # Nothing plays on its own.
         expect_step(figure, 1, "each have a copy", [2048, 2048])
         expect(back).to_be_disabled()
-        page_text_px = figure.locator("p").evaluate("caption => parseFloat(getComputedStyle(caption).fontSize)")
-        assert figure.locator("text:visible").first.evaluate(MEASURE_TEXT_HEIGHT_JS) >= 0.9 * page_text_px
+        text = figure.locator("text:visible").first
+        assert text.evaluate(MEASURE_TEXT_HEIGHT_JS) >= 9.5
+        assert round(text.evaluate(MEASURE_TEXT_STRETCH_JS), 2) == 1
+        narrow_width = figure.locator("svg").get_attribute("width")
         assert page.evaluate("document.documentElement.scrollWidth") <= 390
 
         forward.tap()
@@ -64,7 +67,7 @@ def test_reader_controls_a_figure(site: Path) -> None:
         expect(play).to_have_text("Play")
 
         page.set_viewport_size({"width": 1280, "height": 800})
-        expect(figure.locator("svg")).not_to_have_attribute("width", "390")
+        expect(figure.locator("svg")).not_to_have_attribute("width", narrow_width)
         expect_step(figure, 6, "different order", [8192, 4096])
         for scheme, color in ("dark", "rgb(14, 18, 24)"), ("light", "rgb(251, 250, 246)"):
             page.emulate_media(color_scheme=scheme)

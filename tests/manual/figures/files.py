@@ -16,9 +16,6 @@ from totemviz.tui.drawing.theme import DARK, LIGHT
 from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.web.figures import measure_reading_time_s
 
-PHONE_WIDTH_PX, PHONE_LINE_HEIGHT_PX = 390, 17
-"""On a phone, the letters are condensed instead of scaled down, so that they stay about as tall as the page's."""
-
 MARKDOWN_WIDTH = 140
 _DARK, _LIGHT = create_palette(DARK), create_palette(LIGHT)
 
@@ -41,10 +38,7 @@ def render_image(steps: Sequence[Step], title: str, width: int) -> str:
     for paint, color in sorted(set(re.findall(r'(fill|stroke)="(#\w+)"', svg))):
         rules.append(f'[{paint}="{color}"]{{{paint}:light-dark({light_colors[color]},{color})}}')
     additions = f"<style>:root{{color-scheme:light dark}}{''.join(rules)}</style>\n"
-    if width != WIDE:
-        size = f'width="{PHONE_WIDTH_PX}" height="{len(dark[0].rows) * PHONE_LINE_HEIGHT_PX}"'
-        svg = re.sub(r'width="\d+" height="\d+"', f'{size} preserveAspectRatio="none"', svg, count=1)
-    else:
+    if width == WIDE:
         runs = (escape(dump_scenario(step.saved_run), quote=False) for step in steps)
         additions += "".join(f"<metadata>{run}</metadata>\n" for run in runs)
     return svg.replace("</svg>", f"{additions}</svg>")
