@@ -53,7 +53,8 @@ class Phraser:
         """Return a clause in the past tense. It has a duration only if the end of every span is known."""
         row = group[0].row
         wording = row.past or row.text
-        if any(span.next_state in (None, State.UNKNOWN) for span in group):
+        is_instant = not any(span.get_duration_ns(self.now_ns) for span in group)
+        if is_instant or any(span.next_state in (None, State.UNKNOWN) for span in group):
             wording = wording.replace(" for {duration}", "")
         return self._fill_clause(wording, group, follows)
 

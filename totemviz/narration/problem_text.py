@@ -43,6 +43,8 @@ def _find_origin(log: SpanLog, span: Span, now_ns: int) -> Span:
         span = [span, *trace_wait(log, span, now_ns)][-1]
     while span.causes and log[span.causes[0]].state is not State.ACTION:
         span = log[span.causes[0]]
+        if span.row.is_moment:  # A single event, such as a failed start, is a complete reason.
+            break
     return span
 
 
