@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -14,15 +15,21 @@ from totemviz.tui.screens.dialogs import TextDialog
 
 if TYPE_CHECKING:
     from totemviz.lessons.runner import LessonRun
-    from totemviz.tui.app import TotemvizApp
+    from totemviz.tui.base_app import BaseApp
+    from totemviz.tui.controllers.session_opener import SessionOpener
+    from totemviz.tui.workspace_state import Workspace
 
 
 class DialController:
     """Opens dials in an app, and keeps their results until the app exits."""
 
-    def __init__(self, app: TotemvizApp) -> None:
+    def __init__(
+        self, app: BaseApp, workspace: Workspace, session_opener: SessionOpener, show_start_screen: Callable[[], None]
+    ) -> None:
         self._app = app
-        self._workspace = app.workspace
+        self._workspace = workspace
+        self._session_opener = session_opener
+        self._show_start_screen = show_start_screen
         self._experiments: dict[str, Experiment] = {}
 
     def open(self, name: str) -> None:
@@ -55,13 +62,13 @@ class DialController:
             question = lesson.render_text(lesson.question.question)
             task = f"{question} Turn the dial, and then press {self._workspace.keymap.describe('back')} to answer."
         screen = DialScreen(experiment, self._workspace.keymap, task)
-        screen.set_reactive(DialScreen.palette, self._app.simulator.palette)
+        screen.set_reactive(DialScreen.palette, self._app.create_palette())
         self._app.push_screen(screen, partial(self._on_close, experiment, lesson))
 
     def _on_close(self, experiment: Experiment, lesson: LessonRun | None, chain: Chain | None) -> None:
         workspace = self._workspace
         if chain is not None:
-            self._app.session_opener.open_demo(chain.create_scenario(chain.worst_run))
+            self._session_opener.open_demo(chain.create_scenario(chain.worst_run))
             workspace.conclusion = describe_result(chain)
             workspace.return_to_dial = partial(self.show, experiment, lesson)
             if not workspace.is_booting:
@@ -69,4 +76,4 @@ class DialController:
         elif lesson is not None and workspace.lesson is not lesson:
             workspace.open(lesson.session, lesson, boot=False)
         elif workspace.return_to_dial is not None or not workspace.has_session:
-            self._app.action_show_start_screen()
+            self._show_start_screen()
