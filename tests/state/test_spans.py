@@ -36,14 +36,13 @@ def make_spans(reports):
 
 @pytest.mark.slow
 @given(REPORTS)
-def test_every_chain_leads_from_a_root_to_its_span(reports):
+def test_the_ancestors_of_a_span_begin_at_its_roots(reports):
     spans = make_spans(reports)
     graph = CauseGraph(spans)
     for span in spans:
         if not span.is_neutral:
-            chain = graph.find_chain(span)
-            assert chain[0].id in span.roots
-            assert chain[-1] == span
+            chain = [*graph.list_ancestors(span), span]
+            assert tuple(each.id for each in chain if not each.causes) == span.roots
 
 
 @given(REPORTS, st.data())

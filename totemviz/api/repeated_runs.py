@@ -18,6 +18,7 @@ from totemviz.analysis.outcome_text import (
     format_time_range,
     join_clauses,
     list_broken_guarantees,
+    list_cautions,
 )
 from totemviz.api.arguments import parse_duration
 from totemviz.api.run import Run
@@ -210,7 +211,7 @@ def format_outcomes(result: Outcomes, examples: Sequence[str]) -> Iterator[str]:
         if len(result.groups) > 1:
             yield ""
         yield group.summary
-        yield from format_facts([*_iter_ranges(group.outcomes), ("Example", example)])
+        yield from format_facts([*_iter_ranges(group.outcomes), *list_cautions(group.outcomes[0]), ("Example", example)])
 
 
 def _iter_ranges(outcomes: Sequence[Outcome]) -> Iterator[tuple[str, str]]:
@@ -230,6 +231,10 @@ def _iter_ranges(outcomes: Sequence[Outcome]) -> Iterator[tuple[str, str]]:
         unfinished = sum(bool(outcome.guests_down) for outcome in outcomes)
         note = f" In {format_count(unfinished, 'run')}, a guest was still down at the end." if unfinished else ""
         yield "Guests", f"The longest downtime was {format_time_range(downtimes_s)}.{note}"
+    yield from _iter_delays(outcomes)
+
+
+def _iter_delays(outcomes: Sequence[Outcome]) -> Iterator[tuple[str, str]]:
     writes = [outcome.writes for outcome in outcomes if outcome.writes is not None]
     if medians_s := [times.median_s for times in writes if times.median_s is not None]:
         subject = "HA's successful writes to /etc/pve" if writes[0].by_ha else "Successful writes"

@@ -47,12 +47,6 @@ class CauseGraph:
         effects = (self._spans[span_id] for span_id in sorted(self._nx.descendants(self.graph, span.id)))
         return list(filter(span.shares_root_with, effects))
 
-    def find_chain(self, span: Span) -> list[Span]:
-        """Return the most detailed chain of causes, from a root to `span` itself."""
-        span_ids = [*(ancestor.id for ancestor in self.list_ancestors(span)), span.id]
-        path = self._nx.dag_longest_path(self.graph.subgraph(span_ids), topo_order=span_ids)
-        return [self._spans[span_id] for span_id in path]
-
 
 def trace_wait(spans: SpanLog, span: Span, now_ns: int) -> list[Span]:
     """Return the open spans that keep `span` in its state at `now_ns`, from the nearest to the most remote.
