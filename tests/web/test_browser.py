@@ -343,7 +343,7 @@ def check_updates_and_offline_use(user: BrowserUser, site: Path) -> None:
 
 def test_dial_turns_by_touch(site: Path) -> None:
     with open_site(site) as user:
-        user.page.evaluate("location.hash = '#play'")
+        user.page.goto("#play")
         user.page.tap("#menu >> text=Watch an fsync stall")
         user.tap_terminal_text("7 s")
         user.wait_for_text("■ node C removed")

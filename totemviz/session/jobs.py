@@ -53,23 +53,24 @@ def limit_events(job: Job[T], timeline: Sized, max_events: int) -> Job[T | None]
 
 
 class ProgressReportThrottle:
-    """Tells a job when to report its progress: each time that a simulation has produced `EVENTS_PER_CHUNK` more events.
+    """Tells a job when to report its progress: each time that a simulation has produced `chunk_events` more events.
 
     The constructor takes the `World` whose events are counted. Call `is_chunk_complete` after each step.
     """
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, chunk_events: int = EVENTS_PER_CHUNK) -> None:
         self._world = world
-        self._chunk_end = world.event_count + EVENTS_PER_CHUNK
+        self._chunk_events = chunk_events
+        self._chunk_end = world.event_count + chunk_events
 
     def is_chunk_complete(self) -> bool:
-        """Return whether the simulation has produced `EVENTS_PER_CHUNK` events since this last returned True.
+        """Return whether the simulation has produced `chunk_events` events since this last returned True.
 
         The first chunk begins when the counter is created.
         """
         if self._world.event_count < self._chunk_end:
             return False
-        self._chunk_end = self._world.event_count + EVENTS_PER_CHUNK
+        self._chunk_end = self._world.event_count + self._chunk_events
         return True
 
 
@@ -91,7 +92,7 @@ def replay_job(scenario: Scenario, conf: CorosyncConf, event_count: int) -> Job[
     return world
 
 
-def run_world_job(world: World, until_ns: int) -> Job[None]:
+def run_world_job(world: World, until_ns: int, chunk_events: int = EVENTS_PER_CHUNK) -> Job[None]:
     """Return a job that advances `world` to the virtual time `until_ns`, like `World.run_until`.
 
     The job stops early if the simulation generates events without advancing in time, which sets `world.storm_message`.
@@ -99,7 +100,7 @@ def run_world_job(world: World, until_ns: int) -> Job[None]:
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
-    begin_ns, chunks = world.now_ns, ProgressReportThrottle(world)
+    begin_ns, chunks = world.now_ns, ProgressReportThrottle(world, chunk_events)
     while not world.storm_message and (next_ns := world.next_ns) is not None and next_ns <= until_ns:
         world.step()
         if chunks.is_chunk_complete():

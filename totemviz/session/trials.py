@@ -21,6 +21,9 @@ from totemviz.sim.scenario_limits import MAX_EVENTS, MIB
 from totemviz.trace.timeline import CompressedTimeline
 from totemviz.units import MS, Duration
 
+CHUNK_EVENTS = 250
+"""A trial's chunks are small, because it runs while the user presses keys, and because it also analyzes its events."""
+
 SHIFT_STEP_MS = 6181
 """The golden section of an HA round. Its multiples cover the round evenly, however many runs there are."""
 
@@ -86,7 +89,7 @@ def run_trial_job(trial: Trial[T]) -> Job[T]:
     faults_end_ns = find_faults_end_ns(scenario.interventions)
     try:
         for part_ns in iter_remaining_parts_ns(session):
-            for _ in run_world_job(world, world.now_ns + part_ns):
+            for _ in run_world_job(world, world.now_ns + part_ns, CHUNK_EVENTS):
                 _read_new_events(session, trial.max_events)
                 yield world.now_ns / (max(faults_end_ns, world.now_ns) + SETTLING_CHECK_NS)
             _read_new_events(session, trial.max_events)

@@ -47,6 +47,7 @@ LIMITS_BY_KEY: dict[str, Bounds] = {
     "percent": Bounds(0, 100),
     "loss_percent": Bounds(0, 100),
     "count": Bounds(1, 10_000),
+    "size_kib": Bounds(0, 1024),
     "factor": Bounds(1, 1_000_000),
 }
 """The allowed range of a number, by key name at any depth."""
@@ -109,7 +110,8 @@ def find_excessive_write(interventions: Iterable[Any]) -> int | None:
     """
     total_bytes = 0
     for index, action in enumerate(interventions):
-        total_bytes += getattr(action, "count", 1) * (len(getattr(action, "content", "")) + WRITE_OVERHEAD_BYTES)
+        size_bytes = max(len(getattr(action, "content", "")), getattr(action, "size_kib", 0) * 1024)
+        total_bytes += getattr(action, "count", 1) * (size_bytes + WRITE_OVERHEAD_BYTES)
         if total_bytes > MAX_WRITTEN_BYTES:
             return index
     return None

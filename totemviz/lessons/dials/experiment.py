@@ -170,8 +170,10 @@ class Experiment:
     def _iter_goals(self) -> Iterator[tuple[int, int]]:
         """Yield (index of a position, number of runs), with what the user is likely to need next coming first."""
         nearest = sorted(range(len(self.results)), key=lambda index: (abs(index - self.index), -index))
-        yield from ((index, 1) for index in nearest if abs(index - self.index) <= 1)
-        yield self.index, self.run_count
-        yield from ((index, 1) for index in nearest)
-        if self.dial.file.disk_verdicts:  # The verdicts on all positions are visible together.
+        if self.dial.file.disk_verdicts:  # The table shows all positions together.
+            yield from ((index, 1) for index in nearest)
             yield from ((index, self.run_count) for index in nearest)
+        else:
+            yield from ((index, 1) for index in nearest if abs(index - self.index) <= 1)
+            yield self.index, self.run_count
+            yield from ((index, 1) for index in nearest)

@@ -27,7 +27,7 @@ from totemviz.tui.views.dial.selectors import OWN_DISK_KEY
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 
-SLICE_S = 0.02
+SLICE_S = 0.015
 SLICE_GAP_S = 0.002
 INPUT_PAUSE_S = 0.06
 """How long the runs wait after an input. Drawing takes many turns of the event loop, and each would follow a slice."""
@@ -41,7 +41,7 @@ PVEPERF_PROMPT = (
 
 
 class DialView(CanvasWidget):
-    """A widget that draws an experiment. `task` replaces the note below the chains unless it is empty."""
+    """A widget that draws an experiment. A lesson's `task` replaces the note below the chains unless it is empty."""
 
     @dataclass
     class PositionClicked(Message):

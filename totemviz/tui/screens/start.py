@@ -61,17 +61,17 @@ def _get_write_recorder() -> JobRunner:
 
 def _record_write() -> Job[tuple[Simulation, list[int]]]:
     """Return a job that simulates an ordinary write, and returns the session and the IDs of the events to show."""
-    from totemviz.sim.interventions import WriteFile  # noqa: PLC0415 - not needed for the first frame
+    from totemviz.sim.interventions import WriteFile, WriteInPlace  # noqa: PLC0415 - not needed for the first frame
     from totemviz.sim.scenario import Scenario, build_cluster_conf  # noqa: PLC0415
 
     session = Simulation(Scenario(), build_cluster_conf(Scenario()))
     for _ in session.iter_warm_up():
         yield 0.0
     # The first write after pmxcfs starts calls fsync, which an ordinary write doesn't, so that write isn't shown.
-    session.intervene(WriteFile(node=1, path="qemu-server/101.conf"))
+    session.intervene(WriteFile(node=1, content="memory: 2048\n"))
     for _ in session.iter_run_until(session.cursor_time_ns + FIRST_WRITE_NS):
         yield 0.0
-    session.intervene(WriteFile(node=1))
+    session.intervene(WriteInPlace(node=1, content="memory: 4096\n"))
     frames: list[int] = []
     end_ns = session.cursor_time_ns + 2 * MS
     while len(frames) < MAX_FRAMES and session.cursor_time_ns < end_ns:

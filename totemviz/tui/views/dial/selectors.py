@@ -32,7 +32,7 @@ _VERDICT_MARKS = {
 _NAME_WIDTH = 12
 _FIGURE_WIDTH = 9
 _VERDICT_WIDTH = 17
-_MIN_WIDTH_WITH_BARS = 60
+_MIN_WIDTH_WITH_RATES = 60
 _SHORTEST_BAR_NS = 10 * MS
 
 
@@ -63,13 +63,13 @@ def draw_slider(canvas: Canvas, area: Region, experiment: Experiment) -> list[Re
 
 def draw_disk_table(canvas: Canvas, area: Region, experiment: Experiment) -> list[Region]:
     """Draw a row for each disk. Until the user adds a disk, one more row offers that, and has a region too."""
-    has_bars = area.width >= _MIN_WIDTH_WITH_BARS
-    write_x = area.x + _NAME_WIDTH + (_FIGURE_WIDTH + 2 if has_bars else 0)
+    is_wide = area.width >= _MIN_WIDTH_WITH_RATES
+    write_x = area.x + _NAME_WIDTH + (_FIGURE_WIDTH + 2 if is_wide else 0)
     verdict_x = area.right - _VERDICT_WIDTH
     canvas.put(area.x + 2, area.y, "Disk", Tone.FAINT)
-    if has_bars:
+    if is_wide:
         canvas.put_right(write_x - 2, area.y, "fsyncs/s", Tone.FAINT)
-    canvas.put(write_x + 1, area.y, "Slowest write (log scale)" if has_bars else "Slowest write", Tone.FAINT)
+    canvas.put(write_x, area.y, "Slowest write (log scale)" if is_wide else "Slowest write", Tone.FAINT)
     canvas.put(verdict_x, area.y, "Verdict", Tone.FAINT)
 
     rows = [Region(area.x, area.y + 1 + index, area.width, 1) for index in range(len(experiment.dial.positions) + 1)]
@@ -80,7 +80,7 @@ def draw_disk_table(canvas: Canvas, area: Region, experiment: Experiment) -> lis
             canvas.fill(row, CURSOR_BACKGROUND)
             canvas.put(row.x, row.y, "▶", Tone.DATA)
         canvas.put(row.x + 2, row.y, chain.position.label, Tone.HEAD if is_selected else Tone.TEXT, bold=is_selected)
-        if has_bars:
+        if is_wide:
             canvas.put_right(write_x - 2, row.y, f"{get_disk(chain).fsync_per_second:,}", Tone.DIM)
         _draw_result(canvas, Region(write_x, row.y, verdict_x - write_x, 1), chain)
     if len(rows) > len(experiment.results):
