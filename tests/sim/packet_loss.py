@@ -9,6 +9,7 @@ import csv
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from itertools import product
+from multiprocessing import get_context
 from pathlib import Path
 from statistics import mean
 from typing import NamedTuple
@@ -91,7 +92,8 @@ def simulate_run(nodes: int, percent: int, seed: int) -> Figures:
 
 def simulate_row(nodes: int, percent: int) -> Figures:
     """Simulate all seeds of one row, each in a new process so that its memory can be measured."""
-    with ProcessPoolExecutor(1, max_tasks_per_child=1) as pool:
+    # A spawned process would inherit the peak memory of this one.
+    with ProcessPoolExecutor(1, get_context("forkserver"), max_tasks_per_child=1) as pool:
         return combine(list(pool.map(partial(simulate_run, nodes, percent), SEEDS)))
 
 

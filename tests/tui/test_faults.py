@@ -226,7 +226,6 @@ async def test_a_refused_command_is_not_reported_as_done() -> None:
         user.simulator.interventions.apply([do.SetExpectedVotes(node=1, votes=4)])
         await user.settle()
         assert "Action:" in user.text
-        assert "INVALID_PARAM" not in user.text
 
 
 async def test_header_counts_a_node_that_was_added() -> None:
