@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import msgspec
+import pytest
 
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention
 from totemviz.sim.scenario import Scenario, load_scenario
@@ -13,6 +14,7 @@ from totemviz.sim.world import World
 from totemviz.trace.events import Intervened
 
 
+@pytest.mark.slow
 def test_example_scenario_runs(tmp_path: Path) -> None:
     lines = list(render_scenario_reference())
     printed = "\n".join(line[4:] for line in lines if line.startswith("    "))

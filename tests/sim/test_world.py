@@ -137,6 +137,7 @@ def test_rotation_step_at_the_end_advances_one_rotation() -> None:
     assert session.cursor.state.time_ns - before < 700_000_000
 
 
+@pytest.mark.slow
 def test_time_advances_between_events_in_the_past() -> None:
     session = make_simulation()
     session.advance(10_000_000_000)

@@ -36,6 +36,7 @@ def summarize(state: ClusterState, nodeid: int) -> list[str]:
     ]
 
 
+@pytest.mark.slow
 def test_log_has_the_real_order_of_each_node():
     run = Run(4, *CROSSED, without="total_order")
     assert summarize(run.state, 2)[-2:] == summarize(run.state, 1)[-2:][::-1]
@@ -46,6 +47,7 @@ def test_log_has_the_real_order_of_each_node():
         assert logged == real[-20:]
 
 
+@pytest.mark.slow
 def test_user_messages_and_configurations_outlast_internal_messages():
     state = lose_a_write().state
     assert summarize(state, 2)[-5:] == [
@@ -58,6 +60,7 @@ def test_user_messages_and_configurations_outlast_internal_messages():
     assert "1: memory: 2048" in summarize(state, 1)
 
 
+@pytest.mark.slow
 def test_every_internal_message_has_a_purpose():
     run = Run(18, do.CutPower(at=at(3), node=3), do.StartNode(at=at(10), node=3), ha=HaSpec((1,)))
     state, purposes = ClusterState(), set()
@@ -71,6 +74,7 @@ def test_every_internal_message_has_a_purpose():
     assert {Purpose.BARRIER, Purpose.SYNC_STATE, Purpose.SYNC_UPDATE, Purpose.STATUS_SYNC, Purpose.HA_LOCK} <= purposes
 
 
+@pytest.mark.slow
 def test_every_packet_of_a_large_write_names_its_file(snapshot):
     run = Run(4, do.WriteFile(at=at(3), node=2, path="big", content="first\n" + "x" * 100_000, replace=False))
     messages = [item for _, item in run.state.deliveries.list_deliveries(1)[-2:]]
@@ -78,6 +82,7 @@ def test_every_packet_of_a_large_write_names_its_file(snapshot):
     assert phrases == snapshot
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("content", "text"),
     [("cores: 8\nmemory: 1024\n", "cores: 8"), ("cores: 8\nmemory: 1\n", "memory: 1"), ("hi", "hi")],
@@ -87,12 +92,14 @@ def test_watched_line_is_the_one_that_the_latest_write_changed(content, text):
     assert read_watched_value(state, 3) == WatchedValue(Presence.PRESENT, text, 2)
 
 
+@pytest.mark.slow
 def test_scenario_can_name_the_watched_line():
     other = do.WriteFile(at=at(3.5), node=2, path="notes")
     state = Run(4, write(3, 3, 4096), other, watch=WatchSpec("100.conf")).state
     assert read_watched_value(state, 1) == WatchedValue(Presence.PRESENT, "memory: 4096", 3)
 
 
+@pytest.mark.slow
 def test_watched_guest_is_found_after_it_moves():
     move = do.RenameFile(at=at(3), node=2, path=PATH, to=PATH.replace("pve1", "pve2"))
     assert read_watched_value(Run(4, move).state, 1).text == "memory: 1024"
@@ -136,6 +143,7 @@ def test_captured_value_follows_a_synchronization_and_a_recovery(name, final):
     assert [read_watched_value(state, nodeid).text for nodeid in state.nodes] == final
 
 
+@pytest.mark.slow
 def test_merging_partitions_have_their_transitional_configurations_in_one_column():
     state = Run(15, do.CutLinks(at=at(3), nodes=(3,)), do.RestoreLinks(at=at(11))).state
     [block] = list_order_blocks(state)
@@ -163,6 +171,7 @@ def test_logs_that_name_an_older_ring_do_not_reorder_the_deliveries_of_a_capture
     assert all(table.get_cell(1, column) in (column, Absence.UNKNOWN) for column in messages)
 
 
+@pytest.mark.slow
 def test_files_with_the_same_content_in_an_older_version_are_not_the_same():
     pause = do.PauseProcess(at=at(3), node=3, process="pmxcfs", duration=at(9))
     state = Run(5, write(2.5, 1, 2048), pause, write(4, 1, 2048)).state
@@ -184,6 +193,7 @@ def test_watched_line_shows_the_change_in_any_format(old, new, lines):
     assert (format_value(line.select(old)), format_value(line.select(new))) == lines
 
 
+@pytest.mark.slow
 def test_same_files_is_pending_if_an_online_node_without_pmxcfs_misses_a_write():
     kill, write = do.KillPermanently(at=at(3), node=3, process="pmxcfs"), do.WriteFile(at=at(3.4), node=1)
     assert check_guarantees(Run(4, kill).state)[Guarantee.SAME_FILES].status is Status.HOLDING
@@ -197,12 +207,14 @@ def test_same_files_holds_if_pmxcfs_has_stopped_everywhere_with_the_same_version
     assert Run(4, *kills).verdicts[Guarantee.SAME_FILES].status is Status.HOLDING
 
 
+@pytest.mark.slow
 def test_same_files_is_pending_if_only_offline_nodes_have_the_newest_files():
     cuts = (do.CutPower(at=at(50), node=nodeid) for nodeid in (1, 2))
     run = Run(51, do.CutLinks(at=at(3), nodes=(3,)), write(13, 1, 4096), *cuts)
     assert run.verdicts[Guarantee.SAME_FILES] == Verdict(Status.PENDING, (1, 2))
 
 
+@pytest.mark.slow
 def test_a_write_that_half_of_the_votes_have_is_not_at_risk():
     cuts = do.CutPower(at=at(3), node=4), do.CutPower(at=at(16), node=3)
     run = Run(
@@ -216,6 +228,7 @@ def test_a_write_that_half_of_the_votes_have_is_not_at_risk():
     assert run.verdicts[Guarantee.NOTHING_LOST].status is Status.HOLDING
 
 
+@pytest.mark.slow
 def test_a_write_is_at_risk_if_the_other_half_has_lowered_the_expected_votes():
     kills = (do.KillPermanently(at=at(3), node=nodeid, process="pmxcfs") for nodeid in (3, 4))
     split = do.CutLinks(at=at(6), nodes=(3, 4)), do.SetExpectedVotes(at=at(20), node=3, votes=2)

@@ -79,6 +79,7 @@ def test_write_that_a_survivor_received_is_not_lost():
     assert {tree[PATH] for tree in run.read_real_files().values()} == {b"memory: 2048\n"}
 
 
+@pytest.mark.slow
 def test_write_of_the_majority_is_lost_if_the_minority_has_more_changes():
     run = Run(25, *SPLIT, do.RestoreLinks(at=at(15)), without="quorum")
     assert [lost.content for lost in run.state.files.lost_writes] == [b"memory: 4096\n"]
@@ -86,6 +87,7 @@ def test_write_of_the_majority_is_lost_if_the_minority_has_more_changes():
     run.check_against_the_simulation()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cut_s", "status"), [(4, Status.BROKEN), (40, Status.HOLDING)])
 def test_power_failure_of_all_nodes_loses_a_write_until_it_is_durable(cut_s, status):
     cuts = [do.CutPower(at=at(cut_s), node=nodeid) for nodeid in (1, 2, 3)]
@@ -95,6 +97,7 @@ def test_power_failure_of_all_nodes_loses_a_write_until_it_is_durable(cut_s, sta
     assert (run.read_real_files()[1].get(PATH) == b"memory: 4096\n") == (status is Status.HOLDING)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("is_torn", "status"), [(False, Status.BROKEN), (True, Status.PENDING)])
 def test_write_that_no_disk_can_have_is_lost_before_a_node_boots(is_torn, status):
     cuts = [do.CutPower(at=at(4), node=nodeid, torn_writes=is_torn and nodeid == 1) for nodeid in (1, 2, 3)]
@@ -147,6 +150,7 @@ def test_verdicts_match_the_simulation_without_a_rule(actions, rule):
     Run(6, *sorted(actions, key=lambda action: action.at), without=rule).check_against_the_simulation()
 
 
+@pytest.mark.slow
 def test_memory_is_bounded(monkeypatch):
     monkeypatch.setattr(deliveries, "MAX_SENT_MESSAGES", 32)
     monkeypatch.setattr(files, "MAX_TRACKED_WRITES", 8)

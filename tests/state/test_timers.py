@@ -54,6 +54,7 @@ def make_faulty_world(model: HostModel) -> World:
     return World(scenario, build_cluster_conf(scenario))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("world", "names", "least"),
     [

@@ -1,5 +1,7 @@
 """Tests the progress of writes when a node adopts another node's tree, and when they become durable."""
 
+import pytest
+
 from tests.sim.runs import run_cluster, seconds
 from tests.state.runs import simulate_demo
 from totemviz.debugger.cursor import Cursor
@@ -17,11 +19,13 @@ def get_applied_and_lost(timeline: Timeline, number: int) -> tuple[list[int], li
     return sorted(change.applied), sorted(change.lost)
 
 
+@pytest.mark.slow
 def test_isolated_node_gets_write_through_sync():
     actions = CutLinks(nodes=(3,), at=seconds(4)), WriteFile(node=1, at=seconds(14)), RestoreLinks(at=seconds(16))
     assert get_applied_and_lost(run_cluster(20, *actions).timeline, 1) == ([1, 2, 3], [])
 
 
+@pytest.mark.slow
 def test_releasing_lock_does_not_mark_write_as_lost():
     change = RunHaManager(node=1, at=seconds(3), command="set vm:130 --state stopped")
     actions = change, CutPower(node=3, at=seconds(40)), StartNode(node=3, at=seconds(41))
@@ -37,6 +41,7 @@ def test_partition_with_fewer_changes_loses_its_writes():
     assert get_applied_and_lost(simulate_demo("5-forced-vote"), 2) == ([], [1, 2])
 
 
+@pytest.mark.slow
 def test_write_lost_in_power_cut_stays_lost():
     """The counters of pmxcfs restart with it, so later changes must not be mistaken for this write."""
     saved, nodes = WriteFile(node=1, at=seconds(30)), (1, 2, 3)
