@@ -23,8 +23,8 @@ MODULE_NAME = re.compile(r"(?<![\w/.-])(?:totemviz|tests)(?:\.\w+)+")
 
 OTHER_NAMES = {
     *("Node.js", "xterm.js"),
-    *("FILE.toml", "NAME.toml", "lessons/break-NAME.toml", "SCENARIO.toml", "tests/PACKAGE"),
-    *("answer.toml", "isolated.toml", "mine.toml", "session.toml", "session-2.toml"),
+    *("DIAL.toml", "FILE.toml", "NAME.toml", "lessons/break-NAME.toml", "SCENARIO.toml", "tests/PACKAGE"),
+    *("answer.toml", "isolated.toml", "mine.toml", "pause.toml", "session.toml", "session-2.toml"),
     *("my-assignment.toml", "my-lesson.toml", "my-level.toml"),
 }
 """What only looks like a file of the project: programs, placeholders, and examples of the user's files."""

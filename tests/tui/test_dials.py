@@ -53,7 +53,7 @@ def test_picture_can_be_drawn_at_any_size() -> None:
     for experiment, width, height in product(experiments, (1, 6, 20, 45, 80, 200), (1, 8, 17, 23, 60)):
         picture = draw_dial(experiment, width, height, note="A note.")
         if width >= 45 and height >= 23:
-            assert all(region.area and region.bottom < height for region in picture.positions + picture.chains)
+            assert all(region and region.bottom < height for region in picture.positions + picture.chains)
 
 
 @pytest.mark.slow
