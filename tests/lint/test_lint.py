@@ -9,6 +9,7 @@ import pytest
 
 from tests.lint.lint_cases import DATA, WARNING_CASES, make_conf_text
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
+from totemviz.lint import fault_tolerance
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.lint.quorum_rules import calculate_votes
 from totemviz.lint.report import build_lint_report, lint_conf, list_timeouts
@@ -255,3 +256,10 @@ def test_misleading_link_settings_are_reported(totem: str, nodes: dict[str, str]
 
 
 VALID_NODES = "".join(NODE.format(f"pve{n}", n, f"10.0.0.{n}", f"10.0.7.{n}") for n in (1, 2))
+
+
+@pytest.mark.parametrize("nodes", [1, 2, 5])
+def test_fault_tolerance_is_calculated_without_a_simulation(nodes: int, monkeypatch, snapshot) -> None:
+    monkeypatch.setattr(fault_tolerance, "simulate_failures", lambda conf: ())
+    conf = parse(make_conf_text([1] * nodes), "corosync.conf")
+    assert list(fault_tolerance.describe_fault_tolerance(conf)) == snapshot

@@ -15,7 +15,8 @@ from totemviz.narration.watched_value_text import format_value
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, WatchSpec
 from totemviz.state.cluster import ClusterState
-from totemviz.state.deliveries import Message
+from totemviz.state.deliveries import MAX_NOTABLE_DELIVERIES, Message
+from totemviz.state.file_sync import FileSync, TreeVersion
 from totemviz.state.guarantees import Guarantee, Status, Verdict, check_guarantees
 from totemviz.state.order_table import Absence, OrderTable, list_order_blocks
 from totemviz.state.watched_line import Presence, WatchedValue, choose_line
@@ -235,3 +236,20 @@ def test_a_write_is_at_risk_if_the_other_half_has_lowered_the_expected_votes():
     run = Run(21, *kills, write(5, 1, 4096), *split, cluster=ClusterSpec(nodes=4))
     assert run.state.nodes[3].quorate and not run.state.nodes[1].quorate
     assert run.verdicts[Guarantee.NOTHING_LOST].status is Status.PENDING
+
+
+def test_only_a_full_log_has_forgotten_deliveries() -> None:
+    assert Run(2.1).state.deliveries.find_oldest_notable(1) is None
+    writes = do.WriteFile(at=at(2.1), node=1, count=MAX_NOTABLE_DELIVERIES, interval=at(0.002))
+    assert Run(2.2, writes).state.deliveries.find_oldest_notable(1) is not None
+
+
+def test_an_update_is_uncertain_only_if_the_mode_of_pmxcfs_is_unknown() -> None:
+    state = Run(1).state
+    versions = {1: TreeVersion(9, 0), 2: TreeVersion(5, 0)}
+    sync = FileSync(state.deliveries.get_membership(1), (1, 2), versions, leader=1, finished_ns=0)
+    node = state.nodes[2]
+    node.dcdb_mode = "SYNCED"
+    assert not sync.might_have_updated(node)
+    node.dcdb_mode = ""
+    assert sync.might_have_updated(node)

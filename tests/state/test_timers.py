@@ -7,6 +7,7 @@ from random import Random
 
 import pytest
 
+from tests.sim.runs import run_cluster
 from tests.state.runs import make_busy_world
 from totemviz.debugger.cursor import Cursor
 from totemviz.sim import interventions as do
@@ -83,3 +84,13 @@ def test_derived_deadlines_match_daemons(world, names, least):
                 seen[name] += real is not None
             assert set(derived) <= {*ALL_TIMERS}
     assert min(seen[name] for name in names) >= least
+
+
+def test_a_timer_of_unknown_length_is_not_listed(monkeypatch):
+    timeline = run_cluster(6, do.CutPower(at=Duration(2 * SECOND), node=3)).timeline
+    cursor = Cursor(timeline)
+    cursor.move_to(len(timeline) - 1)
+    state = cursor.state
+    assert TotemTimer.JOIN in [timer.name for timer in list_running_timers(state.nodes[1], state, timeline)]
+    monkeypatch.setattr(type(state), "get_timeout_ms", lambda *_: 0)
+    assert TotemTimer.JOIN not in [timer.name for timer in list_running_timers(state.nodes[1], state, timeline)]

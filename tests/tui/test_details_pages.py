@@ -194,3 +194,12 @@ def test_status_commands_get_no_answer_from_a_paused_pmxcfs(process: str):
     session = simulate(5, do.PauseProcess(at=at(2), node=1, process=process, duration=at(9)), nodes=1)
     text = str(draw_status_commands(RenderContext(session, session.now_ns), 1))
     assert "doesn't respond" in text and "quorum OK" not in text
+
+
+def test_a_page_without_rows_says_so(monkeypatch):
+    monkeypatch.setattr(LogPage, "place_window", lambda *_: range(0))  # A scrollbar needs a running app.
+    session = Session(load_recording([KNET]).timeline)
+    context = RenderContext(session, session.cursor_time_ns, selected_node=1)
+    page = LogPage()
+    page.set_reactive(LogPage.render_context, context)
+    assert page.draw(context, 100, 5).get_text(0).strip() == page.format_empty_message()

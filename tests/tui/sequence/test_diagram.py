@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from functools import cache
 from itertools import pairwise
+from types import SimpleNamespace
 
 import pytest
 
@@ -27,7 +28,7 @@ from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.details.events_page import compile_event_filter
 from totemviz.tui.views.sequence.folding import Detail, fold_rows
-from totemviz.tui.views.sequence.painter import SequencePainter
+from totemviz.tui.views.sequence.painter import TIME_WIDTH, SequencePainter
 from totemviz.tui.views.sequence.rows import Emphasis, Row, RowBuilder, RowKind
 from totemviz.tui.views.sequence.view import SequenceDiagramView
 from totemviz.units import MS, SECOND, US, Duration
@@ -451,3 +452,13 @@ def test_a_recorded_pause_has_a_row():
     builder.add_events(read_files([DATA / "faults/pause-two-nodes/pve1.pcap.gz"]).timeline)
     paused = [row for row in builder.rows if 1 in row.lifelines and row.lifelines[1].is_stalled]
     assert [[*row.outcomes] for row in paused if row.text == "≈ stops responding"] == [[1]]
+
+
+def test_a_note_does_not_separate_an_arrow_from_its_start():
+    session = get_session("lost-message")
+    row = SimpleNamespace(note=("!", Tone.TEXT), event=session.timeline[0])
+    arrow = range(TIME_WIDTH, 60)
+    labels = range(arrow.start + 4, arrow.start + 10)
+    canvas = Canvas(arrow.stop, 1)
+    SequencePainter(canvas, RenderContext(session, session.now_ns))._draw_note(row, 0, arrow, labels, {arrow.start})
+    assert canvas.get_text(0).index("!") > labels.stop
