@@ -60,10 +60,10 @@ async def test_picture_shows_a_write_and_escape_has_nowhere_to_go() -> None:
     async with drive(TotemvizApp(start_screen=True)) as user:
         await user.wait_until(lambda: "100.conf" in user.text)
         pictures = set()
-        for _ in range(12):
+        for _ in user.app.screen._frames:
             user.app.screen._show_next_frame()
             pictures.add(user.text)
-        assert len(pictures) == 12
+        assert len(pictures) == len(user.app.screen._frames) > 5
         await user.press("escape", "x", "1")
         assert isinstance(user.app.screen, StartScreen)
         assert "Resume" not in user.text

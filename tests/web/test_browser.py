@@ -345,6 +345,7 @@ def test_dial_turns_by_touch(site: Path) -> None:
     with open_site(site) as user:
         user.page.goto("#play")
         user.page.tap("#menu >> text=Watch an fsync stall")
+        user.wait_for_text("■ disk stalled")  # By now, the terminal has grown into the space of the menu.
         user.tap_terminal_text("7 s")
         user.wait_for_text("■ node C removed")
         assert "■ fsync stalls" in user.visible_text

@@ -211,7 +211,9 @@ def format_outcomes(result: Outcomes, examples: Sequence[str]) -> Iterator[str]:
         if len(result.groups) > 1:
             yield ""
         yield group.summary
-        yield from format_facts([*_iter_ranges(group.outcomes), *list_cautions(group.outcomes[0]), ("Example", example)])
+        yield from format_facts(
+            [*_iter_ranges(group.outcomes), *list_cautions(group.outcomes[0]), ("Example", example)]
+        )
 
 
 def _iter_ranges(outcomes: Sequence[Outcome]) -> Iterator[tuple[str, str]]:

@@ -131,7 +131,7 @@ class Story:
             while not chain.is_complete:
                 chain.advance()
             assert chain.worst_run.fallen[-1].state is state, caption
-        heights = {WIDE: 27} | dict.fromkeys(NARROW_WIDTHS, 20)
+        heights = {WIDE: 32} | dict.fromkeys(NARROW_WIDTHS, 20)
         drawings = {
             width: Drawing(draw_dial(experiment, width, height).canvas, list(range(height)), [])
             for width, height in heights.items()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -17,7 +17,7 @@ from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.session.settling import find_faults_end_ns
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import AnyIntervention
+from totemviz.sim.interventions import AnyIntervention, WriteFile
 from totemviz.sim.scenario import (
     HaSpec,
     Scenario,
@@ -90,6 +90,7 @@ class Position(NamedTuple):
         heading: The whole setting in words, such as `The disk on C stalls for 5 s`.
         scenario: The validated scenario, which includes its corosync.conf.
         target: The label of the node that the first fault strikes, or "" if it doesn't strike a single node.
+        writer: The label of the node on which the scenario writes files, or "" unless there is exactly one.
     """
 
     value: Value
@@ -97,6 +98,7 @@ class Position(NamedTuple):
     heading: str
     scenario: Scenario
     target: str
+    writer: str
 
 
 @dataclass(frozen=True)
@@ -144,9 +146,10 @@ class Dial:
         if not self.allows_ha:
             scenario = msgspec.structs.replace(scenario, ha=msgspec.structs.replace(scenario.ha, managed=False))
         label = self._format_value(value)
-        target = _name_target(find_first_fault(scenario), conf)
+        target = _name_target([find_first_fault(scenario)], conf)
+        writer = _name_target([action for action in scenario.interventions if isinstance(action, WriteFile)], conf)
         heading = self.file.label.replace("{value}", label).replace("{node}", target or "a node")
-        return Position(value, label, heading, msgspec.structs.replace(scenario, title=heading), target)
+        return Position(value, label, heading, msgspec.structs.replace(scenario, title=heading), target, writer)
 
     def _format_value(self, value: Value) -> str:
         if self.file.field.startswith("disks."):
@@ -317,7 +320,11 @@ def _replace_nodes(action: AnyIntervention, matches: dict[int, int]) -> AnyInter
     return msgspec.structs.replace(action, **changes)
 
 
-def _name_target(fault: AnyIntervention, conf: CorosyncConf) -> str:
-    nodeids = [*(getattr(fault, name, 0) for name in _NODE_FIELDS), *getattr(fault, "nodes", ())]
+def _name_target(actions: Iterable[AnyIntervention], conf: CorosyncConf) -> str:
+    """Return the label of the only node that the actions name, or ""."""
+    nodeids: list[object] = []
+    for action in actions:
+        nodeids += [getattr(action, name, 0) for name in _NODE_FIELDS]
+        nodeids += getattr(action, "nodes", ())
     labels = [node.letter or node.name for node in build_node_infos(conf) if node.nodeid in nodeids]
     return labels[0] if len(labels) == 1 else ""

@@ -102,11 +102,12 @@ class ChainPanel:
             x = canvas.put(area.x, area.y, f" {name} ", Tone.HEAD, bold=True) + 1
         room = area.right - 1 - x
         write_ns = None if self._run is None else self._run.slowest_write_ns
-        if write_ns is not None and not self._chain.dial.file.disk_verdicts:
-            figure = choose_label([f"  a write took {format_duration(write_ns)}"], room)
+        writer = self._chain.position.writer
+        if writer and write_ns is not None and not self._chain.dial.file.disk_verdicts:
+            figure = choose_label([f"  write on {writer}: {format_duration(write_ns)}"], room)
             canvas.put_right(area.right - 1, area.y, figure, Tone.DATA)
         # The room for that figure is always kept free, so that the explanation doesn't change.
-        canvas.put(x, area.y, choose_label(MODEL_EXPLANATIONS[model], room - len("  a write took 100 ms")), Tone.DIM)
+        canvas.put(x, area.y, choose_label(MODEL_EXPLANATIONS[model], room - len("  write on A: 100 ms")), Tone.DIM)
 
     def _draw_box(self, box: Region, domino: Domino) -> None:
         canvas = self._canvas
