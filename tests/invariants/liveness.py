@@ -83,6 +83,9 @@ class Accuracy(Invariant):
         return {StateEntered: self._on_state_entered}
 
     def _on_state_entered(self, event: Event, body: StateEntered) -> None:
+        cut = self.facts.cut
+        if any((target, source) not in cut for source, target in cut):
+            return  # With a one-way cut, real nodes also keep forming memberships.
         quiet_ns = event.time_ns - self.facts.disturbed_ns
         if (
             body.state == "GATHER"
