@@ -37,6 +37,7 @@ def test_output_begins_as_shown(command: str) -> None:
     assert re.match(pattern, result.stdout, re.DOTALL), result.stdout + result.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", sorted(set(re.findall(r"`(--[a-z]+ [^`]+)`", TEXT))))
 def test_options_in_the_text_are_valid(options: str) -> None:
     arguments = [CONF if word == "corosync.conf" else word for word in shlex.split(options)]

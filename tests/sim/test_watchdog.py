@@ -79,6 +79,7 @@ def test_quorum_loss_loses_the_lock_and_fences_the_node(partitioned: World) -> N
     assert len(fenced) == 1
 
 
+@pytest.mark.slow
 def test_causal_chain_of_fencing_starts_at_the_cut(partitioned: World) -> None:
     fenced = find_events(partitioned.timeline, ev.NodeFenced)[0][0]
     kinds = [ev.get_event_kind(event.body) for event in reversed(partitioned.timeline.trace_direct_causes(fenced.id))]

@@ -40,6 +40,7 @@ def test_picture(situation, snapshot):
     assert draw(situation, (80, 19)) == snapshot(extension_class=TextSnapshot)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("situation", "word"),
     [*zip(("copy-kept", "sets-converge", "recovery-resends", "catch-up"), MECHANISM_WORDS, strict=True)],
