@@ -66,6 +66,7 @@ async def test_the_whole_track_can_be_played_from_the_start_screen() -> None:
             await user.press("enter")
         assert user.text.count("✓ Without ") == len(LEVELS) - 1 and "✓ Even with every rule on" in user.text
         await user.press("enter")
+        await user.click_text("More lessons")
         assert f"Break the protocol ({len(LEVELS)}/{len(LEVELS)})" in user.text
 
 
@@ -183,6 +184,7 @@ async def test_escape_returns_to_the_start_screen_with_the_new_progress() -> Non
         await user.press("enter")
         await solve(user, "break-order")
         await user.press("escape")
+        await user.click_text("More lessons")
         await user.click_text("Break the protocol (1/10)")
         assert "Solved in 1 move" in user.text
 

@@ -10,7 +10,7 @@ from totemviz.cli.repeated_runs import collect_results
 from totemviz.lessons.dials.disks import find_slowest_write_ns, judge_disk
 from totemviz.lessons.dials.dominoes import DialRun
 from totemviz.lessons.dials.experiment import Chain, Experiment
-from totemviz.lessons.dials.text import describe_last_fall, describe_next_limit
+from totemviz.lessons.dials.text import describe_worst_fall, describe_next_limit
 from totemviz.narration.formatting import format_duration
 from totemviz.session.serialize import encode_share_string
 from totemviz.session.trials import run_trials
@@ -55,7 +55,7 @@ def _describe_chain(chain: Chain) -> dict[str, str]:
     """Return a row of the table, by the headings of its columns."""
     run = chain.worst_run
     assert run is not None
-    row = {"Value": chain.position.label, "Last domino to fall": describe_last_fall(chain, run)}
+    row = {"Value": chain.position.label, "Worst consequence": describe_worst_fall(chain, run)}
     if not chain.dial.file.disk_verdicts:
         return row | {"Next limit": describe_next_limit(chain, run)}
     write_ns = find_slowest_write_ns(chain)

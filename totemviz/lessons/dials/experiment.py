@@ -55,11 +55,13 @@ class Chain:
 
     @property
     def worst_run(self) -> DialRun | None:
-        """The first run in which the most dominoes fell, or None. Between runs of a disk, the slowest write decides."""
+        """The run in which the most dominoes fell, or None. The margin or a disk's slowest write breaks a tie."""
 
         def rank(run: DialRun) -> tuple[int, int]:
-            write_ns = run.slowest_write_ns or run.end_ns
-            return len(run.fallen), write_ns if self.dial.file.disk_verdicts else 0
+            if self.dial.file.disk_verdicts:
+                return len(run.fallen), run.slowest_write_ns or run.end_ns
+            margin_ns = run.next_limit.margin_ns if run.next_limit else None
+            return len(run.fallen), -round(margin_ns or 0, -8)  # A smaller difference isn't worth a new picture.
 
         return max(self.runs, key=rank, default=None)
 

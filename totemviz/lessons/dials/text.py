@@ -8,7 +8,7 @@ from totemviz.lessons.dials.disks import describe_assumptions, describe_verdict,
 from totemviz.lessons.dials.dominoes import DialRun, Domino
 from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.narration.formatting import format_duration
-from totemviz.state.state_table import FIELD_PATTERN, get_row
+from totemviz.state.state_table import FIELD_PATTERN, get_rank, get_row
 from totemviz.units import SECOND
 
 _GENERAL_WORDS = {"name": "guest", "peers": "a node"}
@@ -56,11 +56,11 @@ def format_margin(domino: Domino) -> str:
     return f"{format_duration(domino.margin_ns if is_short else round(domino.margin_ns, -8))} to spare"
 
 
-def describe_last_fall(chain: Chain, run: DialRun) -> str:
-    """Return the last fallen domino of a run, such as `node C removed at +6.9 s` or `node C fenced in 1 of 3 runs`."""
+def describe_worst_fall(chain: Chain, run: DialRun) -> str:
+    """Return the worst fallen domino, such as `node C removed at +6.9 s` or `node C fenced in 1 of 3 runs`."""
     if not run.fallen:
         return "none"
-    domino = run.fallen[-1]
+    domino = min(run.fallen, key=lambda domino: get_rank(domino.state))
     name = format_domino(domino, chain.position.target)
     fall = format_fall(chain, run, domino)
     return f"{name} {fall} runs" if chain.depends_on_timing(domino.state) else f"{name} at {fall}"

@@ -25,7 +25,8 @@ _MIN_BOX_WIDTH = 9
 _MAX_PADDING = 4
 _MIN_PLOT_HEIGHT = 3
 _MAX_PLOT_HEIGHT = 7
-_MIN_WIDTH_WITH_TIMES = 29
+_MIN_WIDTH_WITH_TIMES = 38
+_WRITE_TIME_WIDTH = len("  write on A: 100 ms")
 _FALLEN_SHARE = 0.42
 
 
@@ -82,7 +83,8 @@ class ChainPanel:
         for y, domino in enumerate(self._dominoes, inner.y):
             self._draw_list_item(Region(inner.x, y, inner.width, 1), domino)
         line_count = max(map(len, self._chain.dial.chains.values()))
-        if self._run is not None and (limit := self._run.next_limit):
+        limit = None if self._run is None else self._run.next_limit
+        if limit is not None and inner.width < _MIN_WIDTH_WITH_TIMES:
             self._canvas.put(inner.x, inner.y + line_count, f"▸ {format_margin(limit)}", Tone.SUCCESS, bold=True)
         rest = inner.shrink((line_count + 1, 0, 0, 0))
         self._draw_plot(rest.shrink((1, 0, 0, 0)) if rest.height > _MIN_PLOT_HEIGHT + 2 else rest)
@@ -101,13 +103,18 @@ class ChainPanel:
         else:
             x = canvas.put(area.x, area.y, f" {name} ", Tone.HEAD, bold=True) + 1
         room = area.right - 1 - x
+        explanation = choose_label(MODEL_EXPLANATIONS[model], room - _WRITE_TIME_WIDTH)
+        canvas.put(x, area.y, explanation or choose_label(MODEL_EXPLANATIONS[model], room), Tone.DIM)
+        if explanation:
+            canvas.put_right(area.right - 1, area.y, self._describe_write(), Tone.DATA)
+
+    def _describe_write(self) -> str:
+        """Return how long the scenario's slowest write took, or "" if there is none or the table of disks has it."""
         write_ns = None if self._run is None else self._run.slowest_write_ns
         writer = self._chain.position.writer
-        if writer and write_ns is not None and not self._chain.dial.file.disk_verdicts:
-            figure = choose_label([f"  write on {writer}: {format_duration(write_ns)}"], room)
-            canvas.put_right(area.right - 1, area.y, figure, Tone.DATA)
-        # The room for that figure is always kept free, so that the explanation doesn't change.
-        canvas.put(x, area.y, choose_label(MODEL_EXPLANATIONS[model], room - len("  write on A: 100 ms")), Tone.DIM)
+        if write_ns is None or not writer or self._chain.dial.file.disk_verdicts:
+            return ""
+        return f"write on {writer}: {format_duration(write_ns)}"
 
     def _draw_box(self, box: Region, domino: Domino) -> None:
         canvas = self._canvas
@@ -158,7 +165,11 @@ class ChainPanel:
             canvas.put(line.x, line.y, f"▸ {text}", Tone.SUCCESS)
         else:
             canvas.put(line.x, line.y, f"□ {text}", Tone.FAINT)
-        if line.width >= _MIN_WIDTH_WITH_TIMES:
+        if line.width < _MIN_WIDTH_WITH_TIMES:
+            return
+        if domino is self._run.next_limit:
+            canvas.put_right(line.right, line.y, format_margin(domino), Tone.SUCCESS, bold=True)
+        else:
             fall = choose_label([format_fall(self._chain, self._run, domino)], line.width - cell_len(text) - 3)
             canvas.put_right(line.right, line.y, fall, Tone.DIM)
 

@@ -51,7 +51,7 @@ def draw_dial(experiment: Experiment, width: int, height: int, *, note: str = ""
 
 
 def _draw_panels(canvas: Canvas, area: Region, experiment: Experiment) -> list[Region]:
-    """Draw the chains as rows below each other if they fit, and otherwise as lists side by side."""
+    """Draw the chains as rows if they fit, and otherwise as lists, which are side by side on a short screen."""
     runs = filter(None, (chain.worst_run for chain in experiment.chains))
     duration_ns = max((run.end_ns - run.start_ns for run in runs), default=0)
     panels = [
@@ -61,6 +61,9 @@ def _draw_panels(canvas: Canvas, area: Region, experiment: Experiment) -> list[R
     if is_wide_enough and area.height >= MIN_ROW_HEIGHT * len(panels):
         regions = _split_into_rows(area, len(panels))
         draw = ChainPanel.draw_as_row
+    elif area.height >= _MAX_PANEL_HEIGHT * len(panels):
+        regions = _split_into_rows(area, len(panels))
+        draw = ChainPanel.draw_as_list
     else:
         regions = _split_into_columns(area, len(panels))
         draw = ChainPanel.draw_as_list
