@@ -112,7 +112,7 @@ def test_failed_task_pauses_playback_and_its_advice_works() -> None:
 def test_correct_answers_are_spread_over_the_letters() -> None:
     """Check that the order of the choices is evenly distributed, and deterministic for each attempt."""
     letters = Counter()
-    for number in range(3):
+    for number in range(20):
         for lesson in LESSONS.values():
             shuffled = lesson.for_attempt(number)
             assert shuffled == shuffled.for_attempt(number)
