@@ -10,7 +10,7 @@ from totemviz.cli.repeated_runs import collect_results
 from totemviz.lessons.dials.disks import find_slowest_write_ns, judge_disk
 from totemviz.lessons.dials.dominoes import DialRun
 from totemviz.lessons.dials.experiment import Chain, Experiment
-from totemviz.lessons.dials.text import describe_worst_fall, describe_next_limit
+from totemviz.lessons.dials.text import describe_next_limit, describe_worst_fall
 from totemviz.narration.formatting import format_duration
 from totemviz.session.serialize import encode_share_string
 from totemviz.session.trials import run_trials
