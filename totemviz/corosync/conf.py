@@ -301,20 +301,9 @@ class _ConfValidator:
         )
 
     def _check_values(self, section: ConfSection, path: str) -> None:
-        rules = CONF_SCHEMA.get(path, {})
         seen: dict[str, int] = {}
         for entry in section.entries if path else ():
-            if entry.key in rules:
-                is_fatal, text = check_value(entry.value, rules[entry.key])
-                text = text or describe_common_typo(entry.value)
-                if is_fatal:
-                    self.errors.fail(entry, f"{path}.{entry.key}: {text}")
-                if text:
-                    self.errors.warn(entry, f"{path}.{entry.key}: {text}")
-            elif path in ALLOWED_KEYS and entry.key not in ALLOWED_KEYS[path]:
-                self.errors.fail(entry, f"{path} allows only {' and '.join(ALLOWED_KEYS[path])}; remove {entry.key}")
-            elif not path.startswith(UNCHECKED_SECTIONS):
-                self.errors.warn(entry, f"unknown key {path}.{entry.key}; corosync ignores it")
+            self._check_entry(entry, path)
             if entry.key in seen:
                 self.errors.warn(entry, f"{path}.{entry.key} overrides the same key on line {seen[entry.key]}")
             seen[entry.key] = entry.line
@@ -326,6 +315,20 @@ class _ConfValidator:
                 self._check_values(child, child_path)
             elif not child_path.startswith(UNCHECKED_SECTIONS):
                 self.errors.warn(child, f"unknown section {child_path}; corosync ignores it")
+
+    def _check_entry(self, entry: ConfEntry, path: str) -> None:
+        rules = CONF_SCHEMA.get(path, {})
+        if entry.key in rules:
+            is_fatal, text = check_value(entry.value, rules[entry.key])
+            text = text or describe_common_typo(entry.value)
+            if is_fatal:
+                self.errors.fail(entry, f"{path}.{entry.key}: {text}")
+            if text:
+                self.errors.warn(entry, f"{path}.{entry.key}: {text}")
+        elif path in ALLOWED_KEYS and entry.key not in ALLOWED_KEYS[path]:
+            self.errors.fail(entry, f"{path} allows only {' and '.join(ALLOWED_KEYS[path])}; remove {entry.key}")
+        elif not path.startswith(UNCHECKED_SECTIONS):
+            self.errors.warn(entry, f"unknown key {path}.{entry.key}; corosync ignores it")
 
     def _merge_node_sections(self) -> list[ConfSection]:
         """Return the `node` sections in nodelist order.
@@ -361,34 +364,35 @@ class _ConfValidator:
 
     def _read_links(self, sections: list[ConfSection], transport: Transport) -> tuple[int, ...]:
         """Return the numbers of the links in use, and check that all nodes have the same links."""
-        add_error = self.errors.add_error
-        used = [tuple(link for link in range(LINKS_MAX) if node.get(f"ring{link}_addr")) for node in sections]
+        used = [_list_links(node) for node in sections]
         all_links = {link for links in used for link in links}
         for node, links in zip(sections, used, strict=True):
-            if invalid_entry := next((item for item in node.entries if _OUT_OF_RANGE_RING_KEY.match(item.key)), None):
-                self.errors.fail(
-                    invalid_entry,
-                    f"{invalid_entry.key}: corosync supports only {LINKS_MAX} links; use ring0_addr to ring7_addr",
-                )
-            if not links:
-                self.errors.fail(node, f"{_describe_node(node)} has no ring0_addr; add 'ring0_addr: ADDRESS'")
-            elif missing_links := sorted(all_links - {*links}):
-                others = [item.key for item in node.entries if not item.key.endswith("_addr")]
-                similar_keys = get_close_matches(f"ring{missing_links[0]}_addr", others, 1, 0.8)
-                hint = f"fix the spelling of {similar_keys[0]}" if similar_keys else "add it, or remove it everywhere"
-                add_error(
-                    node, f"{_describe_node(node)} has no {_format_ring_keys(missing_links)}, which others have; {hint}"
-                )
+            self._check_node_links(node, links, all_links)
         links = tuple(link for link in used[0] if all(link in others for others in used))
         if not links:
             self.errors.fail(sections[0], "the nodes have no ringX_addr in common; give all nodes a ring0_addr")
         if transport is not Transport.KNET and len(links) > 1:
             message = f"{len(links)} links need knet; remove {_format_ring_keys(links[1:])} or 'transport: {transport}'"
-            add_error(sections[0], message)
+            self.errors.add_error(sections[0], message)
         self._check_names(sections, links)
         for link in links:
             self._check_addresses([entry for node in sections if (entry := node.get(f"ring{link}_addr"))], transport)
         return links
+
+    def _check_node_links(self, node: ConfSection, links: tuple[int, ...], all_links: set[int]) -> None:
+        """Check that a node has an address on every link that any node uses."""
+        for entry in node.entries:
+            if _OUT_OF_RANGE_RING_KEY.match(entry.key):
+                problem = f"corosync supports only {LINKS_MAX} links"
+                self.errors.fail(entry, f"{entry.key}: {problem}; use ring0_addr to ring7_addr")
+        if not links:
+            self.errors.fail(node, f"{_describe_node(node)} has no ring0_addr; add 'ring0_addr: ADDRESS'")
+        if missing_links := sorted(all_links - {*links}):
+            other_keys = [entry.key for entry in node.entries if not entry.key.endswith("_addr")]
+            similar_keys = get_close_matches(f"ring{missing_links[0]}_addr", other_keys, 1, 0.8)
+            hint = f"fix the spelling of {similar_keys[0]}" if similar_keys else "add it, or remove it everywhere"
+            problem = f"{_describe_node(node)} has no {_format_ring_keys(missing_links)}, which others have"
+            self.errors.add_error(node, f"{problem}; {hint}")
 
     def _check_names(self, sections: list[ConfSection], links: tuple[int, ...]) -> None:
         """Check that nodes have a name where corosync requires one.
@@ -421,27 +425,27 @@ class _ConfValidator:
                 defines_link = "bindnetaddr" in keys if multicast else keys
                 report = add_error if defines_link else self.errors.warn
                 report(interface, f"interface {number} has no ring{number}_addr in the nodelist; remove it")
-            if not multicast and interface.get_int("ttl", 1) != 1:
-                add_error(
-                    interface.get("ttl"), f"ttl applies only to multicast, which {transport} doesn't use; remove it"
-                )
-            # A priority of 0 counts as 1.
-            if transport is not Transport.KNET and interface.get_int("knet_link_priority") > 1:
-                add_error(
-                    interface.get("knet_link_priority"),
-                    f"knet_link_priority needs knet, but the transport is {transport}; remove it",
-                )
-            group = interface.get_text("mcastaddr")
-            if multicast and group and not (_ip_version(group) and ip_address(group).is_multicast):
-                add_error(
-                    interface.get("mcastaddr"),
-                    f"mcastaddr {group} isn't a multicast address; use one such as 239.192.x.y",
-                )
+            self._check_transport_keys(interface, transport)
         has_address_source = totem.get("cluster_name") or any(
             interface.get("mcastaddr") for interface in totem.find_sections("interface")
         )
         if multicast and not has_address_source:
             add_error(totem, "udp needs a multicast address; add 'cluster_name: NAME' to derive one from the name")
+
+    def _check_transport_keys(self, interface: ConfSection, transport: Transport) -> None:
+        """Check the keys of an `interface` section that apply to only one transport."""
+        uses_multicast = transport is Transport.UDP
+        if not uses_multicast and interface.get_int("ttl", 1) != 1:
+            message = f"ttl applies only to multicast, which {transport} doesn't use; remove it"
+            self.errors.add_error(interface.get("ttl"), message)
+        has_priority = interface.get_int("knet_link_priority") > 1  # A priority of 0 counts as 1.
+        if has_priority and transport is not Transport.KNET:
+            message = f"knet_link_priority needs knet, but the transport is {transport}; remove it"
+            self.errors.add_error(interface.get("knet_link_priority"), message)
+        group = interface.get_text("mcastaddr")
+        if uses_multicast and group and not _is_multicast_address(group):
+            message = f"mcastaddr {group} isn't a multicast address; use one such as 239.192.x.y"
+            self.errors.add_error(interface.get("mcastaddr"), message)
 
     def _check_addresses(self, entries: list[ConfEntry], transport: Transport) -> None:
         """Check that the addresses of one link are valid and that all use the same, allowed IP version."""
@@ -470,22 +474,41 @@ class _ConfValidator:
         unused_ids = (number for number in count(1) if number not in configured_ids)
         for section in sections:
             addresses = tuple(section.get_text(f"ring{link}_addr") for link in links)
-            entry, nodeid = section.get("nodeid"), section.get_int("nodeid")
-            is_generated = not nodeid and transport is not Transport.KNET and _ip_version(addresses[0]) != 6
-            if nodeid > KNET_NODEID_MAX and transport is Transport.KNET:
-                self.errors.add_error(entry, f"nodeid {nodeid} is too large for knet; use 1 to {KNET_NODEID_MAX}")
-            elif not nodeid and not is_generated:
-                self.errors.add_error(entry or section, "this node has no nodeid; add 'nodeid: N' with a unique number")
-            elif other := next((node for node in nodes if nodeid and node.nodeid == nodeid), None):
-                message = f"duplicate nodeid {nodeid} (also in line {other.line}); give every node its own"
-                self.errors.add_error(entry, message)
+            can_generate_id = transport is not Transport.KNET and _ip_version(addresses[0]) != 6
+            is_generated = can_generate_id and not section.get_int("nodeid")
+            if is_generated:
+                self._check_generated_id(section, addresses[0], nodes)
                 nodeid = 0
-            elif other := next((node for node in nodes if is_generated and node.addresses[0] == addresses[0]), None):
-                problem = f"no nodeid, and the same address as the node on line {other.line}, so both get the same ID"
-                self.errors.add_error(section, f"{problem}; give every node its own address")
+            else:
+                nodeid = self._read_nodeid(section, transport, nodes)
             name, votes = section.get_text("name", addresses[0]), section.get_int("quorum_votes", 1)
             nodes.append(NodeConf(nodeid or next(unused_ids), name, votes, addresses, section.line, is_generated))
         return tuple(nodes)
+
+    def _read_nodeid(self, section: ConfSection, transport: Transport, earlier_nodes: list[NodeConf]) -> int:
+        """Check a node's `nodeid` and return it, or 0 if it is missing or taken."""
+        entry = section.get("nodeid")
+        nodeid = section.get_int("nodeid")
+        if not nodeid:
+            self.errors.add_error(entry or section, "this node has no nodeid; add 'nodeid: N' with a unique number")
+            return 0
+        if nodeid > KNET_NODEID_MAX and transport is Transport.KNET:
+            self.errors.add_error(entry, f"nodeid {nodeid} is too large for knet; use 1 to {KNET_NODEID_MAX}")
+            return nodeid
+        for other in earlier_nodes:
+            if other.nodeid == nodeid:
+                message = f"duplicate nodeid {nodeid} (also in line {other.line}); give every node its own"
+                self.errors.add_error(entry, message)
+                return 0
+        return nodeid
+
+    def _check_generated_id(self, section: ConfSection, address: str, earlier_nodes: list[NodeConf]) -> None:
+        """Check that the address from which corosync generates a node's ID is unique."""
+        for other in earlier_nodes:
+            if other.addresses[0] == address:
+                problem = f"no nodeid, and the same address as the node on line {other.line}, so both get the same ID"
+                self.errors.add_error(section, f"{problem}; give every node its own address")
+                return
 
     def _read_totem_config(self, transport: Transport, node_count: int) -> TotemConfig:
         totem = self.totem
@@ -552,6 +575,14 @@ def _ip_version(address: str) -> int:
 def _describe_node(node: ConfSection) -> str:
     entry = node.get("nodeid") or node.get("name")
     return f"node {entry.value}" if entry else "this node"
+
+
+def _list_links(node: ConfSection) -> tuple[int, ...]:
+    return tuple(link for link in range(LINKS_MAX) if node.get(f"ring{link}_addr"))
+
+
+def _is_multicast_address(address: str) -> bool:
+    return bool(_ip_version(address)) and ip_address(address).is_multicast
 
 
 def _format_ring_keys(links: Iterable[int]) -> str:
