@@ -11,7 +11,7 @@ import msgspec
 from totemviz.debugger.conditions import Condition, ConditionError, compile_condition
 from totemviz.debugger.cursor import Cursor
 from totemviz.errors import UserError
-from totemviz.trace.events import RunStarted
+from totemviz.trace.events import Event, RunStarted
 from totemviz.trace.timeline import Timeline
 
 
@@ -53,24 +53,32 @@ def run_to_breakpoint(
     timeline, now_ns = cursor.timeline, begin_ns
     while cursor.position < target:
         event = timeline[cursor.position + 1]
-        if (
-            timed
-            and event.time_ns > now_ns
-            and (pause_reason := _find_timed_trigger(cursor, timed, was_true, now_ns, event.time_ns))
-        ):
-            return pause_reason
+        if timed and event.time_ns > now_ns:
+            pause_reason = _find_timed_trigger(cursor, timed, was_true, now_ns, event.time_ns)
+            if pause_reason:
+                return pause_reason
         cursor.move_to(event.id)
         now_ns = max(now_ns, event.time_ns)
-        triggered = None
-        for text, condition in breakpoints.items():
-            is_true = condition.is_true(cursor.state, event, now_ns)
-            triggered = triggered or (text if is_true and not was_true[text] else None)
-            was_true[text] = is_true and condition.is_true(cursor.state, None, now_ns)
+        triggered = _find_event_trigger(breakpoints, cursor, was_true, event, now_ns)
         if triggered is not None:
             return PauseReason(triggered, now_ns)
     if until_ns is not None and timed and until_ns > now_ns:
         return _find_timed_trigger(cursor, timed, was_true, now_ns, until_ns)
     return None
+
+
+def _find_event_trigger(
+    breakpoints: Breakpoints, cursor: Cursor, was_true: dict[str, bool], event: Event, now_ns: int
+) -> str | None:
+    """Return the text of the first breakpoint that an event has made true, or None, and update `was_true`."""
+    triggered = None
+    for text, condition in breakpoints.items():
+        is_true = condition.is_true(cursor.state, event, now_ns)
+        became_true = is_true and not was_true[text]
+        if became_true and triggered is None:
+            triggered = text
+        was_true[text] = is_true and condition.is_true(cursor.state, None, now_ns)
+    return triggered
 
 
 def select_event_range(timeline: Timeline, begin: str | None, until: str | None) -> tuple[Cursor, range]:

@@ -221,6 +221,10 @@ class Cursor:
             return self._make_write_predicate(step, backward=backward, looks_ahead=not (backward or follows_cursor))
         if step not in _MEMBERSHIP_STEP_ENDS:
             return _STEP_ENDS[step]
+        return self._make_token_predicate(step, backward=backward)
+
+    def _make_token_predicate(self, step: StepUnit, *, backward: bool) -> Callable[[Event], bool]:
+        """Return the predicate for a step that follows the token, and skips the empty visits during recovery."""
         visit = self.state.visit
         node = visit.node if visit is not None and step is StepUnit.ROTATION else None
         recovering = {nodeid for nodeid, snapshot in self.state.nodes.items() if snapshot.state == RECOVERY}
@@ -235,7 +239,8 @@ class Cursor:
                 return _MEMBERSHIP_STEP_ENDS[step](event)
             if not _STEP_ENDS[step](event) or node not in (None, event.node):
                 return False
-            return event.node not in recovering or (isinstance(body, totem.MessagesMulticast) and body.count > 0)
+            has_sent = isinstance(body, totem.MessagesMulticast) and body.count > 0
+            return has_sent or event.node not in recovering
 
         if backward and self.event is not None:
             ends_step(self.event)
