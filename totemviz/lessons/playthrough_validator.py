@@ -11,8 +11,9 @@ import msgspec
 from totemviz.debugger.cursor import StepUnit
 from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, UndoAction, WaitAction
 from totemviz.lessons.pacing_validator import solve_and_validate_pacing
+from totemviz.lessons.quiz import Question
 from totemviz.lessons.runner import LessonRun, Phase
-from totemviz.lessons.schema import AnticipatedMistake, Lesson
+from totemviz.lessons.schema import AnticipatedMistake, Lesson, LessonStep
 from totemviz.lessons.task_solver import (
     choose_answers,
     complete_phase,
@@ -78,13 +79,10 @@ def _format_step_label(run: LessonRun) -> str:
 
 def _validate_phase(run: LessonRun) -> Iterator[str]:
     """Complete the current phase, try its possible mistakes, and yield a message for each problem."""
-    step, index = run.step, run.index
+    step = run.step
     assert step is not None
     if run.phase is Phase.OBSERVE and step.saw is not None and not run.needs_new_session:
-        wrong = [[number] for number, choice in enumerate(step.saw.choices) if not choice.right]
-        for numbers in [choose_answers(run, correct=False)] if step.saw.check_names else wrong:
-            for number in numbers:
-                run.answer(number)
+        _try_wrong_answers(run, step.saw)
     if run.phase is not Phase.TASK or run.needs_new_session:
         complete_phase(run)
         return
@@ -95,6 +93,22 @@ def _validate_phase(run: LessonRun) -> Iterator[str]:
                 "Ask for something that isn't true yet."
             )
         return
+    yield from _validate_task(run, step)
+
+
+def _try_wrong_answers(run: LessonRun, question: Question) -> None:
+    if question.check_names:
+        for answer in choose_answers(run, correct=False):
+            run.answer(answer)
+        return
+    for number, choice in enumerate(question.choices):
+        if not choice.right:
+            run.answer(number)
+
+
+def _validate_task(run: LessonRun, step: LessonStep) -> Iterator[str]:
+    """Try the task's mistakes, its solution, and variations of the solution, and yield a message for each problem."""
+    index = run.index
     label, begin_ns, copy = _format_step_label(run), run.session.cursor_time_ns, run.snapshot()
     for number, near_miss in enumerate(step.near, start=1):
         yield from _validate_near_miss(copy(), near_miss, number)

@@ -246,8 +246,12 @@ def validate_question(question: Question, is_observation: bool) -> None:
         raise LessonFieldError(
             ("choices",), "In an ordering question, every choice needs an event, and no choice can be marked as right."
         )
-    if question.check_names:
-        return
+    if not question.check_names:
+        _validate_multiple_choice(question, is_observation)
+
+
+def _validate_multiple_choice(question: Question, is_observation: bool) -> None:
+    choices = question.choices
     if not any(choice.right for choice in choices):
         raise LessonFieldError(("choices", "0"), "No choice is correct. Mark at least one with right = true.")
     for number, choice in enumerate(choices):

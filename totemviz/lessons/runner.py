@@ -375,19 +375,7 @@ class LessonRun:
             raise ValueError("No question is open.")
         answer: QuizAnswer = int(number)
         if question.is_ordering and 0 <= number < len(question.choices):
-            # One stray keypress must not invalidate the correct sequence that follows it.
-            shifted_order = (*self._previous_order[1:], number)
-            if (
-                not self.partial_order
-                and question.is_valid_answer(shifted_order)
-                and question.grade(shifted_order, self.named_events)
-            ):
-                self.partial_order = shifted_order
-            else:
-                others = tuple(index for index in self.partial_order if index != number)
-                # Picking a choice a second time removes it.
-                self.partial_order = (*self.partial_order, number) if others == self.partial_order else others
-            self._previous_order = ()
+            self._pick_in_order(question, number)
             if len(self.partial_order) < len(question.choices):
                 return
             answer = self.partial_order
@@ -401,6 +389,19 @@ class LessonRun:
             if self.retry_feedback:
                 return
         self._enter_next_phase()
+
+    def _pick_in_order(self, question: Question, number: int) -> None:
+        """Append a choice to the answer to an ordering question, or remove it if it was already picked."""
+        # One stray keypress must not invalidate the correct sequence that follows it.
+        shifted_order = (*self._previous_order[1:], number)
+        self._previous_order = ()
+        continues_previous = not self.partial_order and question.is_valid_answer(shifted_order)
+        if continues_previous and question.grade(shifted_order, self.named_events):
+            self.partial_order = shifted_order
+        elif number in self.partial_order:
+            self.partial_order = tuple(index for index in self.partial_order if index != number)
+        else:
+            self.partial_order = (*self.partial_order, number)
 
     def next_step(self) -> None:
         """Dismiss the explanation and start the next step. Raise `ValueError` in any other phase."""

@@ -437,42 +437,47 @@ def _validate_task(step: LessonStep, conf: CorosyncConf) -> None:
                 raise LessonFieldError((field,), f"{field} requires a task. Add a task key to this step.")
     elif not step.check and not step.goal:
         raise LessonFieldError(("task",), "This task can never be completed. Add a check or a goal.")
-    check_names: list[str] = []
-
-    def check_goal(goal: str) -> None:
-        try:
-            if goal:
-                compile_condition(goal, build_node_infos(conf))
-        except ConditionError as error:
-            raise LessonFieldError(("goal",), str(error)) from None
-
-    def check_named(field: str, name: str) -> None:
-        if name and name not in check_names:
-            raise LessonFieldError(
-                (field,),
-                f"No earlier check is named {name!r}. Available names: {', '.join(check_names) or 'none'}.",
-            )
-
-    for number, check in enumerate(step.check):
-        with _error_location("check", number):
-            _validate_check(check)
-            check_goal(check.goal)
-            check_named("after", check.after)
-        check_names += [check.name] if check.name and check.event and not check.goal else []
-    for number, near_miss in enumerate(step.near):
-        with _error_location("near", number):
-            EventMatcher(near_miss)
-            check_goal(near_miss.goal)
-            check_named("before", near_miss.before)
-            if not near_miss.example:
-                raise LessonFieldError((), "This near table has no example. Add the actions that cause the mistake.")
-    check_goal(step.goal)
+    _validate_checks_and_near_misses(step, conf)
+    _validate_goal(step.goal, conf)
     about = step.predict.about if step.predict is not None else ""
     if about and not any(check.name == about and check.event for check in step.check):
         raise LessonFieldError(("predict", "about"), f"No check of this step has an event and is named {about!r}.")
     for number, intervention in enumerate(step.meanwhile):
         if problem := intervention.validate(conf):
             raise LessonFieldError(("meanwhile", str(number), problem[0]), problem[1])
+
+
+def _validate_checks_and_near_misses(step: LessonStep, conf: CorosyncConf) -> None:
+    check_names: list[str] = []
+    for number, check in enumerate(step.check):
+        with _error_location("check", number):
+            _validate_check(check)
+            _validate_goal(check.goal, conf)
+            _validate_check_name("after", check.after, check_names)
+        if check.name and check.event and not check.goal:
+            check_names.append(check.name)
+    for number, near_miss in enumerate(step.near):
+        with _error_location("near", number):
+            EventMatcher(near_miss)
+            _validate_goal(near_miss.goal, conf)
+            _validate_check_name("before", near_miss.before, check_names)
+            if not near_miss.example:
+                raise LessonFieldError((), "This near table has no example. Add the actions that cause the mistake.")
+
+
+def _validate_goal(goal: str, conf: CorosyncConf) -> None:
+    if not goal:
+        return
+    try:
+        compile_condition(goal, build_node_infos(conf))
+    except ConditionError as error:
+        raise LessonFieldError(("goal",), str(error)) from None
+
+
+def _validate_check_name(field: str, name: str, check_names: Sequence[str]) -> None:
+    if name and name not in check_names:
+        available = ", ".join(check_names) or "none"
+        raise LessonFieldError((field,), f"No earlier check is named {name!r}. Available names: {available}.")
 
 
 def _validate_placeholders(step: LessonStep, event_kinds: dict[str, str]) -> None:

@@ -11,7 +11,7 @@ from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.schema import AnticipatedMistake, LessonStep, TaskCheck
 from totemviz.session.session import Session
 from totemviz.state.cluster import ClusterState
-from totemviz.trace.events import Event, RunStarted
+from totemviz.trace.events import Event, NodeInfo, RunStarted
 
 FORMING_STATES = ("COMMIT", "RECOVERY")
 
@@ -60,6 +60,15 @@ class _CheckState:
             self.completed_by = eligible[self.check.count - 1] if len(eligible) >= self.check.count else None
 
 
+def _compile_checks(step: LessonStep, nodes: tuple[NodeInfo, ...]) -> list[_CheckState]:
+    checks: list[_CheckState] = []
+    for check in step.check:
+        after = [tracked for tracked in checks if check.after and tracked.check.name == check.after]
+        goal = compile_condition(check.goal, nodes) if check.goal else None
+        checks.append(_CheckState(check, after, goal))
+    return checks
+
+
 class TaskTracker:
     """Tracker that decides when the task of one lesson step is complete.
 
@@ -85,13 +94,10 @@ class TaskTracker:
         self.done = False
         start = self.timeline[0].body if len(self.timeline) else None
         nodes = start.nodes if isinstance(start, RunStarted) else ()
-        self._checks: list[_CheckState] = []
-        for check in step.check:
-            after = [tracked for tracked in self._checks if check.after and tracked.check.name == check.after]
-            goal = compile_condition(check.goal, nodes) if check.goal else None
-            self._checks.append(_CheckState(check, after, goal))
+        self._checks = _compile_checks(step, nodes)
         self._goals = [tracked.goal for tracked in self._checks if tracked.goal is not None]
-        self._goals += [compile_condition(step.goal, nodes)] if step.goal else []
+        if step.goal:
+            self._goals.append(compile_condition(step.goal, nodes))
         self._near_misses = [(near, EventMatcher(near)) for near in step.near]
         self._near_miss_goals = {near.goal: compile_condition(near.goal, nodes) for near in step.near if near.goal}
         self._next_event_id = start_event_id + 1
@@ -99,10 +105,9 @@ class TaskTracker:
         self._was_forming = False
         # A recording doesn't show the votes of each node, so its memberships never appear to be complete.
         self._can_end_while_forming = step.at_once or bool(session.example_name)
-        patterns = [tracked.matcher for tracked in self._checks if tracked.matcher is not None]
-        self._relevant_types = {
-            matcher.body_type for matcher in (*patterns, *(matcher for _, matcher in self._near_misses))
-        }
+        matchers = [tracked.matcher for tracked in self._checks if tracked.matcher is not None]
+        matchers += [matcher for _, matcher in self._near_misses]
+        self._relevant_types = {matcher.body_type for matcher in matchers}
 
     def is_relevant(self, event: Event, session: Session) -> bool:
         """Return whether an event of `session` could affect the task. If not, the caller can skip `update`."""
