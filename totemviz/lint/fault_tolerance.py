@@ -99,26 +99,30 @@ def _describe_from_trials(names: dict[int, str], trials: Sequence[NodeFailureTri
     if not baseline.others_quorate:
         yield "The cluster is never quorate, because the nodes don't have enough votes even if all are online."
         return
-    single = [trial for trial in trials if len(trial.isolated) == 1 and QDEVICE_ID not in trial.isolated]
     split_brains = [trial for trial in trials if trial.isolated_quorate and trial.others_quorate]
     if split_brains and len(names) > 2:
-        node_names = (
-            format_alternatives([names[trial.isolated[0]] for trial in split_brains if len(trial.isolated) == 1])
-            or "half of the cluster"
-        )
-        yield f"If {node_names} is isolated, both partitions are quorate and continue independently (split brain)."
+        yield _describe_split_brain(names, split_brains)
     elif len(names) > 1:
-        yield from _describe_tolerated_failures(names, single, trials)
+        yield from _describe_tolerated_failures(names, trials)
         if split_brains:
             yield "However, if the network between the nodes fails, both nodes stay quorate (split brain)."
+    yield from _describe_qdevice_failure(trials)
+
+
+def _describe_split_brain(names: dict[int, str], trials: Sequence[NodeFailureTrialResult]) -> str:
+    single_nodes = [names[trial.isolated[0]] for trial in trials if len(trial.isolated) == 1]
+    isolated = format_alternatives(single_nodes) or "half of the cluster"
+    return f"If {isolated} is isolated, both partitions are quorate and continue independently (split brain)."
+
+
+def _describe_qdevice_failure(trials: Sequence[NodeFailureTrialResult]) -> Iterator[str]:
     device = next((trial for trial in trials if trial.isolated == (QDEVICE_ID,)), None)
     if device and not device.others_quorate:
         yield "If the QDevice is offline, the cluster loses quorum even though all nodes are online."
 
 
-def _describe_tolerated_failures(
-    names: dict[int, str], single: Sequence[NodeFailureTrialResult], trials: Sequence[NodeFailureTrialResult]
-) -> Iterator[str]:
+def _describe_tolerated_failures(names: dict[int, str], trials: Sequence[NodeFailureTrialResult]) -> Iterator[str]:
+    single = [trial for trial in trials if len(trial.isolated) == 1 and QDEVICE_ID not in trial.isolated]
     fatal = [names[trial.isolated[0]] for trial in single if not trial.others_quorate]
     harmless = [names[trial.isolated[0]] for trial in single if trial.others_quorate]
     if not harmless:
@@ -130,12 +134,20 @@ def _describe_tolerated_failures(
             f"but it loses quorum if {format_alternatives(fatal)} fails."
         )
         return
+    yield _describe_max_failures(len(names), trials)
+    yield from _describe_even_split(names, trials)
+
+
+def _describe_max_failures(node_count: int, trials: Sequence[NodeFailureTrialResult]) -> str:
     max_failures = max(
         len(trial.isolated) for trial in trials if trial.others_quorate and QDEVICE_ID not in trial.isolated
     )
     needs_qdevice = any(QDEVICE_ID in trial.isolated[:-1] and not trial.others_quorate for trial in trials)
     condition = ", as long as the QDevice is online" if needs_qdevice else ""
-    yield f"The cluster stays quorate if {_describe_failure(max_failures, len(names))}{condition}."
+    return f"The cluster stays quorate if {_describe_failure(max_failures, node_count)}{condition}."
+
+
+def _describe_even_split(names: dict[int, str], trials: Sequence[NodeFailureTrialResult]) -> Iterator[str]:
     half = next((trial for trial in trials if 2 * len(trial.isolated) == len(names) > 2), None)
     if half and not half.others_quorate:
         if half.isolated_quorate:

@@ -156,11 +156,7 @@ def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
     is_knet, digest = conf.transport is Transport.KNET, configured.get("crypto_hash", "none")
     if is_knet and digest != "none":
         return make_warning(conf, "encryption.signed", line, ConfEdit("totem.crypto_cipher", "aes256"), digest=digest)
-    reason = "" if is_knet else f", because {conf.transport} doesn't support encryption"
-    if configured.get("secauth") == "on" and is_knet:
-        reason = ", because crypto_cipher: none overrides secauth: on"
-    elif configured.get("secauth", "off") not in ("on", "off"):
-        reason = f", because secauth: {configured['secauth']} is treated as off"
+    reason = _explain_missing_encryption(conf.transport, configured.get("secauth", "off"))
     key = "Encryption needs the same /etc/corosync/authkey on every node."
     conflicting = ("crypto_cipher", "crypto_hash") if is_knet else ("crypto_cipher", "crypto_hash", "transport")
     to_remove = [key for key in conflicting if key in configured]
@@ -171,6 +167,17 @@ def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
     ]
     name = "encryption.without_knet" if is_proxmox(conf) and not is_knet else "encryption"
     return make_warning(conf, name, line, *edits, reason=reason, key="" if is_proxmox(conf) else key)
+
+
+def _explain_missing_encryption(transport: Transport, secauth: str) -> str:
+    """Return a clause that says why traffic isn't encrypted, or "" if encryption is simply off."""
+    if secauth not in ("on", "off"):
+        return f", because secauth: {secauth} is treated as off"
+    if transport is not Transport.KNET:
+        return f", because {transport} doesn't support encryption"
+    if secauth == "on":
+        return ", because crypto_cipher: none overrides secauth: on"
+    return ""
 
 
 def suggest_node_id_edits(conf: CorosyncConf) -> tuple[ConfEdit, ...]:

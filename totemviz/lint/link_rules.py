@@ -8,6 +8,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 import msgspec
 
 from totemviz.corosync.conf import CorosyncConf, count_address_only_nodes
+from totemviz.corosync.conf_parser import ConfSection
 from totemviz.corosync.log_messages import PORT
 from totemviz.lint.fixes import ConfEdit
 from totemviz.lint.general_rules import is_proxmox, suggest_node_id_edits
@@ -63,7 +64,9 @@ def check_links(conf: CorosyncConf) -> Iterator[LintWarning]:
     yield from _check_link_numbers(conf, links)
     yield from _check_addresses(conf, links)
     yield from _check_sctp(conf, links)
-    yield from _check_names_and_ids(conf)
+    yield from _check_names_as_addresses(conf)
+    yield from _check_duplicate_names(conf)
+    yield from _check_missing_ids(conf)
     yield from _check_corosync_2_keys(conf)
     yield from _check_ineffective_keys(conf)
 
@@ -78,52 +81,80 @@ def _check_link_priority(conf: CorosyncConf, links: tuple[LinkSettings, ...]) ->
 
 def _check_link_numbers(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
     """Check for interface sections without `linknumber`. Files for corosync 2 use `ringnumber` instead."""
-    sections = [section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")]
-    unnumbered = [section for section in sections if not section.get("linknumber")]
+    unnumbered = [section for section in _list_interfaces(conf) if not section.get("linknumber")]
     old = [section for section in unnumbered if section.get("ringnumber")]
-    misread = [section for section in old if (entry := section.get("ringnumber")) and entry.value != "0"]
-    misread = misread or (unnumbered[1:] if not old else [])
-    if misread:
-        has_priorities = len({settings.priority for settings in links}) > 1
-        ports = " and ".join(
-            f"link {settings.link} uses port {settings.port}"
-            + (f" with priority {settings.priority}" if has_priorities else "")
-            for settings in links
-        )
-        every = "both interface sections apply" if len(unnumbered) == 2 else "all unnumbered interface sections apply"
-        reason = "Corosync ignores ringnumber" if old else "linknumber is missing"
-        numbers = {
-            index: section.get_text("ringnumber", str(index))
-            for index, section in enumerate(sections)
-            if section in unnumbered
-        }
-        rings = {index: number for index, number in numbers.items() if number in map(str, conf.links)}
-        edits = [
-            ConfEdit(f"totem.interface.{index}.linknumber", rings[index], "ringnumber" if old else "")
-            for index in rings
-        ]
-        edits += [ConfEdit(f"totem.interface.{index}") for index in reversed(numbers) if index not in rings]
-        yield make_warning(conf, "ringnumber", misread[0].line, *edits, reason=reason, every=every, ports=ports)
+    if old:
+        misread = [section for section in old if section.get_text("ringnumber") != "0"]
+        reason = "Corosync ignores ringnumber"
+    else:
+        misread = unnumbered[1:]
+        reason = "linknumber is missing"
+    if not misread:
+        return
+    every = "both interface sections apply" if len(unnumbered) == 2 else "all unnumbered interface sections apply"
+    edits = _number_interfaces(conf, replaced_key="ringnumber" if old else "")
+    ports = _describe_ports(links)
+    yield make_warning(conf, "ringnumber", misread[0].line, *edits, reason=reason, every=every, ports=ports)
+
+
+def _list_interfaces(conf: CorosyncConf) -> list[ConfSection]:
+    return [section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")]
+
+
+def _number_interfaces(conf: CorosyncConf, replaced_key: str) -> list[ConfEdit]:
+    """Return the edits that give each interface section a `linknumber`, or remove it if its link doesn't exist."""
+    additions = []
+    removals = []
+    for index, section in enumerate(_list_interfaces(conf)):
+        if section.get("linknumber"):
+            continue
+        number = section.get_text("ringnumber", str(index))
+        if number in map(str, conf.links):
+            additions.append(ConfEdit(f"totem.interface.{index}.linknumber", number, replaced_key))
+        else:
+            removals.append(ConfEdit(f"totem.interface.{index}"))
+    return [*additions, *reversed(removals)]  # A removal shifts the indexes of the later sections.
+
+
+def _describe_ports(links: tuple[LinkSettings, ...]) -> str:
+    has_priorities = len({settings.priority for settings in links}) > 1
+    clauses = []
+    for settings in links:
+        priority = f" with priority {settings.priority}" if has_priorities else ""
+        clauses.append(f"link {settings.link} uses port {settings.port}{priority}")
+    return " and ".join(clauses)
 
 
 def _check_addresses(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
-    """Check for duplicate and loopback addresses, routed links, and links that share a network."""
-    line = conf.nodes[0].line
+    yield from _check_shared_addresses(conf)
+    yield from _check_loopback(conf)
+    for node in conf.nodes:
+        if len(set(node.addresses)) < len(node.addresses):
+            yield make_warning(conf, "same_address", node.line, node=node.name)
+            return
+    yield from _check_networks(conf, links)
+
+
+def _check_shared_addresses(conf: CorosyncConf) -> Iterator[LintWarning]:
     owners: dict[str, str] = {}
     for node in conf.nodes:
         if taken := [address for address in node.addresses if owners.setdefault(address, node.name) != node.name]:
             other = owners[taken[0]]
             yield make_warning(conf, "shared_address", node.line, node=node.name, other=other, address=taken[0])
+
+
+def _check_loopback(conf: CorosyncConf) -> Iterator[LintWarning]:
     for node in conf.nodes:
-        if loopbacks := [
-            address for address in node.addresses if (literal := _parse_ip_address(address)) and literal.is_loopback
-        ]:
-            yield make_warning(conf, "loopback", node.line, node=node.name, address=loopbacks[0])
-            break
-    for node in conf.nodes:
-        if len(set(node.addresses)) < len(node.addresses):
-            yield make_warning(conf, "same_address", node.line, node=node.name)
-            return
+        for address in node.addresses:
+            literal = _parse_ip_address(address)
+            if literal is not None and literal.is_loopback:
+                yield make_warning(conf, "loopback", node.line, node=node.name, address=address)
+                return
+
+
+def _check_networks(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
+    """Check for routed links, and for links that share a network."""
+    line = conf.nodes[0].line
     seen: dict[str, int] = {}
     for settings in links:
         networks = {_guess_network(address) for address in settings.addresses}
@@ -149,16 +180,23 @@ def _find_network_outlier(conf: CorosyncConf, link: int) -> tuple[str, str] | No
     return fewest[0] if len(fewest) == len(rest) == 1 < len(rest[0]) else None
 
 
-def _check_names_and_ids(conf: CorosyncConf) -> Iterator[LintWarning]:
-    named = [node for node in conf.nodes if any(_parse_ip_address(address) is None for address in node.addresses)]
-    if named:
-        address = next(address for address in named[0].addresses if _parse_ip_address(address) is None)
-        yield make_warning(conf, "name_as_address", named[0].line, address=address)
+def _check_names_as_addresses(conf: CorosyncConf) -> Iterator[LintWarning]:
+    for node in conf.nodes:
+        for address in node.addresses:
+            if _parse_ip_address(address) is None:
+                yield make_warning(conf, "name_as_address", node.line, address=address)
+                return
+
+
+def _check_duplicate_names(conf: CorosyncConf) -> Iterator[LintWarning]:
     lines: dict[str, int] = {}
     for node in conf.nodes:
         if node.name in lines:
             yield make_warning(conf, "same_name", node.line, node=node.name, other=lines[node.name])
         lines.setdefault(node.name, node.line)
+
+
+def _check_missing_ids(conf: CorosyncConf) -> Iterator[LintWarning]:
     without_id = [node for node in conf.nodes if node.nodeid_generated]
     if without_id:
         known = [
@@ -184,10 +222,9 @@ def _check_sctp(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator
 
 def _check_corosync_2_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
     """Check for keys of corosync 2, which is still in use and reads the same file differently."""
-    interfaces = [section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")]
     entries = [
         conf.tree.get_effective_entry("totem", "rrp_mode"),
-        *(section.get("ringnumber") for section in interfaces),
+        *(section.get("ringnumber") for section in _list_interfaces(conf)),
     ]
     if entry := next(filter(None, entries), None):
         older = "corosync 2 (Proxmox VE 4 and 5)" if is_proxmox(conf) else "corosync 2"
@@ -220,9 +257,7 @@ def _check_ineffective_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
 
 def _remove_from_interfaces(conf: CorosyncConf, key: str) -> Iterator[ConfEdit]:
     """Return the edits that remove a key from all interface sections."""
-    sections = enumerate(
-        section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")
-    )
+    sections = enumerate(_list_interfaces(conf))
     return (ConfEdit(f"totem.interface.{index}.{key}") for index, section in sections if section.get(key))
 
 

@@ -104,17 +104,23 @@ def _check_two_node_option(conf: CorosyncConf) -> LintWarning | None:
         return make_warning(
             conf, "two_node.many", entry.line, _REMOVE_TWO_NODE, count=len(conf.nodes), wait_for_all=waits
         )
-    if dominant := [node.name for node in conf.nodes if 2 * node.votes > sum(node.votes for node in conf.nodes)]:
-        return make_warning(conf, "two_node.heavy", entry.line, _REMOVE_TWO_NODE, node=dominant[0])
+    return _check_pair(conf, entry.line)
+
+
+def _check_pair(conf: CorosyncConf, line: int) -> LintWarning:
+    """Return the warning for a cluster of two nodes whose file sets `two_node` on the given line."""
+    options = conf.quorum
+    votes = [node.votes for node in conf.nodes]
+    for node in conf.nodes:
+        if 2 * node.votes > sum(votes):
+            return make_warning(conf, "two_node.heavy", line, _REMOVE_TWO_NODE, node=node.name)
     better = "It is safer to add a third vote with a QDevice." if is_proxmox(conf) else ""
     if not options.wait_for_all:
-        return make_warning(conf, "two_node.at_once", entry.line, ConfEdit("quorum.wait_for_all", "1"), better=better)
+        return make_warning(conf, "two_node.at_once", line, ConfEdit("quorum.wait_for_all", "1"), better=better)
     expected = options.expected_votes
-    if (expected or 2) <= min(node.votes for node in conf.nodes):
-        return make_warning(
-            conf, "two_node.undone", entry.line, _REMOVE_EXPECTED_VOTES, expected=expected, better=better
-        )
-    return make_warning(conf, "two_node", entry.line, better=better)
+    if (expected or 2) <= min(votes):
+        return make_warning(conf, "two_node.undone", line, _REMOVE_EXPECTED_VOTES, expected=expected, better=better)
+    return make_warning(conf, "two_node", line, better=better)
 
 
 _REMOVE_TWO_NODE, _REMOVE_EXPECTED_VOTES = ConfEdit("quorum.two_node"), ConfEdit("quorum.expected_votes")
@@ -213,17 +219,22 @@ def _check_qdevice(conf: CorosyncConf) -> LintWarning | None:
         return make_warning(
             conf, "device.one_node", line, ConfEdit(QDEVICE_SECTION), votes=votes.total, quorum=votes.quorum
         )
-    node_votes = votes.total - device
-    odd = "A QDevice isn't recommended for an odd number of nodes." if nodes % 2 else ""
-    if node_votes - max(node.votes for node in conf.nodes) >= votes.quorum:
-        return make_warning(conf, "device", line, odd=odd) if odd else None
-    if node_votes >= votes.quorum:
-        is_any = node_votes - min(node.votes for node in conf.nodes) < votes.quorum
-        return make_warning(
-            conf, "device.spare" if device == 1 else "device.many_votes", line, any_node=is_any, odd=odd
-        )
+    if votes.total - device >= votes.quorum:
+        return _check_optional_qdevice(conf, device, line)
     # With one vote, the real problem is that `expected_votes` is too high.
     return None if device == 1 else make_warning(conf, "device.decides", line, one_vote)
+
+
+def _check_optional_qdevice(conf: CorosyncConf, device_votes: int, line: int) -> LintWarning | None:
+    """Check a QDevice whose votes aren't needed while all nodes are online."""
+    votes = calculate_votes(conf)
+    spare_votes = votes.total - device_votes - votes.quorum
+    is_essential = [node.votes > spare_votes for node in conf.nodes]
+    odd = "A QDevice isn't recommended for an odd number of nodes." if len(conf.nodes) % 2 else ""
+    if any(is_essential):
+        name = "device.spare" if device_votes == 1 else "device.many_votes"
+        return make_warning(conf, name, line, any_node=all(is_essential), odd=odd)
+    return make_warning(conf, "device", line, odd=odd) if odd else None
 
 
 def _check_qdevice_algorithm(conf: CorosyncConf) -> LintWarning | None:

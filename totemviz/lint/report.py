@@ -61,43 +61,32 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
         conf: The parsed file. If the file has errors, this is what its author probably intended.
         errors: The errors for which corosync would refuse to start.
     """
-    warnings, rejections, totem = lint_conf(conf), tuple(_group_errors(errors)), conf.totem
-    votes, timeouts = calculate_votes(conf), tuple(list_timeouts(conf))
+    warnings = lint_conf(conf)
+    rejections = tuple(_group_errors(errors))
+    votes = calculate_votes(conf)
+    timeouts = tuple(list_timeouts(conf))
     sizes = {coefficient: _calculate_recovery_times(conf, coefficient) for coefficient in DEFAULT_TOKEN_COEFFICIENTS_MS}
     answers = [*_summarize_failures(conf)]
-    version_note = (
-        ", which was written for corosync 2" if any(warning.topic == "corosync_2" for warning in warnings) else ""
-    )
-    if rejections:  # Errors come first. A link that only one node lacks isn't reported as a missing redundant link.
-        lacks_address = any("_addr, which others have" in reason for reason in rejections)
-        warnings = [
-            warning
-            for warning in warnings
-            if warning.severity is not LintSeverity.NOTE and not (lacks_address and warning.topic == "one_link")
-        ]
-    fixes = [
-        ReportItem(f"line {warning.line}: {warning.text}" if warning.line else warning.text, f"{warning.severity}:")
-        for warning in warnings
-    ]
-    findings = [_make_finding("refused", f"line {error.line}", error.message) for error in errors]
-    findings += [
-        _make_finding(warning.topic, f"line {warning.line}" if warning.line else "", warning.text)
-        | {"weight": warning.severity, "changes": flatten_edits(warning.edits)}
-        for warning in warnings
-    ]
-    nothing = () if rejections else (ReportItem("No risky settings were found."),)
-    error_sections = [make_bullet_section("Errors", rejections)]
-    edit_warning = (
-        _make_edit_section(conf, has_errors=bool(rejections)) if warnings or rejections else ReportSection("")
-    )
-    headline = f"Corosync 3 doesn't start with this file{version_note}." if rejections else " ".join(answers)
+    if rejections:
+        headline = _describe_rejection(warnings)
+        warnings = _drop_distracting_warnings(warnings, rejections)
+    else:
+        headline = " ".join(answers)
+
+    recommendations = tuple(map(_make_recommendation, warnings))
+    error_section = make_bullet_section("Errors", rejections)
+    if warnings or rejections:
+        edit_section = _make_edit_section(conf, has_errors=bool(rejections))
+    else:
+        edit_section = ReportSection("")
+        recommendations = (ReportItem("No risky settings were found."),)
     return Report(
         headline=headline,
         sections=(
-            *error_sections,
+            error_section,
             make_bullet_section("After you fix the errors", answers if rejections else ()),
-            ReportSection("Recommendations", tuple(fixes) or nothing),
-            edit_warning,
+            ReportSection("Recommendations", recommendations),
+            edit_section,
             make_bullet_section(
                 "Try it",
                 () if rejections else ("To simulate failures in this cluster, run `totemviz run --conf FILE`.",),
@@ -118,20 +107,52 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
             ),
         ),
         short_sections=(
-            *error_sections,
-            ReportSection("Recommendations", tuple(fixes[:MAX_FORUM_WARNINGS]) or nothing),
+            error_section,
+            ReportSection("Recommendations", recommendations[:MAX_FORUM_WARNINGS]),
         ),
         json_fields={
             "headline": headline,
-            "findings": findings,
+            "findings": _list_findings(errors, warnings),
             "verdicts": answers,
             "timeouts_ms": {name: ms for name, ms, _ in timeouts},
-            "dead_node_out_ms": totem.failure_detection_ms,
+            "dead_node_out_ms": conf.totem.failure_detection_ms,
             "dead_node_out_ms_by_coefficient_and_size": sizes,
             "quorum": msgspec.to_builtins(votes),
         },
         host_names=tuple(node.name for node in conf.nodes),
     )
+
+
+def _describe_rejection(warnings: Sequence[LintWarning]) -> str:
+    if any(warning.topic == "corosync_2" for warning in warnings):
+        return "Corosync 3 doesn't start with this file, which was written for corosync 2."
+    return "Corosync 3 doesn't start with this file."
+
+
+def _drop_distracting_warnings(warnings: Sequence[LintWarning], rejections: Sequence[str]) -> list[LintWarning]:
+    """Return the warnings that are worth reading before the errors are fixed."""
+    important = [warning for warning in warnings if warning.severity is not LintSeverity.NOTE]
+    lacks_address = any("_addr, which others have" in reason for reason in rejections)
+    if lacks_address:  # A link that only one node lacks isn't a missing redundant link.
+        return [warning for warning in important if warning.topic != "one_link"]
+    return important
+
+
+def _make_recommendation(warning: LintWarning) -> ReportItem:
+    text = f"line {warning.line}: {warning.text}" if warning.line else warning.text
+    return ReportItem(text, f"{warning.severity}:")
+
+
+def _list_findings(errors: Sequence[ConfError], warnings: Sequence[LintWarning]) -> list[dict[str, object]]:
+    """Return the errors and the warnings as they appear in the JSON output."""
+    findings = [_make_finding("refused", f"line {error.line}", error.message) for error in errors]
+    for warning in warnings:
+        place = f"line {warning.line}" if warning.line else ""
+        finding = _make_finding(warning.topic, place, warning.text)
+        finding["weight"] = warning.severity
+        finding["changes"] = flatten_edits(warning.edits)
+        findings.append(finding)
+    return findings
 
 
 def _summarize_failures(conf: CorosyncConf) -> Iterator[str]:
@@ -200,15 +221,21 @@ def list_timeouts(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
             yield key, ms, formula
         else:
             yield key, ms, f"{formula if key in _FORMULA_INPUT_KEYS else 'as set'} (line {entry.line})"
-    for link in conf.links if conf.transport is Transport.KNET else ():
+    if conf.transport is Transport.KNET:
+        yield from _iter_link_timeouts(conf)
+    watchdog = f"; the watchdog expires at {WATCHDOG_MS}" if is_proxmox(conf) else ""
+    yield "failed node removed", totem.failure_detection_ms, f"{token} + {totem.consensus_ms}{watchdog}"
+
+
+def _iter_link_timeouts(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
+    token = conf.totem.token_ms
+    for link in conf.links:
         keys = {entry.key: entry for entry in conf.get_interface_section(link).entries if entry.value.strip("+0")}
         pongs = int(keys["knet_pong_count"].value) if "knet_pong_count" in keys else DEFAULT_PONG_COUNT
         if entry := keys.get("knet_ping_timeout"):
             yield f"link {link} is down after", int(entry.value), f"as set (line {entry.line})"
         else:
             yield f"link {link} is down after", token // pongs, f"{token} / {pongs}"
-    watchdog = f"; the watchdog expires at {WATCHDOG_MS}" if is_proxmox(conf) else ""
-    yield "failed node removed", totem.failure_detection_ms, f"{token} + {totem.consensus_ms}{watchdog}"
 
 
 def _calculate_recovery_times(conf: CorosyncConf, coefficient: int) -> dict[int, int]:
