@@ -121,18 +121,18 @@ class Autosaver:
         if not self._write_lock.acquire(timeout=EXIT_WAIT_S if at_exit else 0):
             return
         fingerprint, position = _make_fingerprint(self.session), _get_position(self.session)
-        # Switching to another branch also counts as a change.
-        has_changed = fingerprint != self._saved_fingerprint or (
-            self.has_file and position[0] != self._saved_position[0]
-        )
-        has_changed = has_changed and (at_exit or began_s >= self._next_save_s)
-        # If the session was open for days, newer autosaves might have displaced its file.
-        needs_final_save = at_exit and (
-            position != self._saved_position if self.has_file else fingerprint != self._initial_fingerprint
-        )
+        has_moved = position != self._saved_position
+        has_switched_branch = self.has_file and position[0] != self._saved_position[0]
+        has_changed = has_switched_branch or fingerprint != self._saved_fingerprint
+        if not at_exit:
+            is_due = has_changed and began_s >= self._next_save_s
+        elif self.has_file:
+            is_due = has_changed or has_moved
+        else:  # If the session was open for days, newer autosaves might have displaced its file.
+            is_due = has_changed or fingerprint != self._initial_fingerprint
         path: Path | None = self.path
-        if not (has_changed or needs_final_save):
-            path = self._find_identical_autosave() if at_exit and position != self._saved_position else None
+        if not is_due:
+            path = self._find_identical_autosave() if at_exit and has_moved else None
         if path is None:
             self._write_lock.release()
             return
