@@ -63,17 +63,7 @@ def load_settings(path: Path | None = None, environment: Mapping[str, str] = os.
     """
     path = path or get_settings_path()
     ignored: list[str] = []
-    file: dict[str, Any] = {}
-    try:
-        file = parse_toml(read_small_text(path), dict[str, Any], lambda _: "")
-    except FileNotFoundError:
-        pass
-    except OSError as error:
-        ignored.append(f"{path}: {error.strerror}")
-    except TomlError as error:
-        ignored.append(f"{path}:{error} (the whole file is ignored)")
-    except UserError as error:
-        ignored.append(str(error))
+    file = _read_settings_file(path, ignored)
     candidates = [(f"{path}: {name}", name, value) for name, value in file.items() if name != "keys"]
     names = {f"TOTEMVIZ_{name.upper()}": name for name in SETTING_DESCRIPTIONS}
     candidates += [(source, name, environment[source]) for source, name in names.items() if environment.get(source)]
@@ -83,6 +73,27 @@ def load_settings(path: Path | None = None, environment: Mapping[str, str] = os.
             values |= _validate_setting(name, value)
         except ValueError as error:
             ignored.append(f"{source}: {parse_validation_error(str(error))[0]}")
+    keys = _read_custom_keys(file, path, ignored)
+    return Settings(**values, keys=keys, ignored=tuple(ignored[:MAX_WARNINGS]))
+
+
+def _read_settings_file(path: Path, ignored: list[str]) -> dict[str, Any]:
+    """Return the content of the file, or {} if it can't be read. Problems are appended to `ignored`."""
+    try:
+        return parse_toml(read_small_text(path), dict[str, Any], lambda _: "")
+    except FileNotFoundError:
+        pass
+    except OSError as error:
+        ignored.append(f"{path}: {error.strerror}")
+    except TomlError as error:
+        ignored.append(f"{path}:{error} (the whole file is ignored)")
+    except UserError as error:
+        ignored.append(str(error))
+    return {}
+
+
+def _read_custom_keys(file: dict[str, Any], path: Path, ignored: list[str]) -> dict[str, str]:
+    """Return the valid keys of the file by command ID. Problems are appended to `ignored`."""
     keys: dict[str, Any] = {}
     for name, value in _as_table(file.get("keys")).items():  # TOML parses an unquoted step.next as a nested table.
         keys |= {f"{name}.{suffix}": key for suffix, key in _as_table(value).items()} or {name: value}
@@ -90,7 +101,7 @@ def load_settings(path: Path | None = None, environment: Mapping[str, str] = os.
         if problem := _check_custom_key(keys, name):
             del keys[name]
             ignored.append(f"{path}: {problem}")
-    return Settings(**values, keys=keys, ignored=tuple(ignored[:MAX_WARNINGS]))
+    return keys
 
 
 def _as_table(value: object) -> dict[str, Any]:

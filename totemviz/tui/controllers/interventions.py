@@ -76,25 +76,32 @@ class InterventionController:
                     session.intervene(msgspec.structs.replace(other, with_previous=True))
                     applied.append(other)
             session.advance(interventions[0].settle_ns)
-            state = session.cursor.state
-            # A write isn't done yet. The narration describes its first stage, and why a command failed.
-            write = state.writes[state.write_step.write] if state.write_step else None
-            is_rejected = isinstance(interventions[0], WriteFile) and write is not None and write.failed
-            has_failed = is_rejected or find_refusal(state.spans, state.time_ns) is not None
-            is_narrated = isinstance(interventions[0], WriteFile) or has_failed
-            sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
-            if session.branch is not old_branch:
-                sentences.append("This is a new branch.")
-            if workspace.clock.playing:
-                workspace.clock.start(session.cursor_time_ns)
-            elif workspace.guiding_lesson is None and not has_failed:
-                forward, play = map(workspace.keymap.describe, ("step.next", "play"))
-                sentences.append(workspace.describe_pause() or f"Press {forward} or {play} to see what happens.")
-            else:
-                sentences.append(workspace.describe_pause())
-            workspace.show_notice(" ".join(sentences).strip())
+            self._announce(applied, is_new_branch=session.branch is not old_branch)
 
         workspace.run_job(session.intervene_job(interventions[0]), on_applied)
+
+    def _announce(self, applied: list[AnyIntervention], *, is_new_branch: bool) -> None:
+        """Say what was applied, and either continue playback from there or say how to continue."""
+        workspace = self.workspace
+        session = workspace.session
+        is_write = isinstance(applied[0], WriteFile)
+        state = session.cursor.state
+        # A write isn't done yet. The narration describes its first stage, and why a command failed.
+        write = state.writes[state.write_step.write] if state.write_step else None
+        is_rejected = is_write and write is not None and write.failed
+        has_failed = is_rejected or find_refusal(state.spans, state.time_ns) is not None
+        is_narrated = is_write or has_failed
+        sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
+        if is_new_branch:
+            sentences.append("This is a new branch.")
+        if workspace.clock.playing:
+            workspace.clock.start(session.cursor_time_ns)
+        elif workspace.guiding_lesson is None and not has_failed:
+            forward, play = map(workspace.keymap.describe, ("step.next", "play"))
+            sentences.append(workspace.describe_pause() or f"Press {forward} or {play} to see what happens.")
+        else:
+            sentences.append(workspace.describe_pause())
+        workspace.show_notice(" ".join(sentences).strip())
 
     def _describe(self, interventions: Sequence[AnyIntervention]) -> str:
         """Describe an intervention, listing all nodes if it was applied to several."""

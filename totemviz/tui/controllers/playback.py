@@ -160,8 +160,6 @@ class PlaybackController:
         Raises:
             ValueError: The target is invalid, or no event matches it.
         """
-        from totemviz.tui.views.details.events_page import compile_event_filter  # noqa: PLC0415 - not needed for the first frame
-
         session, run = self.workspace.session, self.workspace.state.run
         if self.workspace.state.is_simulated and (match := re.fullmatch(r"(\d+):([0-5]\d)(\.\d+)?", target)):
             target = f"{60 * int(match[1]) + int(match[2])}{match[3] or ''}s"
@@ -177,6 +175,13 @@ class PlaybackController:
             if not 1 <= int(target[1:]) <= len(session.timeline):
                 raise ValueError(f"There is no event {target}. The last event is #{len(session.timeline)}.")
             return partial(self.seek_to_event, int(target[1:]) - 1)
+        return partial(self.seek_to_event, self._search(target))
+
+    def _search(self, target: str) -> int:
+        """Return the ID of the nearest event that contains the words of `target`, or raise `ValueError`."""
+        from totemviz.tui.views.details.events_page import compile_event_filter  # noqa: PLC0415 - not needed for the first frame
+
+        session = self.workspace.session
         backward, query = target.startswith("-"), target.removeprefix("-").strip()
         if (matches := compile_event_filter(query, self.workspace.session)) is None:
             raise ValueError("Enter a time, an event number, or words to search for.")
@@ -184,7 +189,7 @@ class PlaybackController:
             side, opposite = ("earlier", query) if backward else ("later", f"-{query}")
             scope = " that has been simulated so far" if isinstance(session, Simulation) and not backward else ""
             raise ValueError(f"No {side} event{scope} contains “{query}”. To search the other way, enter {opposite}.")
-        return partial(self.seek_to_event, event_id)
+        return event_id
 
     def show_breakpoints(self) -> None:
         """Open a menu in which the user can add and delete breakpoints."""

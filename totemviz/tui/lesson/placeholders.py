@@ -120,19 +120,26 @@ def _find_problems(tree: object) -> Iterator[tuple[str, str]]:
     if isinstance(tree, dict | list | tuple):
         for child in tree.values() if isinstance(tree, dict) else tree:
             yield from _find_problems(child)
-    if not isinstance(tree, str):
-        return
+    elif isinstance(tree, str):
+        yield from _find_unknown_placeholders(tree)
+        yield from _find_hard_coded_names(tree)
+
+
+def _find_unknown_placeholders(text: str) -> Iterator[tuple[str, str]]:
     known = {"key": [command.id for command in COMMANDS], "fault": [*get_fault_labels()]}
-    for match in PLACEHOLDER_PATTERN.finditer(tree):
+    for match in PLACEHOLDER_PATTERN.finditer(text):
         kind, name = match.groups()
         name = name if kind == "fault" else _resolve_key(name)
         if kind in UI_PLACEHOLDERS and kind in known and name not in known[kind]:
             yield f"unknown {kind}; {suggest_names(known[kind], name)}", match[0]
+
+
+def _find_hard_coded_names(text: str) -> Iterator[tuple[str, str]]:
     id_by_label = {command.key_label: command.id for command in COMMANDS if command.keys}
-    for match in _INLINE_CODE.finditer(tree):
+    for match in _INLINE_CODE.finditer(text):
         if match[1] in id_by_label:
             yield f"Users can change keys, so write {{key:{id_by_label[match[1]]}}} instead.", match[0]
         if match[1] in BODY_BY_KIND and "_" in match[1]:
             yield "The screen doesn't show the names of events. Describe what happens instead.", match[0]
-    for match in _TAB_NUMBER.finditer(tree):
+    for match in _TAB_NUMBER.finditer(text):
         yield "Pages don't have numbers. Write {key:tab.NAME} instead.", match[0]

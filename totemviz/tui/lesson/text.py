@@ -91,13 +91,9 @@ def _split(paragraph: Paragraph) -> Iterator[Paragraph]:
 
 
 def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
-    lesson, step = run.lesson, run.step
-    if step is None and is_challenge(lesson):
-        yield Paragraph(f"You solved {lesson.title.lower()}.", GLYPH_FINISHED, "right")
-    elif step is None:
-        yield Paragraph(f"**{lesson.summary}** {lesson.answer}", GLYPH_FINISHED, "right")
-        if lesson.home:
-            yield Paragraph(f"**On your own cluster:** {lesson.home}", " ")
+    step = run.step
+    if step is None:
+        yield from _iter_conclusion(run.lesson)
     elif run.required_recording:
         yield Paragraph("The next step uses a recording of a real cluster.")
     elif run.required_host_model is not None:
@@ -119,6 +115,15 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
         yield from (Paragraph(f"**Hint:** {hint}", kind="hint") for hint in run.hints if run.phase is Phase.TASK)
 
 
+def _iter_conclusion(lesson: Lesson) -> Iterator[Paragraph]:
+    if is_challenge(lesson):
+        yield Paragraph(f"You solved {lesson.title.lower()}.", GLYPH_FINISHED, "right")
+    else:
+        yield Paragraph(f"**{lesson.summary}** {lesson.answer}", GLYPH_FINISHED, "right")
+        if lesson.home:
+            yield Paragraph(f"**On your own cluster:** {lesson.home}", " ")
+
+
 def _offer_enter(purpose: str) -> Paragraph:
     return Paragraph(f"Press {{key:lesson.next}} {purpose}.", GLYPH_STARTED, "task", command_id="lesson.next")
 
@@ -128,24 +133,30 @@ def _iter_final_prompt(lesson: Lesson, next_lesson: Lesson | None) -> Iterator[P
     track = find_track(lesson.name)
     if track is not None and lesson.name == track.lessons[-1]:
         yield Paragraph(f"You have reached the end of the track “{track.title}.”", GLYPH_FINISHED, "right")
-    if is_challenge(lesson) and lesson.variant is not None and lesson.variant.prevented_by:
-        yield _offer_enter("to run the same outage again with a fix of your choice")
-    elif is_challenge(lesson):
-        yield _offer_enter("to replay the outage in the simulator")
-    elif lesson.name == PAPER_LESSON:
-        yield _offer_enter("for the list of differences, each of which you can run")
-    elif next_lesson is None:
-        yield _offer_enter("for a summary of the course")
-    elif track is not None and (next_track := find_track(next_lesson.name)) and next_track != track:
-        yield _offer_enter(f"to continue with the “{next_track.title}” track")
-    else:
-        yield _offer_enter(f"for the next lesson, “{next_lesson.title}” ({next_lesson.minutes} minutes)")
+    yield _offer_enter(_describe_what_follows(lesson, next_lesson))
     if lesson.levels:
         titles = "” and “".join(level.title for level in map(find_level, lesson.levels) if level is not None)
         text = f"To break the protocol yourself, press {{key:lesson.level}} to play “{titles}.”"
         yield Paragraph(text, GLYPH_NOT_STARTED, "later", command_id="lesson.level")
     text = "To experiment with this cluster, press {key:lesson.free}."
     yield Paragraph(text, GLYPH_NOT_STARTED, "later", command_id="lesson.free")
+
+
+def _describe_what_follows(lesson: Lesson, next_lesson: Lesson | None) -> str:
+    """Return the words that follow "Press Enter" at the end of a lesson."""
+    if is_challenge(lesson):
+        if lesson.variant is not None and lesson.variant.prevented_by:
+            return "to run the same outage again with a fix of your choice"
+        return "to replay the outage in the simulator"
+    if lesson.name == PAPER_LESSON:
+        return "for the list of differences, each of which you can run"
+    if next_lesson is None:
+        return "for a summary of the course"
+    track = find_track(lesson.name)
+    next_track = find_track(next_lesson.name)
+    if track and next_track and next_track != track:
+        return f"to continue with the “{next_track.title}” track"
+    return f"for the next lesson, “{next_lesson.title}” ({next_lesson.minutes} minutes)"
 
 
 def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragraph]:

@@ -137,6 +137,14 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         }
         words = self._search.lower().strip().replace(" a ", " ").split()  # In "run a backup," the article isn't node A.
         terms = [word for word in words if word not in names]
+        self._filter_items(terms)
+        named = next((names[word] for word in reversed(words) if word in names), None)
+        if named is None or named != self._named_nodeid:  # Otherwise, typing would undo a later choice.
+            self.nodeid, self._named_nodeid = named or self._chosen_nodeid, named
+        self._fill_list(self._find_matching_label(terms))
+
+    def _filter_items(self, terms: list[str]) -> None:
+        """List the faults that contain all terms, under the headings of their groups."""
         self._items = []
         for name, group in self._groups.items():
             matches = [fault for fault in group if fault.contains(terms, name)]
@@ -144,11 +152,13 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
             if matches and name:
                 self._items.append(MenuItem(None, name))
             self._items += [MenuItem(fault, fault.label) for fault in matches]
-        named = next((names[word] for word in reversed(words) if word in names), None)
-        if named is None or named != self._named_nodeid:  # Otherwise, typing would undo a later choice.
-            self.nodeid, self._named_nodeid = named or self._chosen_nodeid, named
-        labels = ((index, item.label) for index, item in enumerate(self._items) if item.value is not None)
-        self._fill_list(next((index for index, label in labels if contains_search_terms(label, terms)), None))
+
+    def _find_matching_label(self, terms: list[str]) -> int | None:
+        """Return the index of the first fault whose label contains all terms, or None."""
+        for index, item in enumerate(self._items):
+            if item.value is not None and contains_search_terms(item.label, terms):
+                return index
+        return None
 
     def _fill_list(self, highlighted: int | None) -> None:
         items = [item._replace(label=self._format_label(item.value)) if item.value else item for item in self._items]

@@ -101,14 +101,7 @@ def _trace_lines(character: str, count: int) -> tuple[GlyphPath, ...] | None:
     name = unicodedata.name(character)
     if re.search("DIAGONAL|DOUBLE(?! DASH)", name):
         return None
-    name = name.replace("HORIZONTAL", "LEFT RIGHT").replace("VERTICAL", "UP DOWN")
-    arms: dict[str, str] = {}
-    weight = ""
-    for part in name.split(" AND "):
-        weight = next((word for word in _STROKE_WIDTHS_PX if word in part), weight)
-        paint = f'stroke="{{color}}" stroke-width="{_STROKE_WIDTHS_PX[weight]}"'
-        paint += ' stroke-dasharray="2.5 2"' if "DASH" in name else ""
-        arms |= {word: paint for word in part.split() if word in _DIRECTIONS}
+    arms = _parse_arms(name)
     middle_x, middle_y = CELL_WIDTH_PX / 2, CELL_HEIGHT_PX / 2 + 0.5  # Thin lines cover whole pixels.
     if len(arms) == 2 and arms.get("LEFT", "") == arms.get("RIGHT"):
         return (GlyphPath(arms["LEFT"], 0, middle_y, f"h{count * CELL_WIDTH_PX}"),)
@@ -117,6 +110,7 @@ def _trace_lines(character: str, count: int) -> tuple[GlyphPath, ...] | None:
     lengths_px = {"LEFT": -middle_x, "RIGHT": middle_x, "UP": -middle_y, "DOWN": CELL_HEIGHT_PX - middle_y}
     if "ARC" in name:
         vertical, horizontal = (lengths_px[direction] for direction in arms)
+        _, paint = arms.values()
         curve = f"q0 {-vertical:g} {horizontal:g} {-vertical:g}"
         return _repeat([GlyphPath(paint, middle_x, middle_y + vertical, curve)], count)
     paths = []
@@ -127,3 +121,16 @@ def _trace_lines(character: str, count: int) -> tuple[GlyphPath, ...] | None:
         start = middle_x - step_x * overlap_px, middle_y - step_y * overlap_px
         paths.append(GlyphPath(paint, *start, f"{'h' if step_x else 'v'}{length_px:g}"))
     return _repeat(paths, count)
+
+
+def _parse_arms(name: str) -> dict[str, str]:
+    """Return the SVG paint attributes of each arm of a box-drawing character, by direction."""
+    name = name.replace("HORIZONTAL", "LEFT RIGHT").replace("VERTICAL", "UP DOWN")
+    arms: dict[str, str] = {}
+    weight = ""
+    for part in name.split(" AND "):
+        weight = next((word for word in _STROKE_WIDTHS_PX if word in part), weight)
+        paint = f'stroke="{{color}}" stroke-width="{_STROKE_WIDTHS_PX[weight]}"'
+        paint += ' stroke-dasharray="2.5 2"' if "DASH" in name else ""
+        arms |= {word: paint for word in part.split() if word in _DIRECTIONS}
+    return arms

@@ -73,15 +73,23 @@ _GLYPH_FALLBACKS = {
 
 def _approximate_braille(bits: int) -> str:
     """Return the ASCII character that best matches the position and slope of a braille cell's dots."""
-    rows = [row for row, dots in enumerate((0x09, 0x12, 0x24, 0xC0)) if bits & dots]
     left = [row for row, dot in enumerate((0x01, 0x02, 0x04, 0x40)) if bits & dot]
     right = [row for row, dot in enumerate((0x08, 0x10, 0x20, 0x80)) if bits & dot]
-    if not rows or rows[-1] - rows[0] < 2:
-        return " " if not rows else "'" if rows[-1] == 0 else "." if rows[0] >= 2 else "-"
+    rows = left + right
+    if not rows:
+        return " "
+    if max(rows) == 0:
+        return "'"
+    if min(rows) >= 2:
+        return "."
+    if max(rows) - min(rows) < 2:
+        return "-"
     if not left or not right:
         return "|"
     slope = sum(right) / len(right) - sum(left) / len(left)
-    return "\\" if slope > 0.5 else "/" if slope < -0.5 else "|"
+    if abs(slope) <= 0.5:
+        return "|"
+    return "\\" if slope > 0 else "/"
 
 
 CONSOLE_TRANSLATION = str.maketrans(

@@ -67,19 +67,26 @@ class KeyFooter(Widget):
                 yield Content.styled(f" {label}", "bold $foreground"), command_id
         yield Content(f" {self.get_caption(hint)}{' ' * gap}"), hint.command_ids[-1]
 
+    def _choose_hints(self, room: int, max_keys: int, gap: int) -> list[KeyHint]:
+        """Return the most useful hints that fit in `room` columns, in their original order."""
+        fitting = set()
+        for hint in sorted(self.hints, key=lambda hint: -hint.priority):
+            needed = sum(text.cell_length for text, _ in self._draw_hint(hint, gap))
+            if needed <= room and len(hint.command_ids) <= max_keys:
+                fitting.add(hint)
+                room -= needed
+                max_keys -= len(hint.command_ids)
+        return [hint for hint in self.hints if hint in fitting]
+
     def render(self) -> Content:
         width = self.size.width
         gap = 2 if width >= 110 else 1
         pinned = [KeyHint(name) for name, min_width in _PINNED_KEYS.items() if width >= min_width]
         right = [part for hint in pinned for part in self._draw_hint(hint, 1 if hint is pinned[-1] else gap)]
-        room, key_count = width - sum(text.cell_length for text, _ in right), len(pinned)
-        fitting = set()
-        for hint in sorted(self.hints, key=lambda hint: -hint.priority):
-            needed = sum(text.cell_length for text, _ in self._draw_hint(hint, gap))
-            if needed <= room and key_count + len(hint.command_ids) <= MAX_KEYS:
-                fitting.add(hint)
-                room, key_count = room - needed, key_count + len(hint.command_ids)
-        left = [part for hint in self.hints if hint in fitting for part in self._draw_hint(hint, gap)]
+        room = width - sum(text.cell_length for text, _ in right)
+        hints = self._choose_hints(room, MAX_KEYS - len(pinned), gap)
+        left = [part for hint in hints for part in self._draw_hint(hint, gap)]
+        room -= sum(text.cell_length for text, _ in left)
         line, self._click_targets = Content(), []
         for text, command_id in (*left, (Content(" " * room), ""), *right):
             self._click_targets.append((range(line.cell_length, line.cell_length + text.cell_length), command_id))

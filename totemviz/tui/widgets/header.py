@@ -90,6 +90,24 @@ def _explain_model(name: str, title: str, width: int, *, has_own_title: bool) ->
     return explained if len(explained) <= room else name
 
 
+def _put_kind(canvas: Canvas, context: RenderContext, kind: str, term: str, left: int, right: int) -> int:
+    """Draw the kind of run, linked to the glossary's `term`, before column `right`, and return its first column."""
+    is_unrealistic = context.state.run is not None and context.state.run.host_model == "article"
+    kind = choose_label(filter(None, (f"{kind} ", kind, term, kind.partition(" ")[0])), right - left - 1)
+    right -= len(kind)
+    canvas.put_line(right, 0, [(kind, Tone.HEAD if is_unrealistic else Tone.DIM)])
+    canvas.explain(right, 0, len(kind), term)
+    return right
+
+
+def _put_title(canvas: Canvas, context: RenderContext, title: str, left: int, right: int) -> None:
+    """Draw the name of the run between two columns, if enough of it fits."""
+    room = right - left - 3
+    if title and room >= min(MIN_TITLE_WIDTH, len(title)):
+        tone = Tone.DATA if context.branch_name else Tone.DIM
+        canvas.put_right(right - 2, 0, truncate(title, room), tone)
+
+
 class Header(CanvasWidget):
     """The top line of the screen, with the four views or the lesson's title, the name of the run, and the clock.
 
@@ -123,27 +141,28 @@ class Header(CanvasWidget):
         has_name = is_wide and (context.in_lesson or len(title) + len(kind) + WIDTH_WITHOUT_RUN <= width)
         left = canvas.put_line(0, 0, [(" totemviz  " if has_name else " ", Tone.TOKEN)])
         clock = [*missing, *_draw_clock(context)]
-        if missing and left + len(self.lesson_title) + measure_line(clock) > width and self.lesson_title:
+        is_crowded = left + len(self.lesson_title) + measure_line(clock) > width
+        if missing and self.lesson_title and is_crowded:
             clock = missing  # The name of a level matters more than its clock.
         right = width - measure_line(clock)
         if self.lesson_title and (self.page is Page.CLUSTER or context.hides_cause):
             left = canvas.put_line(left, 0, [(self.lesson_title, Tone.TEXT)], right)
         else:
-            for view in VIEWS:
-                command, is_current = f"view.{view}", view == self.page.view
-                name = f"{view.title()} " if is_wide or is_current else ""
-                label = [(f" {self._keymap[command].key_label} ", Tone.HEAD), (name, Tone.DIM)]
-                left = _put_button(canvas, left, label, is_selected=is_current, command=command)
+            left = self._put_views(canvas, left, is_wide=is_wide)
         canvas.fill(Region(right, 0, width - right, 1), Tone.BLOCK)
         canvas.put_line(right, 0, clock)
-        is_unrealistic = context.state.run is not None and context.state.run.host_model == "article"
-        kind = choose_label(filter(None, (f"{kind} ", kind, term, kind.partition(" ")[0])), right - left - 1)
-        right -= len(kind)
-        canvas.put_line(right, 0, [(kind, Tone.HEAD if is_unrealistic else Tone.DIM)])
-        canvas.explain(right, 0, len(kind), term)
-        if title and (room := right - left - 3) >= min(MIN_TITLE_WIDTH, len(title)):
-            canvas.put_right(right - 2, 0, truncate(title, room), Tone.DATA if context.branch_name else Tone.DIM)
+        right = _put_kind(canvas, context, kind, term, left, right)
+        _put_title(canvas, context, title, left, right)
         return canvas
+
+    def _put_views(self, canvas: Canvas, left: int, *, is_wide: bool) -> int:
+        """Draw a button for each view, and return the column after the last one."""
+        for view in VIEWS:
+            command, is_current = f"view.{view}", view == self.page.view
+            name = f"{view.title()} " if is_wide or is_current else ""
+            label = [(f" {self._keymap[command].key_label} ", Tone.HEAD), (name, Tone.DIM)]
+            left = _put_button(canvas, left, label, is_selected=is_current, command=command)
+        return left
 
 
 class PageTabs(CanvasWidget):

@@ -224,8 +224,7 @@ def compile_event_filter(query: str, session: Session) -> Callable[[Event], bool
     state = session.cursor.state
     letters = {(node.info.letter or node.info.name): nodeid for nodeid, node in state.nodes.items()}
     nodes = {letters[word] for word in query.split() if word in letters}
-    terms = [word.lower() for word in query.split() if word not in letters]
-    patterns = [re.compile(rf"(?<!\d){word}(?!\d)" if word.isdigit() else re.escape(word)) for word in terms]
+    patterns = [_compile_search_term(word) for word in query.split() if word not in letters]
     if not nodes and not patterns:
         return None
 
@@ -240,3 +239,9 @@ def compile_event_filter(query: str, session: Session) -> Callable[[Event], bool
         return all(pattern.search(text) for pattern in missing)
 
     return matches
+
+
+def _compile_search_term(word: str) -> re.Pattern[str]:
+    if word.isdigit():
+        return re.compile(rf"(?<!\d){word}(?!\d)")
+    return re.compile(re.escape(word.lower()))

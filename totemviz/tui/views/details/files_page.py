@@ -66,34 +66,21 @@ class FilesPage(ScrollingPage):
         nodeid = context.selected_node or state.token.node or min(state.nodes, default=0)
         tree = state.files.get_tree(nodeid)
         if tree is None:
-            source = detect_recording_source(context.timeline)
-            reason = f"a {source} doesn't contain them" if context.is_recording else "pmxcfs isn't running"
-            text = f"The files of {format_node(state, nodeid)} are unknown, because {reason}."
             self._rows = self.place_window(0, height, None, 0)
-            canvas.put_line(1, 0, [(text, Tone.DIM)])
+            canvas.put_line(1, 0, [(_explain_unknown_files(context, nodeid), Tone.DIM)])
             return canvas
         peer_id = self._choose_peer(context, nodeid)
         peer_tree = state.files.get_tree(peer_id)
         marks = compare_trees(tree, peer_tree if peer_tree is not None else tree)
         self._paths = list(marks)
         if self.selected_path not in marks:
-            self.selected_path = next(
-                (path for path, mark in marks.items() if mark != SAME), self._paths[0] if marks else ""
-            )
+            self.selected_path = _choose_path(marks)
         tree_width = max(MIN_TREE_WIDTH, min(MAX_TREE_WIDTH, width // 2))
         rows = height - 1
         selected_index = self._paths.index(self.selected_path) if self._paths else 0
         self._rows = self.place_window(len(self._paths), rows, self.selected_path, selected_index - rows // 2)
         canvas.put_line(0, 0, _draw_heading(context, nodeid, peer_id, tree, peer_tree, marks))
-        for y, row in enumerate(self._rows, start=1):
-            path = self._paths[row]
-            entry = tree.get(path) or (peer_tree or {})[path]
-            details = f"{'' if entry.is_directory else f'{entry.size} B':>8} {f'v{entry.version}':>6} "
-            name = _draw_entry(path, entry, marks[path], row == selected_index)
-            canvas.put_line(0, y, name, tree_width - len(details))
-            canvas.put_right(tree_width, y, details, Tone.DIM)
-            if row == selected_index:
-                canvas.shade(0, y, tree_width, 1, CURSOR_BACKGROUND)
+        self._put_tree(canvas, tree, peer_tree or {}, marks, tree_width)
         content = self._draw_content(tree, peer_tree, rows)
         if self.selected_path == "corosync.conf" and any(node.is_added for node in context.nodes):
             note = wrap_text(ADDED_NODE_NOTE, width - tree_width - SCROLLBAR_WIDTH - 2, rows)
@@ -101,6 +88,20 @@ class FilesPage(ScrollingPage):
         for y, line in zip_longest(range(1, height), content[:rows]):
             canvas.put_line(tree_width, y, [("│ ", Tone.FAINT), *(line or [])], width - SCROLLBAR_WIDTH)
         return canvas
+
+    def _put_tree(self, canvas: Canvas, tree: FileTree, peer_tree: FileTree, marks: dict[str, str], width: int) -> None:
+        for y, row in enumerate(self._rows, start=1):
+            path = self._paths[row]
+            is_selected = path == self.selected_path
+            entry = tree.get(path) or peer_tree[path]
+            size = "" if entry.is_directory else f"{entry.size} B"
+            version = f"v{entry.version}"
+            details = f"{size:>8} {version:>6} "
+            name = _draw_entry(path, entry, marks[path], is_selected)
+            canvas.put_line(0, y, name, width - len(details))
+            canvas.put_right(width, y, details, Tone.DIM)
+            if is_selected:
+                canvas.shade(0, y, width, 1, CURSOR_BACKGROUND)
 
     def _choose_peer(self, context: RenderContext, nodeid: int) -> int:
         """Return the ID of the peer with the newest tree, or 0 if none is known. Prefer peers whose trees differ."""
@@ -161,6 +162,20 @@ def _draw_entry(path: str, entry: TreeEntry, mark: str, is_selected: bool) -> Li
     name = "  " * path.count("/") + entry.name + ("/" if entry.is_directory else "")
     tone = Tone.HEAD if is_selected or entry.is_directory else Tone.TEXT
     return [(mark, MARK_TONES[mark]), ("›" if is_selected else " ", Tone.HEAD), (name, tone)]
+
+
+def _explain_unknown_files(context: RenderContext, nodeid: int) -> str:
+    source = detect_recording_source(context.timeline)
+    reason = f"a {source} doesn't contain them" if context.is_recording else "pmxcfs isn't running"
+    return f"The files of {format_node(context.state, nodeid)} are unknown, because {reason}."
+
+
+def _choose_path(marks: dict[str, str]) -> str:
+    """Return the first path that differs between the nodes, or else the first path, or "" if there is none."""
+    for path, mark in marks.items():
+        if mark != SAME:
+            return path
+    return next(iter(marks), "")
 
 
 def _decode_lines(entry: TreeEntry | None) -> list[str]:

@@ -63,24 +63,7 @@ def _is_one_ring(tokens: list[Row]) -> bool:
 
 
 def _summarize(rows: list[Row]) -> Iterator[Row]:
-    """Yield a line for each kind of packet among hidden rows. Messages precede the tokens that count them."""
-    texts = []
-    if seqs := [row.seq for row in rows if row.kind is RowKind.MESSAGE]:
-        kind = "is a hidden HA or status message" if len(seqs) == 1 else "are hidden HA or status messages"
-        are_distinct = len({*seqs}) == len(seqs)  # Each ring has its own sequence numbers.
-        texts.append(f"{format_seqs(seqs)} {kind}" if are_distinct else f"{len(seqs)} hidden HA or status messages")
-    if tokens := [row for row in rows if row.kind is RowKind.TOKEN]:
-        hops = Counter(row.event.node for row in tokens if not row.is_resent)
-        laps = min(hops[row.event.node] for row in tokens) if _is_one_ring(tokens) else 0
-        text = format_count(laps, "more lap") if laps else format_count(len(tokens), "more hop")
-        if all(row.is_resent for row in tokens):
-            text = format_count(len(tokens), "more attempt")
-        fields = {(row.labels[0][0], row.labels[1][0]) for row in tokens}
-        texts.append(f"{text} with {', '.join(fields.pop())}" if len(fields) == 1 else text)
-        if rows[len(tokens) - 1] is tokens[-1]:  # The messages were sent after all of these hops.
-            texts.reverse()
-    if joins := sum(row.kind is RowKind.JOIN for row in rows):
-        texts.append(f"{format_count(joins, 'more join message')} with unchanged sets")
+    """Yield a line for each kind of packet among hidden rows."""
     # A brief wait that ends within the fold must not seem to last for all of its laps.
     lifelines = {
         nodeid: line._replace(
@@ -89,5 +72,42 @@ def _summarize(rows: list[Row]) -> Iterator[Row]:
         )
         for nodeid, line in rows[0].lifelines.items()
     }
-    for text in texts:
+    for text in _describe_packets(rows):
         yield Row(RowKind.FOLD, rows[0].event, Tone.FAINT, ((text, Emphasis.NONE),), lifelines)
+
+
+def _describe_packets(rows: list[Row]) -> list[str]:
+    """Describe each kind of packet among hidden rows. Messages precede the tokens that count them."""
+    texts = []
+    if seqs := [row.seq for row in rows if row.kind is RowKind.MESSAGE]:
+        texts.append(_describe_messages(seqs))
+    if tokens := [row for row in rows if row.kind is RowKind.TOKEN]:
+        texts.append(_describe_tokens(tokens))
+        if rows[len(tokens) - 1] is tokens[-1]:  # The messages were sent after all of these hops.
+            texts.reverse()
+    if joins := sum(row.kind is RowKind.JOIN for row in rows):
+        texts.append(f"{format_count(joins, 'more join message')} with unchanged sets")
+    return texts
+
+
+def _describe_messages(seqs: list[int]) -> str:
+    if len(seqs) == 1:
+        return f"{format_seqs(seqs)} is a hidden HA or status message"
+    if len({*seqs}) < len(seqs):  # Each ring has its own sequence numbers.
+        return f"{len(seqs)} hidden HA or status messages"
+    return f"{format_seqs(seqs)} are hidden HA or status messages"
+
+
+def _describe_tokens(tokens: list[Row]) -> str:
+    hops = Counter(row.event.node for row in tokens if not row.is_resent)
+    laps = min(hops[row.event.node] for row in tokens) if _is_one_ring(tokens) else 0
+    if laps:
+        text = format_count(laps, "more lap")
+    elif hops:
+        text = format_count(len(tokens), "more hop")
+    else:
+        text = format_count(len(tokens), "more attempt")
+    fields = {(row.labels[0][0], row.labels[1][0]) for row in tokens}
+    if len(fields) == 1:
+        text += f" with {', '.join(fields.pop())}"
+    return text

@@ -165,20 +165,27 @@ class SequencePainter:
         for nodeid, x in targets.items():
             marks.update(self._draw_arrowhead(row, nodeid, y, color, 1 if x > source else -1))
         self._put_marker(source, y, "◆" if is_token else "●", color, row.event.id)
-        # The label goes on the part of the arrow next to the sender, or beside the arrow if that is too short.
         width = cell_len(row.text) + 2
-        reach = min((abs(x - source) for x in targets.values()), default=0) - 2
-        if width > reach and (right + width < canvas.width or left - width >= TIME_WIDTH or width > right - left - 2):
-            x = self._place_beside(left, right, width)
-        else:
-            margin = max(0, min(3, (reach - width + 1) // 2))
-            x = source + 1 + margin if right - source > source - left else source - width - margin
+        x = self._place_packet_label(source, [*targets.values()], width)
         # A covered tip would hide whether a packet arrived, so only the label of a delivered token can cover one.
         can_cover = is_token and all(map(has_arrived, row.outcomes.values()))
         labels = self._avoid_marks(x, width, set() if can_cover else marks)
         self._draw_labels(row, labels, y)
         if row.note is not None:
             self._draw_note(row, y, range(left, right + 1), labels, marks)
+
+    def _place_packet_label(self, source: int, targets: Sequence[int], width: int) -> int:
+        """Return the label's column: on the arrow next to the sender, or beside the arrow if that is too short."""
+        left = min((source, *targets))
+        right = max((source, *targets))
+        reach = min((abs(x - source) for x in targets), default=0) - 2
+        fits_beside = right + width < self._canvas.width or left - width >= TIME_WIDTH
+        covers_arrow = width > right - left - 2
+        if width > reach and (fits_beside or covers_arrow):
+            return self._place_beside(left, right, width)
+        margin = max(0, min(3, (reach - width + 1) // 2))
+        points_right = right - source > source - left
+        return source + 1 + margin if points_right else source - width - margin
 
     def _draw_arrowhead(self, row: Row, nodeid: int, y: int, color: Paint, direction: int) -> range:
         """Draw the tip of an arrow: solid if the packet has arrived, hollow if it hasn't, or a cross if it was lost.

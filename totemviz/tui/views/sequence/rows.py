@@ -381,20 +381,28 @@ class RowBuilder:
         row.outcomes.setdefault(nodeid, event)
         if isinstance(body, ev.DatagramReceived):
             self._add_arrival(row, event, body)
-        elif isinstance(body, ev.DatagramDropped) and row.is_resent:
+        elif isinstance(body, ev.DatagramDropped):
+            self._add_loss(row)
+
+    def _add_loss(self, row: Row) -> None:
+        if row.is_resent:
             row.is_routine &= row.event.node in self._nodes_with_lost_resend
             self._nodes_with_lost_resend.add(row.event.node)
-        elif isinstance(body, ev.DatagramDropped) and row.kind is RowKind.TOKEN:
+        elif row.kind is RowKind.TOKEN:
             row.is_routine = False
-        elif isinstance(body, ev.DatagramDropped) and row.kind is RowKind.MESSAGE:
-            message = self._state.multicasts.find_by_event(row.event.id)
-            missed = (message.lost if message else set()) & {*self._state.multicasts.list_lacking_nodes()}
-            if lacking := [
-                each for each in sorted(missed & row.outcomes.keys()) if not has_arrived(row.outcomes[each])
-            ]:
-                verb = "lacks" if len(lacking) == 1 else "lack"
-                row.note = f"{format_nodes(self._state, lacking)} {verb} {row.seq}.", Tone.PROBLEM
-                row.is_background = row.is_routine = False
+        elif row.kind is RowKind.MESSAGE:
+            self._note_lacking_nodes(row)
+
+    def _note_lacking_nodes(self, row: Row) -> None:
+        message = self._state.multicasts.find_by_event(row.event.id)
+        if message is None:
+            return
+        missed = message.lost & {*self._state.multicasts.list_lacking_nodes()} & row.outcomes.keys()
+        lacking = [nodeid for nodeid in sorted(missed) if not has_arrived(row.outcomes[nodeid])]
+        if lacking:
+            verb = "lacks" if len(lacking) == 1 else "lack"
+            row.note = f"{format_nodes(self._state, lacking)} {verb} {row.seq}.", Tone.PROBLEM
+            row.is_background = row.is_routine = False
 
     def _add_arrival(self, row: Row, event: Event, body: ev.DatagramReceived) -> None:
         is_repeated = event.node in row.readers
