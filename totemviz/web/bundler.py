@@ -89,28 +89,16 @@ def write_bundles(directory: str, analyzer_modules: Mapping[str, ModuleType]) ->
         analyzer_modules: The modules that the log analyzer needs, as returned by `list_modules_loaded_by_analyzer`.
     """
     startup_modules = dict(sys.modules)
-    app_modules = (module.name for module in pkgutil.walk_packages([f"{APP_ROOT}/totemviz"], "totemviz."))
-    for name in (*LAZY_DEPENDENCIES, *app_modules):
-        with suppress(ImportError, OSError):  # Some modules can't be imported in a browser.
-            if not name.endswith("__main__"):
-                import_module(name)
+    _import_remaining_modules()
     remaining_modules = {name: module for name, module in sys.modules.items() if name not in startup_modules}
 
     app_files = _read_files(APP_ROOT)
-    recordings = {
-        f"{RECORDING_PREFIX}{path.name}": {name: app_files.pop(name) for name in _read_files(str(path))}
-        for path in Path(RECORDINGS_ROOT).iterdir()
-        if path.is_dir()
-    }
+    recordings = _pop_recordings(app_files)
     app_sources = {path: content for path, content in app_files.items() if path.endswith(".py")}  # For the source tab.
     app_data = {path: content for path, content in app_files.items() if path not in app_sources}
     start = _compile_modules(startup_modules) | app_data
     later = _compile_modules(remaining_modules, next_to_sources=True) | app_sources
-    rare = {
-        path: content
-        for path, content in _read_files(LIBRARY_ROOT, "*.py").items()
-        if f"{path}c" not in start and f"{path}c" not in later
-    }
+    rare = _read_uncompiled_libraries(start | later)
     bundles = {"later": later, "rare": rare, "start": start}
     index = {_module_name(path): name for name, files in bundles.items() for path in files}
     start[MODULE_INDEX] = json.dumps(index).encode()
@@ -118,6 +106,30 @@ def write_bundles(directory: str, analyzer_modules: Mapping[str, ModuleType]) ->
     bundles["analyzer"] = _compile_modules(analyzer_modules) | tables | {MODULE_INDEX: start[MODULE_INDEX]}
     for name, files in (bundles | recordings).items():
         _write_bundle(Path(directory) / f"{name}.bundle", files)
+
+
+def _import_remaining_modules() -> None:
+    app_modules = (module.name for module in pkgutil.walk_packages([f"{APP_ROOT}/totemviz"], "totemviz."))
+    for name in (*LAZY_DEPENDENCIES, *app_modules):
+        with suppress(ImportError, OSError):  # Some modules can't be imported in a browser.
+            if not name.endswith("__main__"):
+                import_module(name)
+
+
+def _pop_recordings(app_files: dict[str, bytes]) -> dict[str, dict[str, bytes]]:
+    """Remove the files of each recording from `app_files`, and return them by the name of their bundle."""
+    bundles = {}
+    for directory in Path(RECORDINGS_ROOT).iterdir():
+        if directory.is_dir():
+            files = {path: app_files.pop(path) for path in _read_files(str(directory))}
+            bundles[f"{RECORDING_PREFIX}{directory.name}"] = files
+    return bundles
+
+
+def _read_uncompiled_libraries(bundled: Mapping[str, bytes]) -> dict[str, bytes]:
+    """Return the sources of the library modules whose bytecode isn't among the `bundled` files."""
+    sources = _read_files(LIBRARY_ROOT, "*.py")
+    return {path: content for path, content in sources.items() if f"{path}c" not in bundled}
 
 
 def install_bundle_finder(fetch_bundle: Callable[[str], None], on_import: Callable[[int], None]) -> None:

@@ -50,7 +50,7 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     """
     if not (app.screen_stack and app.input_queue.is_open):
         return {}
-    screen, run = app.screen, app.workspace.lesson
+    screen = app.screen
     state: dict[str, Any] = {
         "colorScheme": "dark" if app.current_theme.dark else "light",
         "dialog": _render_dialog(screen),
@@ -71,11 +71,17 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
             "controls": _list_controls(puzzle, app.workspace.keymap),
             "lesson": _render_puzzle(puzzle, app.workspace.keymap),
         }
-    is_lesson_visible = run is not None and (screen is app.simulator or screen.is_modal)
     start = next((each for each in app.screen_stack if isinstance(each, StartScreen)), None)
     if start is not None and (screen is start or screen.is_modal):
         return state | {"headline": "", "lessonInfo": {}, "lesson": _render_start_menu(start)}
-    return state | {
+    return state | _render_simulator(app)
+
+
+def _render_simulator(app: TotemvizApp) -> dict[str, Any]:
+    run = app.workspace.lesson
+    is_simulator_visible = app.screen is app.simulator or app.screen.is_modal
+    is_lesson_visible = run is not None and is_simulator_visible
+    return {
         "headline": "" if app.workspace.clock.playing else app.simulator.narration.text,
         "lessonInfo": {"name": run.lesson.name, "summary": run.lesson.summary} if run is not None else {},
         "lesson": _render_lesson(app.simulator) if is_lesson_visible else "",
@@ -168,13 +174,18 @@ def _render_widget(widget: Widget) -> Iterator[str]:
         tag = "h2" if widget.has_class("heading") else "span"
         yield f"<{tag}>{_render_text(widget.visual)}</{tag}>"
     else:
-        html = "".join(fragment for child in widget.children for fragment in _render_widget(child))
-        if isinstance(widget, Dialog) or widget.has_class("box"):
-            yield html
-        elif isinstance(widget, VerticalScroll):  # Its text is already wrapped to the width of the terminal.
-            yield f'<pre tabindex="0" class="{"docked" if widget.screen.has_class("docked") else ""}">{html}</pre>'
-        else:
-            yield f'<div class="{"buttons" if widget.has_class("buttons") else ""}">{html}</div>'
+        yield _render_container(widget)
+
+
+def _render_container(widget: Widget) -> str:
+    html = "".join(fragment for child in widget.children for fragment in _render_widget(child))
+    if isinstance(widget, Dialog) or widget.has_class("box"):
+        return html
+    if isinstance(widget, VerticalScroll):  # Its text is already wrapped to the width of the terminal.
+        css_class = "docked" if widget.screen.has_class("docked") else ""
+        return f'<pre tabindex="0" class="{css_class}">{html}</pre>'
+    css_class = "buttons" if widget.has_class("buttons") else ""
+    return f'<div class="{css_class}">{html}</div>'
 
 
 def _find_labeled_input(label: Label) -> Input | None:
