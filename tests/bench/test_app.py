@@ -20,8 +20,12 @@ KEY_PRESSES = 100
 IDLE_S = 5.0
 BOOT_QUIET_S = 0.6
 """A pause in the output that is longer than the gap between two frames during the boot."""
-FIRST_FRAME_TEXT, BOOTED_TEXT, FIRST_RUN_TEXT = "uit", " the token", "How a cluster stays in sync"
-"""Text that identifies the first full frame (the quit key in the footer), a booted cluster, and the start screen."""
+
+# Text that identifies the first full frame (the quit key in the footer), a booted cluster, and the start screen.
+FIRST_FRAME_TEXT = "uit"
+BOOTED_TEXT = " the token"
+FIRST_RUN_TEXT = "How a cluster stays in sync"
+
 RIGHT_ARROW = "\x1b[C"
 
 
@@ -34,10 +38,8 @@ def environment(tmp_path: Path) -> dict[str, str]:
         "COLORTERM": "truecolor",
         "PYTHONDONTWRITEBYTECODE": "",
     }
-    variables["TOTEMVIZ_STATE_DIR"], variables["TOTEMVIZ_CONFIG"] = (
-        str(tmp_path / "state"),
-        str(tmp_path / "config.toml"),
-    )
+    variables["TOTEMVIZ_STATE_DIR"] = str(tmp_path / "state")
+    variables["TOTEMVIZ_CONFIG"] = str(tmp_path / "config.toml")
     return variables
 
 

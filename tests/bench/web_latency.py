@@ -45,7 +45,8 @@ def read_process_tree_cpu_s() -> float:
         except OSError:
             continue
         pid = int(stat.parent.name)
-        parents[pid], spent[pid] = int(fields[1]), int(fields[11]) + int(fields[12])
+        parents[pid] = int(fields[1])
+        spent[pid] = int(fields[11]) + int(fields[12])
 
     def is_ours(pid: int) -> bool:
         while pid in parents:

@@ -138,7 +138,8 @@ def test_scenario_shows_what_is_claimed(name: str) -> None:
     world.run_until(int(scenario.stop_after))
     failures = []
     for check in CLAIMS[name].checks:
-        matcher, after_ns = EventMatcher(check), check.after_s * SECOND
+        matcher = EventMatcher(check)
+        after_ns = check.after_s * SECOND
         times_ns = (event.time_ns for event in world.timeline if event.time_ns >= after_ns and matcher.matches(event))
         delay_s = next(((time_ns - after_ns) / SECOND for time_ns in times_ns), None)
         if check.within_s is None:

@@ -46,8 +46,9 @@ UNSEEN_RING_NS = 3000 * MS
 The links take about two seconds to come up.
 """
 
-LOOKAHEAD_DATAGRAMS, LOOKAHEAD_NS = 8, 200 * MS
-"""How far ahead, in datagrams and in time, both orders of two ambiguous inputs are tried."""
+# How far ahead, in datagrams and in time, both orders of two ambiguous inputs are tried.
+LOOKAHEAD_DATAGRAMS = 8
+LOOKAHEAD_NS = 200 * MS
 
 
 class ProcessReplay(RingDriver):

@@ -24,7 +24,10 @@ class ConcurrentHarness(HaHarness):
     def __init__(self, directory) -> None:
         super().__init__(directory)
         self.heap, self.order, self.pids, self.returned = [], count(), count(100), {}
-        self.listening, self.inbox, self.reset_s, self.messages = {}, {name: [] for name in self.nodes}, {}, []
+        self.listening = {}
+        self.inbox = {name: [] for name in self.nodes}
+        self.reset_s = {}
+        self.messages = []
         self.now_s = BOOT_S
         for node in self.nodes.values():
             node.power = node.network = True

@@ -29,8 +29,10 @@ from totemviz.units import SECOND
 DIAGNOSE = find_lesson("diagnose")
 
 _TABLES = tomllib.loads((Path(__file__).parent / "data" / "challenge_expectations.toml").read_text(encoding="utf-8"))
-EXPECTED_STATES, EXPECTED_CHAINS = _TABLES["states"], _TABLES["chains"]
-"""A state that `explain` must report for each challenge, and how some causal chains start and end."""
+EXPECTED_STATES = _TABLES["states"]
+"""A state that `explain` must report for each challenge."""
+EXPECTED_CHAINS = _TABLES["chains"]
+"""How some causal chains start and end."""
 
 QUICK_SUBSET = {"disk-full", "one-way", "stranded", "stale-conf", "forced"}
 

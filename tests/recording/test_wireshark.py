@@ -62,7 +62,8 @@ def _add_message_fields(message: wire.TotemMessage, fields: Fields) -> None:
                 for part in entry.__struct_fields__:
                     fields[COMMIT_ENTRY_FIELDS.get(part, part)].append(str(getattr(entry, part)))
         elif name == "rtr":
-            fields["rtr_list_entries"], fields["rtr"] = [str(len(value))], [str(seq) for _, seq in value]
+            fields["rtr_list_entries"] = [str(len(value))]
+            fields["rtr"] = [str(seq) for _, seq in value]
         elif name != "payload":
             fields[name] += map(str, value if isinstance(value, tuple) and name != "ring_id" else [value])
     if isinstance(message, wire.Mcast):

@@ -24,7 +24,8 @@ def test_partial_capture_opens_at_the_anomaly_and_keeps_its_position(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, moved_ns: int
 ) -> None:
     frames = read_frames(DATA / "kill-pve1.pcap.gz")
-    (began_s, first), noise_count = frames[0], 60  # Add unrelated traffic before corosync starts.
+    (began_s, first) = frames[0]
+    noise_count = 60  # Add unrelated traffic before corosync starts.
     noise = [(began_s - 1 + index / 1000, first[:42] + bytes(len(first) - 42)) for index in range(noise_count)]
     path = write_frames(tmp_path / "kill.pcap", [*noise, *frames])
     full_session = _open_session(path)

@@ -213,7 +213,8 @@ def _idle_disk_s() -> float:
     scenario = Scenario(interventions=_make_hung_disk_interventions(3), cluster=make_lab_cluster())
     world = World(scenario, build_cluster_conf(scenario))
     journal = world.hosts[3].disk.journal
-    journal.commit_ns, journal.create_ns = None, seconds(8)
+    journal.commit_ns = None
+    journal.create_ns = seconds(8)
     world.run_until(seconds(35))
     blocked = find_events(world.timeline, ev.ProcessBlocked, node=3)[0][0].time_ns
     formed = next(

@@ -125,7 +125,8 @@ def test_first_membership_forms_on_a_hung_disk_without_other_writers() -> None:
     )
     world = World(scenario, conf)  # type: ignore[arg-type]
     journal = world.hosts[3].disk.journal
-    journal.commit_ns, journal.create_ns = None, seconds(99)
+    journal.commit_ns = None
+    journal.create_ns = seconds(99)
     world.run_until(seconds(12))
     assert [body.members for _, body in find_events(world.timeline, MembershipInstalled, 3, after_s=3)] == [(1, 3)]
     (blocked, _), *_ = find_events(world.timeline, ev.ProcessBlocked, 3, after_s=3)

@@ -134,7 +134,8 @@ async def test_every_summary_fits_without_scrolling(size: tuple[int, int]) -> No
     async with drive(open_lesson("token"), size) as user:
         run, panel, too_long = user.workspace.lesson, user.simulator.lesson_panel, []
         for lesson in map(find_lesson, COURSE_ORDER):
-            run.lesson, run.index = lesson, len(lesson.steps)
+            run.lesson = lesson
+            run.index = len(lesson.steps)
             panel.text = build_lesson_text(run, user.workspace.keymap)
             await user.settle()
             assert lesson.summary[:20] in user.text

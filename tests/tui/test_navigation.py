@@ -305,7 +305,8 @@ async def test_details_pages_scroll_with_the_keys_and_the_wheel() -> None:
         await user.press("down", "down")
         assert page.show_vertical_scrollbar and user.lines[y][:60] == before[y + 2][:60]
         await user.command("tab.events")
-        page, before = user.simulator.views.visible_content, user.lines
+        page = user.simulator.views.visible_content
+        before = user.lines
         user.send_mouse(events.MouseScrollUp, 10, y + 1, 0)
         await user.wait_until(lambda: page.scroll_y < page.max_scroll_y)
         await user.settle()
@@ -323,6 +324,7 @@ async def test_the_clock_and_the_time_axes_are_up_to_date_after_every_step() -> 
             context = screen.render_context
             skipped += context.only_stage_changed
             for widget in (screen.header, screen.scrubber):
-                shown, expected = widget.canvas, widget.draw(context, *widget.size)
+                shown = widget.canvas
+                expected = widget.draw(context, *widget.size)
                 assert all(shown.has_same_row(expected, y) for y in range(shown.height)), (widget, context.position)
         assert skipped

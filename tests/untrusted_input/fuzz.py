@@ -26,8 +26,10 @@ from typing import Any, NamedTuple
 
 from tests.untrusted_input.fuzz_targets import FUZZ_TARGETS, FuzzTarget
 
-CPU_LIMIT_S, HANG_TIMEOUT_S = 10, 90
-"""The CPU time limit per input, and the real time after which a worker is considered hung."""
+CPU_LIMIT_S = 10
+"""The CPU time limit per input."""
+HANG_TIMEOUT_S = 90
+"""The real time after which a worker is considered hung."""
 MEMORY_LIMIT_BYTES = 1 << 30
 INPUTS_PER_WORKER = 2000
 RAW_CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")

@@ -186,7 +186,8 @@ class BrowserUser:
             self._activate(button)
             for poll in range(1, MAX_POLLS_BY_KEY.get(key, DEFAULT_MAX_POLLS)):
                 time.sleep(0.2)
-                previous, current = current, self.page.evaluate(READ_PANELS_JS, starts_playback)
+                previous = current
+                current = self.page.evaluate(READ_PANELS_JS, starts_playback)
                 if initial != current == previous:
                     return
                 for speed_up in self.page.locator(SPEED_UP_SELECTOR).all() if poll % 10 == 0 else ():
@@ -259,7 +260,8 @@ def main(lessons: tuple[str, ...], site: Path, size: tuple[int, int], keys: bool
     """Play lessons to the end in a browser, and print how long each one took."""
     with open_site(site, size, uses_keyboard=keys, firefox=firefox) as user:
         for lesson in lessons:
-            user.press_count, started_s = 0, time.monotonic()
+            user.press_count = 0
+            started_s = time.monotonic()
             user.page.goto(f"#lesson={lesson}")
             user.complete_lesson(lesson)
             print(f"{lesson}: {user.press_count} presses in {time.monotonic() - started_s:.0f} s", flush=True)
