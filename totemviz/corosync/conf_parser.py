@@ -16,8 +16,10 @@ import msgspec
 from totemviz.errors import UserError
 
 WHITESPACE = " \t"
-LINE_BYTES_MAX, PATH_BYTES_MAX = 510, 254
-"""The sizes of corosync's buffers for a line and for the dotted path of a key or section."""
+LINE_BYTES_MAX = 510
+"""The size of corosync's buffer for a line."""
+PATH_BYTES_MAX = 254
+"""The size of corosync's buffer for the dotted path of a key or section."""
 _INVISIBLE_CHARACTER = re.compile(r"[^\S \t\r\n]|[\xad\u200b-\u200f\u2060\ufeff]")
 _COMMENT = re.compile(r"[ \t]+#|[ \t]+//|\A//[ \t]")
 _QUOTED = re.compile(r"(\A|:[ \t]*)\"([^\"]*)\"[ \t]*\Z")

@@ -64,8 +64,10 @@ class GroupMember(msgspec.Struct, frozen=True, array_like=True, order=True, gc=F
 ATOMIC_MESSAGE_SIZE_MAX = 1024 * 1024 - 1024
 """Maximum size in bytes of an unfragmented message (`lib/cpg.c: cpg_max_atomic_msgsize_get`)."""
 
-FRAGMENT_FIRST, FRAGMENT_CONTINUED, FRAGMENT_LAST = 1, 2, 3
-"""The position of a fragment within a large message."""
+# The position of a fragment within a large message.
+FRAGMENT_FIRST = 1
+FRAGMENT_CONTINUED = 2
+FRAGMENT_LAST = 3
 
 RECEIVING_STATES = (ConnectionState.JOIN_COMPLETED, ConnectionState.LEAVE_STARTED)
 

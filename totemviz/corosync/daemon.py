@@ -39,8 +39,10 @@ from totemviz.units import MS
 GROUP_SERVICES_PARTS = (wire.PREFIX_SERVICES[:4], wire.GROUP_SERVICES)
 GROUP_SYNC_PARTS = (wire.PREFIX_SYNC[:4], wire.GROUP_SYNC)
 
-JOIN_REQUEST_SIZE, LEAVE_REQUEST_SIZE, MCAST_REQUEST_SIZE = 168, 160, 40
-"""The sizes of CPG client requests in bytes, excluding the message payload (`ipc_cpg.h`)."""
+# The sizes of CPG client requests in bytes, excluding the message payload (`ipc_cpg.h`).
+JOIN_REQUEST_SIZE = 168
+LEAVE_REQUEST_SIZE = 160
+MCAST_REQUEST_SIZE = 40
 
 RING_ID_LOADED = "Created or loaded sequence id"
 

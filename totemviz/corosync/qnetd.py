@@ -85,7 +85,8 @@ class Qnetd:
         """
         client = self.clients.setdefault(nodeid, QnetdClient(nodeid, nodelist))
         if self._is_lms:  # lms decides based on the previously reported membership.
-            client.ring_id, previous_ring_id = ring_id, client.ring_id or ring_id
+            previous_ring_id = client.ring_id or ring_id
+            client.ring_id = ring_id
             self._decide_lms(client, previous_ring_id)
         client.nodelist, client.ring_id, client.members = nodelist, ring_id, members
         if not self._is_lms:

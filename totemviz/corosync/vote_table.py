@@ -147,7 +147,8 @@ class VoteTable:
         Call this while the partition is quorate. `wins_tie_breaker` later uses these IDs.
         """
         member_ids = [node.nodeid for node in self.members()]
-        self.lowest, self.highest = min(member_ids), max(member_ids)
+        self.lowest = min(member_ids)
+        self.highest = max(member_ids)
         self._log(f"lowest node id: {self.lowest} us: {self.us.nodeid}")
         self._log(f"highest node id: {self.highest} us: {self.us.nodeid}")
 

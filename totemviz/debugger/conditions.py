@@ -459,20 +459,22 @@ class _Compiler:
         )
 
     def _compile_attribute(self, node: ast.AST, owner: ast.AST, name: str) -> CompiledExpression:
-        get_owner: Evaluator
-        match owner:
-            case ast.Name(id="token"):
-                table, get_owner = TOKEN_ATTRIBUTES, lambda context: context.state
-            case ast.Call(func=ast.Name(id="node"), args=[argument]):
-                nodeid = self._resolve_node(argument)
-                table, get_owner = NODE_ATTRIBUTES, lambda context: context.state.nodes.get(nodeid)
-            case ast.Call(func=ast.Name(id="write"), args=[ast.Constant(value=int(number))]):
-                table, get_owner = WRITE_ATTRIBUTES, lambda context: context.state.writes.get(number)
-            case _:
-                raise self._make_error(node, "Only node(…), write(…), and token have attributes, as in node(2).state.")
+        table, get_owner = self._compile_owner(node, owner)
         if name not in table:
             raise self._make_error(node, f"Unknown attribute “{name}”. Use one of these: {', '.join(table)}")
         return self._compile_lookup(table[name], get_owner)
+
+    def _compile_owner(self, node: ast.AST, owner: ast.AST) -> tuple[dict[str, ConditionAttribute], Evaluator]:
+        """Return the attributes of the expression before a dot, and the function that evaluates it."""
+        match owner:
+            case ast.Name(id="token"):
+                return TOKEN_ATTRIBUTES, lambda context: context.state
+            case ast.Call(func=ast.Name(id="node"), args=[argument]):
+                nodeid = self._resolve_node(argument)
+                return NODE_ATTRIBUTES, lambda context: context.state.nodes.get(nodeid)
+            case ast.Call(func=ast.Name(id="write"), args=[ast.Constant(value=int(number))]):
+                return WRITE_ATTRIBUTES, lambda context: context.state.writes.get(number)
+        raise self._make_error(node, "Only node(…), write(…), and token have attributes, as in node(2).state.")
 
     def _compile_call(self, node: ast.AST, name: str, args: list[ast.expr]) -> CompiledExpression:
         match name, args:

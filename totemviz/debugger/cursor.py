@@ -28,11 +28,10 @@ from totemviz.units import SECOND
 COARSE_CHECKPOINT_INTERVAL = 20_000
 FINE_CHECKPOINT_INTERVAL = 1_000
 
-MAX_CALL_WAIT_NS, MAX_FLUSH_WAIT_NS = SECOND, 40 * SECOND
-"""How long steps skip idle token visits while a client waits, and while a write waits for Linux to flush it.
-
-A write that takes longer is stuck, so steps show the token again.
-"""
+# How long steps skip idle token visits while a client waits, and while a write waits for Linux to flush it.
+# A write that takes longer is stuck, so steps show the token again.
+MAX_CALL_WAIT_NS = SECOND
+MAX_FLUSH_WAIT_NS = 40 * SECOND
 
 
 class StepUnit(StrEnum):

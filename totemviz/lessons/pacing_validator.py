@@ -20,8 +20,10 @@ from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND
 
-MIN_WAIT_S, IDEAL_WAIT_S, MAX_WAIT_S = 1.0, 5.0, 11.0
-"""How long playback takes to complete a task, in real seconds."""
+# How long playback takes to complete a task, in real seconds.
+MIN_WAIT_S = 1.0
+IDEAL_WAIT_S = 5.0
+MAX_WAIT_S = 11.0
 
 MAX_OVERSHOOT_NS = 100 * MS
 """How long after the predicted event a task can stop, for example to let a new membership form."""

@@ -148,7 +148,8 @@ class LessonRun:
         session.cursor.move_to(position)
         run = cls(lesson, session)
         run.index, run.start_event_id = max(0, min(progress.step_index, len(lesson.steps))), progress.start_event_id
-        run.predictions, run.completed_at = dict(progress.predictions), dict(progress.completed_at)
+        run.predictions = dict(progress.predictions)
+        run.completed_at = dict(progress.completed_at)
         run.named_events = dict(progress.named_events)
         run._enter_phase()
         return run
@@ -384,7 +385,8 @@ class LessonRun:
         if self.phase is Phase.PREDICT:
             self.predictions[self.index] = answer
         else:
-            self.partial_order, self._previous_order = (), self.partial_order
+            self._previous_order = self.partial_order
+            self.partial_order = ()
             self.retry_feedback = "" if question.grade(answer, self.named_events) else question.get_feedback(answer)
             if self.retry_feedback:
                 return

@@ -30,7 +30,8 @@ The cost is the cube of the node count (one trial per node, with traffic between
 Ten nodes with corosync's default timeouts are just below the limit.
 """
 
-BASE_EVENT_BUDGET, EVENT_BUDGET_FACTOR = 50_000, 800
+BASE_EVENT_BUDGET = 50_000
+EVENT_BUDGET_FACTOR = 800
 """The simulation stops after the base number of events plus this factor times the cube of the node count.
 
 With the default settings, it needs about 600 times the cube. Unusual settings can keep the token from ever resting.

@@ -123,7 +123,8 @@ def _check_pair(conf: CorosyncConf, line: int) -> LintWarning:
     return make_warning(conf, "two_node", line, better=better)
 
 
-_REMOVE_TWO_NODE, _REMOVE_EXPECTED_VOTES = ConfEdit("quorum.two_node"), ConfEdit("quorum.expected_votes")
+_REMOVE_TWO_NODE = ConfEdit("quorum.two_node")
+_REMOVE_EXPECTED_VOTES = ConfEdit("quorum.expected_votes")
 _KEYS_INCOMPATIBLE_WITH_QDEVICE = (
     "two_node",
     "last_man_standing",

@@ -78,7 +78,10 @@ class Branch:
             The progress, from 0 to 1. The work happens only while the job is iterated.
         """
         branch = cls.__new__(cls)
-        branch.name, branch.conf, branch.scenario, branch.parent = name, parent.conf, scenario, parent
+        branch.name = name
+        branch.conf = parent.conf
+        branch.scenario = scenario
+        branch.parent = parent
         branch.world = yield from replay_job(scenario, parent.conf, position + 1)
         branch.timeline = branch.world.timeline = parent.timeline.fork(branch.world.event_count)
         branch.forked_at = len(branch.timeline) - 1

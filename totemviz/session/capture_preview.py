@@ -78,11 +78,9 @@ class CapturePreviewSession(Session):
         full_session, time_ns = self._full_session, self.cursor_time_ns
         if full_session is not None:
             has_moved = self.cursor.position != self._opened_at
-            self.timeline, self.cursor, self.build_report = (
-                full_session.timeline,
-                full_session.cursor,
-                full_session.build_report,
-            )
+            self.timeline = full_session.timeline
+            self.cursor = full_session.cursor
+            self.build_report = full_session.build_report
             self._is_complete, self._full_session = True, None
             if has_moved:
                 self.seek(self.timeline.position_at(time_ns), time_ns)

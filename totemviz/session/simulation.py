@@ -219,7 +219,8 @@ class Simulation(Session):
             self.branch_tree.add(branch)
         self.branch_tree.current.left_at_ns = self.cursor_time_ns
         self.branch_tree.current = branch
-        self.timeline, self.cursor = branch.timeline, branch.cursor
+        self.timeline = branch.timeline
+        self.cursor = branch.cursor
         self.seek(self.cursor.position, branch.left_at_ns)
 
     def fork_job(self, name: str) -> Job[Branch]:

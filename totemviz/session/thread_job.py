@@ -17,7 +17,9 @@ def run_in_thread(work: Callable[[Callable[[float], None]], T]) -> Job[T]:
     `work` receives a callback, and calls it regularly with its progress. After the job has been canceled, the callback
     raises `CancelledError`, which ends the thread. Any other exception from `work` is raised by the job.
     """
-    progress, canceled, outcome = 0.0, Event(), Future[T]()
+    progress = 0.0
+    canceled = Event()
+    outcome = Future[T]()
 
     def report(fraction: float) -> None:
         nonlocal progress

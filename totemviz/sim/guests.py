@@ -21,8 +21,10 @@ from totemviz.trace import events as ev
 from totemviz.trace.events import EventId
 from totemviz.units import MS, SECOND
 
-START_NS, STOP_NS, COPY_NS = 2 * SECOND, 3 * SECOND, 4 * SECOND
-"""The time to start, stop, and migrate a small guest. Real guests can take minutes to stop."""
+# The time to start, stop, and migrate a small guest. Real guests can take minutes to stop.
+START_NS = 2 * SECOND
+STOP_NS = 3 * SECOND
+COPY_NS = 4 * SECOND
 
 STOP_DETECTION_NS = 1300 * MS
 """The recorded delay until the stop task, which polls every second, notices that a guest is gone."""

@@ -63,8 +63,10 @@ LIMITS_BY_TYPE: tuple[tuple[type, Bounds], ...] = (
 MAX_INTERVENTIONS = 20_000
 """Maximum total number of interventions in the saved branches of a scenario."""
 
-MAX_WRITTEN_BYTES, WRITE_OVERHEAD_BYTES = 64 * MIB, 4096
-"""Maximum total size of the writes on one branch, and the overhead that is counted per write."""
+MAX_WRITTEN_BYTES = 64 * MIB
+"""The maximum total size of the writes on one branch."""
+WRITE_OVERHEAD_BYTES = 4096
+"""The overhead that is counted per write."""
 
 
 def find_limit_violation(value: Any) -> LimitViolation | None:

@@ -110,8 +110,12 @@ class _NodeLog:
 
     def copy(self) -> _NodeLog:
         clone = _NodeLog()
-        clone.count, clone.highest_seq, clone.membership = self.count, self.highest_seq, self.membership
-        clone.recent, clone.notable, clone.last_received = self.recent.copy(), self.notable.copy(), self.last_received
+        clone.count = self.count
+        clone.highest_seq = self.highest_seq
+        clone.membership = self.membership
+        clone.recent = self.recent.copy()
+        clone.notable = self.notable.copy()
+        clone.last_received = self.last_received
         return clone
 
     def append(self, item: Message | Configuration, is_notable: bool) -> None:
@@ -144,7 +148,9 @@ class DeliveryLog:
         """Return an independent copy of the log."""
         clone = copy.copy(self)
         clone._logs = {nodeid: log.copy() for nodeid, log in self._logs.items()}
-        clone._memberships, clone._sent, clone._reader = dict(self._memberships), dict(self._sent), self._reader.copy()
+        clone._memberships = dict(self._memberships)
+        clone._sent = dict(self._sent)
+        clone._reader = self._reader.copy()
         return clone
 
     def list_deliveries(self, nodeid: int) -> list[Delivery]:

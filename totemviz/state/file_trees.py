@@ -51,7 +51,9 @@ class Replica:
     def apply(self, change: ChangeApplied) -> str:
         """Apply a file operation, and return the path that it leaves changed. For a rename, that is the new path."""
         if self._is_shared:
-            self.entries, self._paths, self._is_shared = dict(self.entries), dict(self._paths), False
+            self.entries = dict(self.entries)
+            self._paths = dict(self._paths)
+            self._is_shared = False
         self._remove(change.gone)
         if change.entry is None or change.entry.inode == ROOT_INODE:
             return change.path

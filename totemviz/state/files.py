@@ -21,8 +21,10 @@ from totemviz.state.writes import WriteProgress
 from totemviz.trace import events as ev
 from totemviz.trace.message_contents import MAX_KEPT_BYTES, Purpose, classify_path
 
-MAX_TRACKED_WRITES, MAX_LOST_WRITES = 256, 16
-"""The number of recent writes that are checked for loss, and the number of lost writes that are remembered."""
+MAX_TRACKED_WRITES = 256
+"""The number of recent writes that are checked for loss."""
+MAX_LOST_WRITES = 16
+"""The number of lost writes that are remembered."""
 
 _MAX_LATER_ENTRIES = 16
 _MAX_CAPTURED_FILES = 256

@@ -118,7 +118,9 @@ class MulticastTracker:
         """Return an independent copy of the tracker."""
         clone = MulticastTracker(self.simulated)
         clone.messages = {key: copy.copy(message) for key, message in self.messages.items()}
-        clone.hops, clone._prune_threshold, clone.safe = dict(self.hops), self._prune_threshold, dict(self.safe)
+        clone.hops = dict(self.hops)
+        clone._prune_threshold = self._prune_threshold
+        clone.safe = dict(self.safe)
         clone.receive_states = {
             nodeid: copy.copy(receive_state) for nodeid, receive_state in self.receive_states.items()
         }
@@ -310,7 +312,9 @@ class MulticastTracker:
         try:
             packet = wire.decode(body.data)
             if isinstance(packet, wire.Mcast) and packet.encapsulated == wire.ENCAPSULATED:
-                recovery_seq, recovery_ring, packet = packet.seq, packet.ring_id, wire.decode(packet.payload)
+                recovery_seq = packet.seq
+                recovery_ring = packet.ring_id
+                packet = wire.decode(packet.payload)
         except wire.WireError:
             return  # A timeline that was loaded from a file can contain invalid packets.
         if not isinstance(packet, wire.Mcast):
@@ -320,7 +324,9 @@ class MulticastTracker:
             self.add_message(event, key, members, is_user_write=False)
         message = self.messages[key]
         if message.send_event_ids:
-            message.source, message.sent_ns, message.hop = event.node, event.time_ns, self.hops.get(key[0], 0)
+            message.source = event.node
+            message.sent_ns = event.time_ns
+            message.hop = self.hops.get(key[0], 0)
             lacking = (message.recipients | {message.origin}) - message.received
             message.in_flight = lacking if self.simulated else NO_NODES
             message.lost = message.requested_by = NO_NODES

@@ -220,7 +220,8 @@ class WriteTracker:
     def copy(self) -> WriteTracker:
         """Return an independent copy. Both trackers share each write until one of them changes it."""
         clone = WriteTracker()
-        clone.writes, clone._refs = dict(self.writes), dict(self._refs)
+        clone.writes = dict(self.writes)
+        clone._refs = dict(self._refs)
         clone.last_step = self.last_step
         self._unshared_writes = set()
         return clone

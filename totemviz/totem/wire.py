@@ -231,7 +231,8 @@ _HOLD = struct.Struct("<5sIIIQ")
 _RTR = struct.Struct("<IQI")
 _ENTRY = struct.Struct("<IQIII")
 _HEADER_SIZE, TOKEN_SIZE, MCAST_SIZE = 13, _TOKEN.size, _MCAST.size
-_TOKEN_HEAD, _MCAST_HEAD = _HEADERS[ORF_TOKEN], _HEADERS[MCAST][:4]
+_TOKEN_HEAD = _HEADERS[ORF_TOKEN]
+_MCAST_HEAD = _HEADERS[MCAST][:4]
 
 
 _TOKEN_IDENTITY = struct.Struct("<17xI8x12s")

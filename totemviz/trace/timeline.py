@@ -29,8 +29,10 @@ from totemviz.trace.events import Body, Event
 _ENCODER = msgspec.json.Encoder()
 _MSGPACK_ENCODER = msgspec.msgpack.Encoder()
 
-_EVENTS_PER_BLOCK, _MAX_CACHED_BLOCKS = 4096, 32
-"""The block size of a compressed timeline, and the number of decompressed blocks to cache."""
+_EVENTS_PER_BLOCK = 4096
+"""The block size of a compressed timeline."""
+_MAX_CACHED_BLOCKS = 32
+"""The number of decompressed blocks to cache."""
 
 _MAX_CACHED_BYTES = 24 * 1024 * 1024
 """The limit for the uncompressed size of the cached blocks. While 32 nodes synchronize, one block can be this large."""

@@ -23,8 +23,9 @@ CONFIG_PATH = "nodes/pve{nodeid}/qemu-server/100.conf"
 DELAY_HOPS = 6
 """A delayed packet arrives two laps of the token late."""
 
-START_NS, START_WITH_HA_NS = 3 * SECOND, 20 * SECOND
-"""The virtual time at which a level starts. By then, the cluster has booted, and HA has chosen its master."""
+# The virtual time at which a level starts. By then, the cluster has booted, and HA has chosen its master.
+START_NS = 3 * SECOND
+START_WITH_HA_NS = 20 * SECOND
 
 OBSERVED_TYPES = frozenset((ev.WriteFinished, MembershipInstalled, ev.GuestStarted))
 """The types of the events that `PuzzleCluster.observe` needs."""

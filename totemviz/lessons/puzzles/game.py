@@ -56,7 +56,8 @@ class Review:
 
     def go_to(self, index: int) -> None:
         """Show the moment with this index. An index past the last moment shows the present."""
-        self.index, world = max(0, min(index, len(self.attack.story.moments))), self.attack.cluster.world
+        self.index = max(0, min(index, len(self.attack.story.moments)))
+        world = self.attack.cluster.world
         if self.moment is None:
             self.session.seek(world.event_count - 1, world.now_ns)
         else:
@@ -149,7 +150,8 @@ class Game:
                 self._replay_with_rule()
             case Phase.REPLAY:
                 assert self.outcomes is not None
-                self.phase, self.review = Phase.EXPLANATION, self.outcomes.with_rule
+                self.phase = Phase.EXPLANATION
+                self.review = self.outcomes.with_rule
                 self.review.go_to_present()
 
     def select(self, index: int) -> None:
@@ -212,7 +214,8 @@ class Game:
 
     def _show(self, attack: Attack) -> None:
         if attack is not self.review.attack:
-            self.attack, self.review = attack, Review(attack)
+            self.attack = attack
+            self.review = Review(attack)
         self.review.go_to_present()
         self.phase = Phase.TURN if attack.turn else Phase.WON if attack.is_won else Phase.FAILED
         self.selected = self.level.preselect(attack.turn) if attack.turn else None
@@ -222,6 +225,8 @@ class Game:
     def _replay_with_rule(self) -> None:
         replay = Review(Attack.play(self.level, self.attack.moves, has_rule=True))
         self.review.go_to_present()
-        self.phase, self.outcomes, self.review = Phase.REPLAY, Outcomes(self.review, replay), replay
+        self.phase = Phase.REPLAY
+        self.outcomes = Outcomes(self.review, replay)
+        self.review = replay
         replay.go_to_present()
         self.show_rule_at_work()

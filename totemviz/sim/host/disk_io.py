@@ -25,8 +25,10 @@ LONG_WAIT_NS = 250 * MS
 """How long a process must wait for a responsive disk to be reported as blocked."""
 
 DONE_STORE_RINGID = 21
-CREATE_FAILED_LINE, WRITE_FAILED_LINE = 707, 718
-"""The line numbers in `exec/main.c` that corosync 3.1.7 logs when it can't store the ring ID."""
+
+# The line numbers in `exec/main.c` that corosync 3.1.7 logs when it can't store the ring ID.
+CREATE_FAILED_LINE = 707
+WRITE_FAILED_LINE = 718
 
 _OPERATION_LABELS = {"write": "writing", "truncate": "truncating", "delete": "deleting"}
 

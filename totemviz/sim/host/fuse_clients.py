@@ -60,7 +60,8 @@ class _RunningProgram(msgspec.Struct, eq=False):
         self.result, write = result, self.write
         assert write is not None
         if write.failure is None or write.failure[0] == write.call:
-            write.result, write.failure = result, (write.call, event) if result < 0 else None
+            write.result = result
+            write.failure = (write.call, event) if result < 0 else None
 
 
 class FuseClients:
@@ -211,7 +212,8 @@ class FuseClients:
         host = self.hosts[client.node]
         if client.write is None:
             started = self._number_write(client, call)
-            client.write, cause = _OpenWrite(started.write, host.now_ns, call), host.record(cause, started)
+            cause = host.record(cause, started)
+            client.write = _OpenWrite(started.write, host.now_ns, call)
         client.write.call = call
         self._call_ids += 1
         return host.record(cause, ev.SystemCallMade(client.write.number, self._call_ids, call.operation, call.path))

@@ -309,7 +309,8 @@ class HaDaemons:
             return syscalls.SyscallError("Connection refused" if action == "open" else "Broken pipe")
         process.is_watched = action != "close"
         if process.is_watched:
-            process.fed_at_ns, process.fed_at_s = self.processes.now_ns, process.now_s
+            process.fed_at_ns = self.processes.now_ns
+            process.fed_at_s = process.now_s
             if process.daemon == PVE_HA_LRM:
                 process.last_event = self.processes.record(process.last_event, ev.WatchdogFed())
         elif process.daemon == PVE_HA_LRM:

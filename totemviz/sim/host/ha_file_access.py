@@ -44,8 +44,10 @@ class HaFileAccess:
     ) -> None:
         self.sends_futile_requests = False
         """Whether to simulate requests for the manager lock that can't succeed. See `_is_futile`."""
-        self.lock_refused, self.lock_renewed_event = False, ev.NO_CAUSE
-        """Whether the last request for the agent lock failed, and the event ID of its last renewal."""
+        self.lock_refused = False
+        """Whether the last request for the agent lock failed."""
+        self.lock_renewed_event = ev.NO_CAUSE
+        """The event ID of the agent lock's last renewal."""
         self._processes, self._clients, self._guests, self._resume = processes, clients, guests, resume
         self._pending_lookups: list[Callable[[], None]] = []
 

@@ -32,8 +32,10 @@ CpgRequest: TypeAlias = Callable[[CorosyncDaemon], CpgResponse]
 RING_BUFFER_BYTES = 1 << 20
 """The size of a connection's shared memory. Corosync queues further events without a limit."""
 
-EVENT_BYTES, MEMBER_BYTES = 184, 24
-"""The size of an event's header, and of each member that the event lists (`ipc_cpg.h`)."""
+EVENT_BYTES = 184
+"""The size of an event's header (`ipc_cpg.h`)."""
+MEMBER_BYTES = 24
+"""The size of each member that an event lists."""
 
 
 _MIN_OMITTED_ZEROS, _KEPT_ZEROS = 1 << 16, 64
@@ -110,7 +112,8 @@ class _CpgConnection:
 
         Corosync still processes the requests that precede a finalize, but not those of a dead client.
         """
-        self.closed, self._is_finalized = True, not died
+        self.closed = True
+        self._is_finalized = not died
         job = ThreadTask(COROSYNC, partial(self._disconnect, self._processes.daemon, cause))
         if died:
             self._requests.clear()

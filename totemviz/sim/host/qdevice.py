@@ -32,8 +32,9 @@ from totemviz.units import MS, SECOND
 QDEVICE_NAME, QDEVICE_PROCESS = "Qdevice", "corosync-qdevice"
 RETRY_NS = SECOND
 
-RESEND_NS, CONNECT_NS = 200 * MS, SECOND
-"""The initial TCP retransmission timeouts for data and for a SYN. They double on each retry."""
+# The initial TCP retransmission timeouts for data and for a SYN. They double on each retry.
+RESEND_NS = 200 * MS
+CONNECT_NS = SECOND
 
 
 def get_heartbeat_interval_ns(conf: CorosyncConf) -> int:

@@ -38,7 +38,8 @@ class FileContent:
     def copy(self) -> FileContent:
         """Return an independent copy."""
         clone = FileContent()
-        clone._pieces, clone._offsets = self._pieces.copy(), self._offsets.copy()
+        clone._pieces = self._pieces.copy()
+        clone._offsets = self._offsets.copy()
         return clone
 
     def read(self, offset: int, length: int) -> bytes:

@@ -93,7 +93,8 @@ class ComparisonRunController:
         return JobRunner(self._comparison.advance_job(until_ns)).run_for(budget_s)
 
     def _start(self, option: _Option | None) -> None:
-        self._session, self._scenario = self.workspace.session, self._get_scenario()
+        self._scenario = self._get_scenario()
+        self._session = self.workspace.session
         self._comparison = None if option is None else option.create()
         self._option = None if self._comparison is None else option
         self.workspace.is_comparing = self._comparison is not None

@@ -36,7 +36,8 @@ class PaperDifferenceController:
             if continue_course is not None and choice.value == _CONTINUE:
                 continue_course()
                 return
-            self._last_quirk, has_quirk = choice.value, choice.key == "enter"
+            self._last_quirk = choice.value
+            has_quirk = choice.key == "enter"
             job = simulate_difference_job(choice.value, scenarios[choice.value], has_quirk=has_quirk)
             self.workspace.run_job(job, partial(self._open, has_quirk=has_quirk), "Simulating the scenario")
 

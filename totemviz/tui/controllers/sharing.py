@@ -15,8 +15,9 @@ from totemviz.sim.scenario import Scenario, dump_scenario
 from totemviz.tui.screens.dialogs import PromptDialog, PromptField
 from totemviz.tui.workspace_state import Workspace
 
-MAX_SHOWN_CHARS, MAX_PREVIEW_CHARS = 500, 60
-"""A longer share string doesn't fit a small terminal, so only a preview of it is shown."""
+# A longer share string doesn't fit a small terminal, so only a preview of it is shown.
+MAX_SHOWN_CHARS = 500
+MAX_PREVIEW_CHARS = 60
 
 
 class SaveAndShareController:

@@ -69,7 +69,8 @@ class Canvas:
         """
         cells = _split_into_cells(text)
         end = x + len(cells)
-        start, stop = x if x > 0 else 0, end if end < self.width else self.width  # Faster than max() and min().
+        start = x if x > 0 else 0  # Faster than max() and min().
+        stop = end if end < self.width else self.width
         if 0 <= y < self.height and start < stop:
             count = stop - start
             self._characters[y][start:stop] = cells[start - x : stop - x]

@@ -43,8 +43,10 @@ from totemviz.tui.widgets.header import Header
 from totemviz.tui.widgets.messages import CommandRequested, NodeClicked
 from totemviz.tui.workspace_state import Workspace
 
-PLAYBACK_S, MIN_MOMENT_S, MAX_MOMENT_S = 4.0, 0.6, 1.0
-"""The real time over which the consequences of a move are shown, and the limits for each of their moments."""
+# The real time over which the consequences of a move are shown, and the limits for each of their moments.
+PLAYBACK_S = 4.0
+MIN_MOMENT_S = 0.6
+MAX_MOMENT_S = 1.0
 
 MIN_WIDTH_FOR_TRACK_TITLE = 110
 
@@ -165,7 +167,8 @@ class PuzzleScreen(Screen[None]):
         self._header.palette, self._header.render_context = self.palette, context
         cluster = self._cluster
         chosen = game.chosen if self.text.targets else None
-        cluster.palette, cluster.revealed = self.palette, _choose_layers(game)
+        cluster.palette = self.palette
+        cluster.revealed = _choose_layers(game)
         cluster.selected_node = NODE_IDS[chosen.node] if chosen and not chosen.cue.is_packet else 0
         cluster.marked_packets = self._list_marked_packets()
         cluster.render_context = context

@@ -92,7 +92,8 @@ class WorkspaceScreen(Screen[None]):
         super().__init__()
         self.workspace = Workspace(self, session, settings)
         self.playback = PlaybackController(self.workspace)
-        self.header, self.footer = Header(self.workspace.keymap), KeyFooter(self.workspace.keymap)
+        self.header = Header(self.workspace.keymap)
+        self.footer = KeyFooter(self.workspace.keymap)
         self.narration, self.views, self.scrubber = NarrationBar(), ViewSwitcher(), Scrubber()
         self.lesson_panel: LessonPanel | None = None
         self._banner, self._tabs = Static(id="banner"), PageTabs()
@@ -232,7 +233,8 @@ class WorkspaceScreen(Screen[None]):
         )
         visit = _identify_visit(context)
         has_stepped = visit is not None and visit == self._drawn_visit and context.position != self._drawn_position
-        self._drawn_visit, self._drawn_position = visit, context.position
+        self._drawn_visit = visit
+        self._drawn_position = context.position
         self.render_context = replace(context, only_stage_changed=has_stepped)
 
     def watch_render_context(self, context: RenderContext) -> None:
@@ -245,7 +247,8 @@ class WorkspaceScreen(Screen[None]):
         if not context.only_stage_changed:
             self.header.render_context = self.scrubber.render_context = context
         if self._banner.display != context.hides_cause:
-            self.narration.display, self._banner.display = not context.hides_cause, context.hides_cause
+            self.narration.display = not context.hides_cause
+            self._banner.display = context.hides_cause
         if context.hides_cause:
             self._banner.update(Content(notice or HIDDEN_CAUSE_TEXT), layout=False)
         self.narration.palette, self.narration.revealed, self.narration.notice = self.palette, revealed, notice

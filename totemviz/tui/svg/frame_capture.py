@@ -18,8 +18,11 @@ from totemviz.units import SECOND
 
 MAX_FRAMES = 48
 MAX_STEPPED_NS = SECOND
-STEP_DURATION_S, TIME_LAPSE_DURATION_S, FINAL_DURATION_S = 1.2, 0.4, 4.0
-"""How long an animation shows a step, a frame of a time lapse, and its last frame."""
+
+# How long an animation shows a step, a frame of a time lapse, and its last frame.
+STEP_DURATION_S = 1.2
+TIME_LAPSE_DURATION_S = 0.4
+FINAL_DURATION_S = 4.0
 
 
 class Keyframe(NamedTuple):

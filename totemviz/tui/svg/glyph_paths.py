@@ -102,7 +102,8 @@ def _trace_lines(character: str, count: int) -> tuple[GlyphPath, ...] | None:
     if re.search("DIAGONAL|DOUBLE(?! DASH)", name):
         return None
     arms = _parse_arms(name)
-    middle_x, middle_y = CELL_WIDTH_PX / 2, CELL_HEIGHT_PX / 2 + 0.5  # Thin lines cover whole pixels.
+    middle_x = CELL_WIDTH_PX / 2
+    middle_y = CELL_HEIGHT_PX / 2 + 0.5  # Thin lines cover whole pixels.
     if len(arms) == 2 and arms.get("LEFT", "") == arms.get("RIGHT"):
         return (GlyphPath(arms["LEFT"], 0, middle_y, f"h{count * CELL_WIDTH_PX}"),)
     if len(arms) == 2 and arms.get("UP", "") == arms.get("DOWN"):

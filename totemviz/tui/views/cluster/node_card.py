@@ -34,7 +34,8 @@ def draw_card(
             canvas.put(x, y, left + middle * (frame.width - 2) + right, Tone.FAINT)
     _draw_title(card, is_selected)
     for row, lines in plan.card_rows.items():
-        card.y, card.height = lines.start, len(lines)
+        card.y = lines.start
+        card.height = len(lines)
         row.draw(card)
 
 

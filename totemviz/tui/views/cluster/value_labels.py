@@ -14,8 +14,9 @@ from totemviz.state.watched_values import read_content, read_watched_value
 from totemviz.tui.drawing.palette import SENDER_TONES, Tone
 from totemviz.tui.views.cluster.scene import NO_LABEL, Label, create_label
 
-_MIN_KEY_LENGTH, _MAX_KEY_LENGTH = 3, 24
-"""How many characters of a key remain if it has to be shortened."""
+# How many characters of a key remain if it has to be shortened.
+_MIN_KEY_LENGTH = 3
+_MAX_KEY_LENGTH = 24
 
 
 class NodeValue(NamedTuple):

@@ -21,8 +21,11 @@ from totemviz.tui.views.sequence.rows import SIMULTANEOUS_NS, Emphasis, Row, Row
 TIME_WIDTH = 14
 NOTE_WIDTH = 27
 MIN_EVENT_LABEL_WIDTH = 16
-MIN_SPACING, GOOD_SPACING, MAX_SPACING = 2, 27, 44
-"""The distances between two lifelines, in cells. At `GOOD_SPACING`, the fields of the token fit on an arrow."""
+
+# The distances between two lifelines, in cells. At `GOOD_SPACING`, the fields of the token fit on an arrow.
+MIN_SPACING = 2
+GOOD_SPACING = 27
+MAX_SPACING = 44
 
 LINE_GLYPHS = {RowKind.MESSAGE: "━", RowKind.COMMIT_TOKEN: "═", RowKind.JOIN: "╌", RowKind.CONTROL: "┄"}
 FORMING_GLYPHS = {"GATHER": "┊", "COMMIT": "║", "RECOVERY": "║"}

@@ -17,8 +17,10 @@ from totemviz.tui.widgets.canvas_widget import CanvasWidget, Navigable
 from totemviz.tui.widgets.messages import SeekToEvent
 
 CHUNK_EVENTS = 1_000
-CHUNKS_BEFORE, CHUNKS_AFTER = 2, 1
-"""The diagram is built from the chunk of events that contains the cursor, and this many chunks around it."""
+
+# The diagram is built from the chunk of events that contains the cursor, and this many chunks around it.
+CHUNKS_BEFORE = 2
+CHUNKS_AFTER = 1
 
 FAR_CHUNKS = 8
 """If that leaves the screen partly empty, the diagram begins at least this many chunks earlier, at a multiple of it."""
