@@ -77,10 +77,6 @@ class Simulation(Session):
         self.cursor = self.branch_tree.current.cursor
 
     @property
-    def link_numbers(self) -> tuple[int, ...]:
-        return self.conf.links
-
-    @property
     def warning(self) -> str:
         return self.restore_warning
 

@@ -91,11 +91,6 @@ class HaStateChanged(Observation, frozen=True, gc=False, omit_defaults=True, tag
     new: str
     absent_s: int = -1
 
-    @property
-    def is_maintenance(self) -> bool:
-        """Whether a node enters or leaves maintenance mode."""
-        return "maintenance" in (self.old, self.new)
-
 
 class HaCommandIgnored(Observation, frozen=True, gc=False, tag="ha_command_ignored"):
     """The HA master on this node read a command from its queue, and didn't carry it out.
