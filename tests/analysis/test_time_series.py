@@ -13,7 +13,8 @@ from totemviz.units import SECOND
 @pytest.mark.slow
 @given(st.lists(st.integers(0, 500), min_size=1), st.integers(1, 600))
 def test_the_highest_rate_does_not_depend_on_the_width_of_the_columns(ticks: list[int], column_ticks: int) -> None:
-    times_ns, column_ns = [tick * RESOLUTION_NS for tick in sorted(ticks)], column_ticks * RESOLUTION_NS
+    times_ns = [tick * RESOLUTION_NS for tick in sorted(ticks)]
+    column_ns = column_ticks * RESOLUTION_NS
     series = CountSeries()
     for time_ns in times_ns:
         series.add(time_ns)
@@ -23,7 +24,8 @@ def test_the_highest_rate_does_not_depend_on_the_width_of_the_columns(ticks: lis
 
 
 def test_the_peak_of_any_period_matches_a_plain_search():
-    rng, series = Random(1), PeakSeries()
+    rng = Random(1)
+    series = PeakSeries()
     values = [rng.randrange(10**9) for _ in range(10_000)]
     for index, value in enumerate(values):
         series.add(index * RESOLUTION_NS, value)

@@ -109,7 +109,8 @@ def test_repeated_runs_are_the_same_on_any_number_of_cpus_and_can_be_opened(monk
     assert len(groups) > 1
     assert sum(len(group["outcomes"]) for group in groups) == 6
     for group in groups:
-        expected, shared = group["outcomes"][0], run_totemviz("export", *shlex.split(group["command"])[2:], "--share")
+        expected = group["outcomes"][0]
+        shared = run_totemviz("export", *shlex.split(group["command"])[2:], "--share")
         session = restore_session(*load_scenario_from_share_string(shared.stdout))  # As the terminal UI does.
         session.advance(round(expected["duration_s"] * SECOND) - session.cursor_time_ns)
         assert [step.time_s for step in totemviz.Run(session).chain()] == [step["time_s"] for step in expected["chain"]]

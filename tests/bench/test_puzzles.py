@@ -39,7 +39,8 @@ def iter_decisions(game: Game) -> Iterator[Callable[[], None]]:
 def test_slowest_move_or_undo(benchmark: Any, name: str) -> None:
 
     def measure_slowest_s() -> float:
-        game, durations_s = Game(LEVELS[name]), []
+        game = Game(LEVELS[name])
+        durations_s = []
         game.proceed()
         for act in iter_decisions(game):
             started_s = time.process_time()

@@ -21,7 +21,8 @@ from tests.bench.timed_process import TimedPtyProcess
 from tests.web.browser import BrowserUser, open_site
 
 SIZE = (140, 42)
-LESSON, FIRST_TASK_TEXT = "rebooted", "Inject fault"
+LESSON = "rebooted"
+FIRST_TASK_TEXT = "Inject fault"
 KEY_PRESSES = 20
 RUN_COMMAND = ["run", "--headless", "--for", "60s"]
 
@@ -38,7 +39,8 @@ class Timing(NamedTuple):
 
 def read_process_tree_cpu_s() -> float:
     """Return the CPU time used by this process and its living descendants."""
-    parents, spent = {}, {}
+    parents = {}
+    spent = {}
     for stat in Path("/proc").glob("[0-9]*/stat"):
         try:
             fields = stat.read_text(encoding="utf-8", errors="replace").rpartition(")")[2].split()

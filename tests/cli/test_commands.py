@@ -26,7 +26,8 @@ EXPECTED_ERRORS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(en
 
 @pytest.mark.slow
 def test_headless_run_prints_statistics_as_json(tmp_path: Path) -> None:
-    out, pcap = tmp_path / "run.jsonl", tmp_path / "run.pcap"
+    out = tmp_path / "run.jsonl"
+    pcap = tmp_path / "run.pcap"
     run_totemviz("export", "--for", "5s", "--seed", 7, "--out", out, "--pcap", pcap)
     result = run_totemviz("run", "--headless", "--for", "5s", "--json", "--seed", 7)
     assert (result.returncode, result.stderr) == (0, "")

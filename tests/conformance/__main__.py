@@ -77,13 +77,12 @@ def _print_summary(captures: list[Path], keys: Keyring | None) -> None:
         except UserError as error:
             print_line(f"{'':8}{name}: {error}")
             continue
-        capture_matched, capture_total = ring.matched + services.matched, ring.outbound + services.total
+        capture_matched = ring.matched + services.matched
+        capture_total = ring.outbound + services.total
         percent = 100 * capture_matched / capture_total
-        matched, total, failures = (
-            matched + capture_matched,
-            total + capture_total,
-            failures + (percent < MIN_MATCH_PERCENT),
-        )
+        matched = matched + capture_matched
+        total = total + capture_total
+        failures = failures + (percent < MIN_MATCH_PERCENT)
         counts = f"{ring.matched}/{ring.outbound} datagrams, {services.matched}/{services.total} messages"
         print_line(f"{percent:6.2f}% {name}: {counts}")
     print_line(f"{100 * matched / max(total, 1):6.2f}% all: {matched}/{total}")

@@ -238,7 +238,8 @@ def _iter_mismatches(
         )
         return
     for field in real.message.__struct_fields__:
-        expected, got = getattr(real.message, field), getattr(simulated.message, field)
+        expected = getattr(real.message, field)
+        got = getattr(simulated.message, field)
         if expected != got and field not in EXCLUDED_FIELDS:
             yield DatagramMismatch(real.time_ns, kind, field, _format_value(expected), _format_value(got))
 

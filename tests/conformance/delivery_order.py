@@ -61,7 +61,8 @@ class DaemonHistory(msgspec.Struct):
         """Record that the node passed the token. If `aru` is `UNKNOWN`, derive it from the received messages."""
         arus = self.passed.setdefault(ring_id, [])
         if aru == UNKNOWN:
-            aru, known = arus[-1] if arus else 0, self.mcasts.get(ring_id, {})
+            aru = arus[-1] if arus else 0
+            known = self.mcasts.get(ring_id, {})
             while aru + 1 in known:
                 aru += 1
         while arus and arus[-1] > aru:  # A captured message was dropped, as knet does before its link is up.
@@ -77,7 +78,8 @@ class DaemonHistory(msgspec.Struct):
     def is_complete(self) -> bool:
         """Whether the capture has every message of the last ring that the node's tokens acknowledge."""
         ring_id = self.rings[-1].ring_id
-        known, arus = self.mcasts.get(ring_id, {}), self.passed.get(ring_id, [0])
+        known = self.mcasts.get(ring_id, {})
+        arus = self.passed.get(ring_id, [0])
         return all(seq in known for seq in range(1, arus[-1] + 1))
 
     def iter_ring_outputs(self) -> Iterator[RingOutput]:

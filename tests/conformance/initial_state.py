@@ -63,7 +63,8 @@ def find_best_startup(
     after = sorted({*after, *joins[1:]})
     end_ns = min(lifetime.end_ns, lifetime.start_ns + STARTUP_WINDOW_NS)
     real = [sent.compared_fields for sent in traffic.get_sent_between(lifetime.start_ns, end_ns)]
-    best, best_score = StartupConditions(), -(10**9)
+    best = StartupConditions()
+    best_score = -(10**9)
     for busy_until_ns, waiting, order in product((*reversed(after), 0), range(len(before) + 1), SocketOrder):
         start = StartupConditions(waiting, busy_until_ns, order)
         ours = [sent.compared_fields for sent in play(start, end_ns)]
@@ -72,7 +73,8 @@ def find_best_startup(
         blocks = SequenceMatcher(None, real, ours, autojunk=False).get_matching_blocks()
         score = 3 * sum(block.size for block in blocks) - len(ours)
         if score > best_score:
-            best, best_score = start, score
+            best = start
+            best_score = score
     return best
 
 
@@ -142,7 +144,8 @@ def _iter_visits(traffic: NodeTraffic, lifetime: ProcessLifetime) -> Iterator[tu
 
 def build_ring_at_visit(traffic: NodeTraffic, config: TotemConfig, visit: RecordedVisit) -> TotemStateMachine:
     """Return our state machine in the state of a daemon that has just passed this visit's token."""
-    token, ring_id = visit.sent, visit.sent.ring_id
+    token = visit.sent
+    ring_id = visit.sent.ring_id
     node = TotemStateMachine(traffic.nodeid, config, ring_id.seq)
     node.listening = True
     node.now_ns = node.token_accepted_ns = node.pause_timestamp_ns = visit.sent_ns

@@ -219,10 +219,12 @@ class NodeTraffic:
 
     def _iter_sent_with_context(self) -> Iterator[tuple[SentDatagram, int, int]]:
         """Yield (datagram, previous ring sequence number or -1, time since the previous datagram)."""
-        ring_seq, last_ns = -1, 0
+        ring_seq = -1
+        last_ns = 0
         for outbound in self.sent:
             yield outbound, ring_seq, outbound.time_ns - last_ns
-            ring_seq, last_ns = get_ring_seq(outbound.message), outbound.time_ns
+            ring_seq = get_ring_seq(outbound.message)
+            last_ns = outbound.time_ns
 
     @property
     def _token_rings(self) -> set[RingId]:

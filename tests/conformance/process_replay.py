@@ -104,13 +104,16 @@ class ProcessReplay(RingDriver):
 
     def _play(self, end_ns: int) -> RecordedVisit | None:
         """Feed the client actions and arrivals until `end_ns`, and return the first missed visit, if any."""
-        actions, arrivals = self._acts, self._inbox
-        looked_at, handled_ns = None, end_ns + 1
+        actions = self._acts
+        arrivals = self._inbox
+        looked_at = None
+        handled_ns = end_ns + 1
         while actions or arrivals:
             if not arrivals:
                 handled_ns = end_ns + 1
             elif looked_at is not arrivals[0]:
-                looked_at, handled_ns = arrivals[0], self._estimate_handled_ns(arrivals[0])
+                looked_at = arrivals[0]
+                handled_ns = self._estimate_handled_ns(arrivals[0])
             handled_ns = max(handled_ns, self._now_ns)
             if actions and actions[0].time_ns <= handled_ns:
                 self._catch_up(actions[0].time_ns)
@@ -152,7 +155,8 @@ class ProcessReplay(RingDriver):
     def _adopt(self, visit: RecordedVisit) -> None:
         self._ring = build_ring_at_visit(self._traffic, self._ring.config, visit)
         token_visit.arm_token_timers(self._ring)
-        out, self._ring.out = self._ring.out, []
+        out = self._ring.out
+        self._ring.out = []
         self._apply_outputs(visit.sent_ns, out)
         self._start_ns = visit.sent_ns + 1
 
@@ -188,7 +192,8 @@ class ProcessReplay(RingDriver):
         own multicasts use a separate socket. Tokens to itself go through the network socket, after everything that is
         queued there (`totemudpu.c: ucast_sendmsg, mcast_sendmsg`).
         """
-        start_ns, read_ns = self._start_ns, max(self._start.busy_until_ns, self._start_ns)
+        start_ns = self._start_ns
+        read_ns = max(self._start.busy_until_ns, self._start_ns)
         received = self._traffic.received
         before = [arrival for arrival in received if arrival.time_ns < start_ns]
         waiting = deque(before[len(before) - self._start.waiting :])
@@ -224,7 +229,8 @@ class ProcessReplay(RingDriver):
         `socket_ns` is when the datagram that is already queued in the socket will be handled, or negative if there is
         none. The node receives its own multicast after that datagram.
         """
-        message, node = outbound.message, self._ring
+        message = outbound.message
+        node = self._ring
         time_ns = max(outbound.time_ns, self._paused_until_ns)
         if isinstance(message, Join):
             self._apply_outputs(time_ns, self._ring.leave(time_ns))
@@ -236,7 +242,8 @@ class ProcessReplay(RingDriver):
                 self._read_loopback(time_ns)  # In a single-node ring, the real token rotates faster than ours.
             node.now_ns = time_ns
             token_visit.send_hold_cancel(node)
-            out, node.out = node.out, []
+            out = node.out
+            node.out = []
             self._apply_outputs(time_ns, out, heard_ns=socket_ns)
         elif isinstance(message, Mcast) and node.new_members == (node.nodeid,) and message.ring_id == node.ring_id:
             self._multicast_alone(time_ns, message)
@@ -285,7 +292,8 @@ class ProcessReplay(RingDriver):
     def _is_arrival_handled_first(self, time_ns: int) -> bool:
         """Return whether a datagram was handled before a due timer, trying both orders if necessary."""
         if self._forced is not None:
-            forced, self._forced = self._forced, None
+            forced = self._forced
+            self._forced = None
             return forced
         return self._is_trial or self._score_order(time_ns, arrival_first=True) >= self._score_order(
             time_ns, arrival_first=False
@@ -296,7 +304,10 @@ class ProcessReplay(RingDriver):
         real = self._traffic.get_sent_between(time_ns, time_ns + LOOKAHEAD_NS)[:LOOKAHEAD_DATAGRAMS]
         until_ns = real[-1].time_ns if len(real) == LOOKAHEAD_DATAGRAMS else time_ns + LOOKAHEAD_NS
         trial = copy.copy(self)
-        trial._is_trial, trial._forced, trial._visit, trial.sent = True, arrival_first, None, []
+        trial._is_trial = True
+        trial._forced = arrival_first
+        trial._visit = None
+        trial.sent = []
         trial._visits = iter(())
         trial._ring = copy.deepcopy(self._ring)
         trial._mcasts = {ring_id: dict(known) for ring_id, known in self._mcasts.items()}

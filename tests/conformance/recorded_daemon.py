@@ -31,7 +31,8 @@ class _FakeRing(TotemStateMachine):
         return []
 
     def receive(self, now_ns: int, datagram: bytes) -> list[Output]:
-        pending, self.pending = self.pending, []
+        pending = self.pending
+        self.pending = []
         return pending
 
     def expire(self, now_ns: int, timer: str) -> list[Output]:

@@ -274,7 +274,8 @@ class RingDriver(ABC):
             if next_ns == self._leave_ns:
                 self._has_left = True
                 return False
-            self._paused_until_ns, self._waiting = next_ns, 0
+            self._paused_until_ns = next_ns
+            self._waiting = 0
             if timer is not None:
                 return False
             time_ns = next_ns

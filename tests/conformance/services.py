@@ -89,7 +89,8 @@ def shadow_services(timeline: Timeline, nodeid: int, confs: Sequence[CorosyncCon
     `confs` holds the initial corosync.conf and the one after each reload. By default, the nodes, votes, and
     config_version are derived from the messages.
     """
-    result, files = ServiceResult(), deque(confs)
+    result = ServiceResult()
+    files = deque(confs)
 
     def next_conf() -> CorosyncConf:
         if len(files) > 1:
@@ -144,7 +145,8 @@ class ServicesShadow:
                 predates_capture = first and self._predates_ring(step.ring_id, alone)
                 silent = alone and 1 not in self._life.mcasts.get(step.ring_id, {})
                 self._is_ring_unobserved = predates_capture or (silent and not self._has_deferred_sync(step.ring_id))
-                first, self._last_delivered_seq = False, 0
+                first = False
+                self._last_delivered_seq = 0
             self._push(step)
             if self._is_ring_unobserved and not step.transitional:
                 self._loop_back(step.members)

@@ -105,7 +105,9 @@ def list_all_captures() -> dict[str, Path]:
 
 def main() -> None:
     """Print the table, and report progress on standard error."""
-    rows, rings, services = [], ShadowResult(0, 0, 0, 0, {}, []), ServiceResult()
+    rows = []
+    rings = ShadowResult(0, 0, 0, 0, {}, [])
+    services = ServiceResult()
     notes = []
     for name, path in list_all_captures().items():
         print(name, file=sys.stderr)

@@ -138,7 +138,8 @@ MUTATIONS = {
 def test_one_line_mutation_of_totem_is_detected(damage: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The comparison resolves ambiguous timing in our favor, but that must not hide a real bug."""
     capture, function, original, mutated = MUTATIONS[damage]
-    source, namespace = inspect.getsource(function), dict(function.__globals__)
+    source = inspect.getsource(function)
+    namespace = dict(function.__globals__)
     assert source.count(original) == 1
     exec(source.replace(original, mutated), namespace)
     monkeypatch.setattr(function, "__code__", namespace[function.__name__].__code__)
@@ -149,7 +150,8 @@ def test_one_line_mutation_of_totem_is_detected(damage: str, monkeypatch: pytest
 @pytest.mark.slow
 def test_delayed_packets_of_busy_host_still_match(tmp_path: Path) -> None:
     """The host armed its next timer before the delay, so the next packet follows sooner than usual."""
-    frames, joins = [], 0
+    frames = []
+    joins = 0
     for time_s, frame in read_frames(DATA / "delay-kill-pve1.pcap.gz"):
         is_own_join = frame[29] == 1 and frame[45] == 3
         joins += is_own_join

@@ -30,7 +30,8 @@ class FakeRing:
     """A fake `TotemStateMachine` whose `receive` method returns the outputs that the bus has put in `pending`."""
 
     def __init__(self, nodeid: int, config: TotemConfig, queue_size: int = 64) -> None:
-        self.nodeid, self.config = nodeid, config
+        self.nodeid = nodeid
+        self.config = config
         self.send_queue_size = queue_size
         self.waiting_trans_ack = True
         self.trans_queue: list[bytes] = []
@@ -49,7 +50,8 @@ class FakeRing:
         return [SetTimer(TotemTimer.STARTUP, 100_000_000)]
 
     def receive(self, now_ns: int, datagram: bytes) -> list[Output]:
-        pending, self.pending = self.pending, []
+        pending = self.pending
+        self.pending = []
         return pending
 
     def expire(self, now_ns: int, timer: str) -> list[Output]:
@@ -87,7 +89,8 @@ class CorosyncBus:
         ring = FakeRing(nodeid, self.conf.totem)
         daemon = CorosyncDaemon(nodeid, self.conf, ring)
         daemon.reassembler.receive = lambda _, payload: [payload]  # Every packet holds exactly one message.
-        self.rings[nodeid], self.daemons[nodeid] = ring, daemon
+        self.rings[nodeid] = ring
+        self.daemons[nodeid] = daemon
         self.outputs.setdefault(nodeid, []).extend(daemon.start(self.now_ns))
         self.outputs[nodeid].extend(daemon.expire(self.now_ns, TotemTimer.STARTUP))
 
@@ -110,7 +113,9 @@ class CorosyncBus:
             together = tuple(other for other in members if old[other][0] == old[node][0] and other in old[node][1])
             left = tuple(other for other in old[node][1] if other not in together)
             joined = tuple(other for other in members if other not in together)
-            ring.ring_id, ring.members, ring.waiting_trans_ack = ring_id, members, True
+            ring.ring_id = ring_id
+            ring.members = members
+            ring.waiting_trans_ack = True
             self.push(
                 node,
                 ConfigurationChange(True, ring_id, together, left, ()),

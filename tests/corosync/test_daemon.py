@@ -294,7 +294,8 @@ def test_large_message_reaches_only_clients_that_got_first_fragment() -> None:
     parts = [message for message in sent if isinstance(message, wire.CpgPartialMcast)]
     assert [(part.part, len(part.fragment)) for part in parts] == [(1, 1047552), (2, 1047552), (3, 163896)]
     queue = bus.rings[1].new_queue
-    rest, queue[1:] = queue[1:], []
+    rest = queue[1:]
+    queue[1:] = []
     bus.visit(1)
     bus.daemons[3].cpg_join(0, 2, 333, GROUP)
     bus.visit(3)

@@ -28,7 +28,8 @@ def enter_states(bus: CorosyncBus, now_ms: int, *entered: GatherReason | Members
 
 def test_repeated_failed_gathers_log_a_warning() -> None:
     """The warning repeats every 1.5 seconds, from the fourth failed gather until COMMIT is entered."""
-    bus, failed = CorosyncBus(THREE_NODE_CONF), GatherReason.CONSENSUS_EXPIRED
+    bus = CorosyncBus(THREE_NODE_CONF)
+    failed = GatherReason.CONSENSUS_EXPIRED
     warning = [Log(LogLevel.WARNING, "MAIN", CONTINUOUS_GATHER_WARNING), SetTimer(GATHER_MONITOR_TIMER, 1500 * MS)]
     assert enter_states(bus, 2000, failed, failed, failed) == []
     assert enter_states(bus, 4000, GatherReason.MERGE_JOIN, failed) == [SetTimer(GATHER_MONITOR_TIMER, 500 * MS)]

@@ -86,15 +86,18 @@ class Vqsim:
     def wait_until_idle(self) -> None:
         """Wait until all vqsim processes are asleep, so that no message between the nodes is still pending."""
         deadline_s = time.monotonic() + HANG_TIMEOUT_S
-        previous, current = None, self._read_thread_states()
+        previous = None
+        current = self._read_thread_states()
         while current != previous or any(not state.startswith("S") for state in current):
             assert time.monotonic() < deadline_s, current
             time.sleep(POLL_INTERVAL_S)
-            previous, current = current, self._read_thread_states()
+            previous = current
+            current = self._read_thread_states()
 
     def _read_thread_states(self) -> list[str]:
         """Return the scheduler state and the context switch counts of each thread of vqsim and its nodes."""
-        states, pids = [], [str(self.process.pid)]
+        states = []
+        pids = [str(self.process.pid)]
         while pids:
             try:
                 for thread in Path(f"/proc/{pids.pop()}/task").iterdir():
@@ -245,7 +248,8 @@ def test_quorum_matches_expected_results(case: dict[str, Any]) -> None:
 @pytest.mark.slow
 def test_quorum_matches_corosync_vqsim(case: dict[str, Any], tmp_path: Path) -> None:
     text = conf_text(case["votes"], case["options"])
-    vqsim, simulated = Vqsim(text, tmp_path), SimulatedVqsim(parse(text, "case"))
+    vqsim = Vqsim(text, tmp_path)
+    simulated = SimulatedVqsim(parse(text, "case"))
     try:
         for command, _ in case["steps"]:
             if command.startswith("wait"):

@@ -95,7 +95,8 @@ def test_the_view_knows_the_aru_of_every_node_at_every_moment() -> None:
     loss = NetworkSpec(loss_percent=3.0, link_monitoring=False)
     scenario = Scenario(seed=3, network=loss, interventions=(write,))
     world = World(scenario, build_cluster_conf(scenario))
-    view, compared = ClusterState(), 0
+    view = ClusterState()
+    compared = 0
     while (next_ns := world.next_ns) is not None and next_ns < 3 * SECOND and world.step():
         for index in range(view.event_id + 1, len(world.timeline)):
             view.apply(world.timeline[index])

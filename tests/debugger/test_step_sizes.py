@@ -96,7 +96,8 @@ def test_stage_skips_the_stages_of_a_write_on_request():
 
 
 def test_timed_step_does_not_jump_over_commit_and_recovery():
-    session, phases = simulate(11.35, CUT), []
+    session = simulate(11.35, CUT)
+    phases = []
     while session.cursor.state.nodes[1].members != (1, 2):
         session.step(StepSize.TENTH_OF_A_SECOND)
         event = session.cursor.event

@@ -38,10 +38,12 @@ def group_by_source(log: Iterable[str]) -> dict[str, list[str]]:
 
 def diff_logs(actual: list[str], expected: list[str]) -> list[str]:
     """Return the lines that are only in `expected` (marked `-`) or only in `actual` (marked `+`)."""
-    actual_by_source, expected_by_source = group_by_source(actual), group_by_source(expected)
+    actual_by_source = group_by_source(actual)
+    expected_by_source = group_by_source(expected)
     differences = []
     for source in sorted(actual_by_source.keys() | expected_by_source.keys()):
-        old, new = expected_by_source.get(source, []), actual_by_source.get(source, [])
+        old = expected_by_source.get(source, [])
+        new = actual_by_source.get(source, [])
         for tag, a, b, c, d in SequenceMatcher(None, old, new, autojunk=False).get_opcodes():
             if tag != "equal":
                 differences += [f"{source} line {n + 1}: - {old[n]}" for n in range(a, b)]

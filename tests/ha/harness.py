@@ -21,8 +21,12 @@ from totemviz.ha.lrm import LocalResourceManager
 from totemviz.ha.syscalls import ClusterSnapshot, GuestStatus, HaCoroutine, SyscallError
 from totemviz.logcatalog.matcher import match_line
 
-LOOP_S, LOOPS_PER_ROUND, AFTER_LAST_COMMAND_S, MAX_DURATION_S = 20, 5, 500, 10_000
-LOCK_S, WATCHDOG_S = 120, 60
+LOOP_S = 20
+LOOPS_PER_ROUND = 5
+AFTER_LAST_COMMAND_S = 500
+MAX_DURATION_S = 10_000
+LOCK_S = 120
+WATCHDOG_S = 60
 NOT_MOUNTED = "cfs connection refused - not mounted?"
 DEFAULT_SERVICES = {f"vm:{100 + n}": {"node": f"node{(n - 1) % 3 + 1}"} for n in range(1, 7)}
 
@@ -37,7 +41,9 @@ class HarnessProcess:
     """The `DaemonProcessApi` of one daemon, with a clock and a log that persist across restarts of the daemon."""
 
     def __init__(self, world: HaHarness, node: HarnessNode, kind: str) -> None:
-        self.name, self.kind, self.pid = node.name, kind, 1
+        self.name = node.name
+        self.kind = kind
+        self.pid = 1
         self.now_s = 0
         self.daemon: HaDaemon | None = None
         self._world = world
@@ -472,7 +478,9 @@ class HaHarness:
         return True
 
     def _move(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperationCall) -> bool:
-        sid, live, is_running = call.service, call.live, node.running.get(call.service)
+        sid = call.service
+        live = call.live
+        is_running = node.running.get(call.service)
         if live and is_running and sid.startswith("ct:"):
             process.log("warning", "unable to live migrate running container, fallback to relocate")
             live = False

@@ -23,7 +23,10 @@ class ConcurrentHarness(HaHarness):
 
     def __init__(self, directory) -> None:
         super().__init__(directory)
-        self.heap, self.order, self.pids, self.returned = [], count(), count(100), {}
+        self.heap = []
+        self.order = count()
+        self.pids = count(100)
+        self.returned = {}
         self.listening = {}
         self.inbox = {name: [] for name in self.nodes}
         self.reset_s = {}

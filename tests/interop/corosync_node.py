@@ -10,9 +10,13 @@ from typing import Any
 
 from tests.interop.cpg_member import GROUP, CpgMember
 
-CS_OK, CS_ERR_LIBRARY, CS_ERR_TRY_AGAIN = 1, 2, 6
-CS_DISPATCH_ALL, CPG_TYPE_AGREED = 2, 2
-CPG_MODEL_V1, CPG_MODEL_V1_DELIVER_INITIAL_TOTEM_CONF = 1, 1
+CS_OK = 1
+CS_ERR_LIBRARY = 2
+CS_ERR_TRY_AGAIN = 6
+CS_DISPATCH_ALL = 2
+CPG_TYPE_AGREED = 2
+CPG_MODEL_V1 = 1
+CPG_MODEL_V1_DELIVER_INITIAL_TOTEM_CONF = 1
 
 
 class CpgName(c.Structure):
@@ -44,7 +48,9 @@ class CpgModelData(c.Structure):
 
 def main(conf: str) -> None:
     subprocess.Popen(["corosync", "-f", "-c", conf])
-    cpg, member, handle = c.CDLL("libcpg.so.4"), CpgMember(), c.c_uint64()
+    cpg = c.CDLL("libcpg.so.4")
+    member = CpgMember()
+    handle = c.c_uint64()
     model = CpgModelData(
         CPG_MODEL_V1,
         DeliverCallback(lambda _h, _g, nodeid, _pid, data, size: member.on_message(nodeid, c.string_at(data, size))),

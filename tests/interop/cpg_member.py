@@ -11,7 +11,8 @@ GROUP = "totemviz"
 MIN_GROUP_SIZE = 3
 """The number of members that must join the group before any of them sends."""
 
-BURST_INTERVAL_S, BURST_SIZE = 0.05, 10
+BURST_INTERVAL_S = 0.05
+BURST_SIZE = 10
 
 
 class CpgMember:

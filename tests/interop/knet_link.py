@@ -13,7 +13,8 @@ HEADER = struct.Struct(">BBHHHBBBBBB")
 FRAGMENT_BYTES = 1397
 """The largest payload that fits in an Ethernet frame after encryption."""
 
-PING, PMTUD = 0x81, 0x83
+PING = 0x81
+PMTUD = 0x83
 ANSWER_SIZE = {PING: 26, PMTUD: 9}
 
 

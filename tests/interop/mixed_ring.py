@@ -79,7 +79,8 @@ class NodeProcess:
     """One incarnation of a node, and the file that records what it sees."""
 
     def __init__(self, directory: Path, nodeid: int) -> None:
-        conf, disk = directory / "corosync.conf", directory / f"disk{nodeid}"
+        conf = directory / "corosync.conf"
+        disk = directory / f"disk{nodeid}"
         disk.mkdir(exist_ok=True)
         incarnation = len(list(directory.glob(f"node{nodeid}-*.txt"))) + 1
         self.file = directory / f"node{nodeid}-{incarnation}.txt"
@@ -121,7 +122,8 @@ def main(directory: Path) -> None:
     subprocess.run(["sh", "-c", NETWORK_SETUP], check=True)
     (directory / "authkey").write_bytes(os.urandom(256))
     (directory / "corosync.conf").write_text(CONF.replace("{key}", str(directory / "authkey")))
-    first, ours = NodeProcess(directory, 1), NodeProcess(directory, TOTEMVIZ_NODEID)
+    first = NodeProcess(directory, 1)
+    ours = NodeProcess(directory, TOTEMVIZ_NODEID)
     wait_for_ring("1 2", 0, first, ours)
     third = NodeProcess(directory, 3)
     wait_for_ring("1 2 3", 300, first, ours, third)

@@ -88,7 +88,8 @@ def load_recording() -> dict[str, list[list[QuorumOutcome]]]:
             words = (verdict.split() for verdict in line.split("|"))
             outcomes[scenario].append([QuorumOutcome(word, *map(float, after)) for word, *after in words])
         else:
-            scenario, outcomes[line] = line, []
+            scenario = line
+            outcomes[line] = []
     return outcomes
 
 
@@ -113,7 +114,8 @@ class QdeviceCluster:
     """A cluster of real daemons with a QNetd host."""
 
     def __init__(self, name: str, directory: Path, nodes: int, algorithm: str) -> None:
-        self.name, self.conf = name, directory / f"{name}.conf"
+        self.name = name
+        self.conf = directory / f"{name}.conf"
         self.conf.write_text(build_conf(nodes, algorithm))
         subprocess.run(["sh", "-c", BRIDGE_SETUP.format(name)], check=True)
         self.cut_count = 0

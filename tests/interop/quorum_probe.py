@@ -76,7 +76,8 @@ def wait_and_check_quorum(nodes: list[DaemonHost], device: bool) -> bool:
 
 
 def probe_cluster(number: int, conf: Path) -> str:
-    cluster, text = f"c{number}", conf.read_text()
+    cluster = f"c{number}"
+    text = conf.read_text()
     device = "device {" in text
     subprocess.run(["sh", "-c", BRIDGE_SETUP.format(cluster)], check=True)
     server = [DaemonHost(cluster, QNETD_HOST_NUMBER, conf, "exec corosync-qnetd -f -s off")] if device else []

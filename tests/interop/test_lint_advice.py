@@ -118,12 +118,15 @@ def test_real_corosync_accepts_original_and_fixed_files(tmp_path: Path) -> None:
 def test_real_corosync_rejects_same_files_as_parser(tmp_path: Path) -> None:
     """Change one value in real files, except for keys that depend on the host or are checked later."""
     skipped_keys = re.compile(r"\s*(provider|netmtu|logfile|ring\d_addr|mcastaddr|#.*):")
-    rng, changes, ours = Random(7), [], set()
+    rng = Random(7)
+    changes = []
+    ours = set()
     for path in FILES:
         lines = path.read_text(encoding="utf-8").split("\n")
         changes += [(lines, n) for n, line in enumerate(lines) if ":" in line and not skipped_keys.match(line)]
     for number, (lines, index) in enumerate(rng.sample(changes, 120)):
-        key, value = lines[index].split(":", 1)[0], rng.choice(VALUES)
+        key = lines[index].split(":", 1)[0]
+        value = rng.choice(VALUES)
         text = "\n".join((*lines[:index], f"{key}: {value}", *lines[index + 1 :]))
         (tmp_path / f"{number}.conf").write_text(text)
         try:

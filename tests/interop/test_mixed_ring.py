@@ -51,7 +51,8 @@ def test_totemviz_node_agrees_with_real_nodes(tmp_path: Path) -> None:
     compared: dict[str, int] = {}
     for theirs in real:
         for ring in ours.keys() & theirs.keys():
-            our_ring, their_ring = ours[ring], theirs[ring]
+            our_ring = ours[ring]
+            their_ring = theirs[ring]
             assert our_ring.members == their_ring.members
             together = our_ring.next_ring == their_ring.next_ring
             # If one of the nodes stopped in this ring, its messages are a prefix of the other node's messages.

@@ -21,7 +21,8 @@ from totemviz.corosync.daemon import CorosyncDaemon
 from totemviz.totem import effects as tt
 from totemviz.totem.state_machine import TotemStateMachine
 
-PORT, CLIENT = 5405, 1
+PORT = 5405
+CLIENT = 1
 
 
 class TotemvizNode:

@@ -181,7 +181,9 @@ class OneStatePerMember(_ExchangeInvariant):
         message = parse_dcdb_header(body)
         if message is None or message[0] not in self._types:
             return
-        what, epoch, sender = self._types[message[0]], _format_epoch(body), f"{body.nodeid}/{body.pid}"
+        what = self._types[message[0]]
+        epoch = _format_epoch(body)
+        sender = f"{body.nodeid}/{body.pid}"
         key = event.node, epoch, what, sender if message[0] == DfsmMessageType.STATE else ""
         if key in self._seen:
             self.fail(event, f"a second {what} from {sender} in exchange {epoch}")

@@ -301,8 +301,10 @@ class Facts:
         if body.transitional:
             node.transitional = body
             return
-        node.previous, node.configuration = node.configuration, body
-        node.previously_delivered, node.delivered = node.delivered, set()
+        node.previous = node.configuration
+        node.configuration = body
+        node.previously_delivered = node.delivered
+        node.delivered = set()
 
     def _on_sync_completed(self, event: Event, body: SyncCompleted) -> None:
         self.get_node(event.node).synced = body.ring_id

@@ -80,7 +80,8 @@ class FlowControlSums(_SendCounter):
     def _check_visit(self, event: Event, body: TokenPassed, ring_id: RingId, sent: int, backlog: int) -> None:
         trc = self._trc.setdefault(ring_id, {})
         pbl = self._pbl.setdefault(ring_id, {})
-        trc[event.node], pbl[event.node] = sent, backlog
+        trc[event.node] = sent
+        pbl[event.node] = backlog
         for name, value, parts in (("fcc", body.fcc, trc), ("backlog", body.backlog, pbl)):
             total = sum(parts.values()) & U32_MASK
             if value != total:

@@ -93,7 +93,8 @@ class TokenHold(Invariant):
         )
 
     def _on_token_passed(self, event: Event, body: TokenPassed) -> None:
-        idle, node = self._get_hold_state(event), self.facts.get_node(event.node)
+        idle = self._get_hold_state(event)
+        node = self.facts.get_node(event.node)
         is_rep = node.ring_id is not None and node.ring_id.rep == event.node
         expected = is_rep and idle.unchanged > self.facts.limits["seqno_unchanged_const"]
         if body.held and not expected:

@@ -174,7 +174,8 @@ class CrashBound(Invariant):
 
     def _check_departure(self, event: Event) -> None:
         """Report the nodes that missed the deadline of the pending departure, if it has passed undisturbed."""
-        departure, self._departure = self._departure, None
+        departure = self._departure
+        self._departure = None
         if departure is None or event.time_ns <= (deadline_ns := self._get_deadline_ns(departure)):
             return
         if self.facts.was_disturbed_between(departure.event.id, deadline_ns):

@@ -66,7 +66,8 @@ class TotalOrder(Invariant):
         self._next[last].add(label)
 
     def _has_path(self, start: Label, goal: Label) -> bool:
-        seen, todo = {start}, [start]
+        seen = {start}
+        todo = [start]
         while todo:
             label = todo.pop()
             if label == goal:

@@ -251,7 +251,8 @@ class CountsRise(_PerProcessInvariant):
         if body.count > before:
             counts[body.nodeid, body.pid] = body.count
             return
-        message, late = (body.nodeid, body.pid, body.count), self._late.setdefault(event.node, set())
+        message = (body.nodeid, body.pid, body.count)
+        late = self._late.setdefault(event.node, set())
         if body.count == before or body.count > self._sent_again.get(body.nodeid, 0) or message in late:
             self.fail(event, f"message {body.count} of {body.nodeid}/{body.pid} is applied after its message {before}")
         late.add(message)

@@ -87,7 +87,8 @@ class OneQuoratePartition(Invariant):
             return
         for node, other in self._quorate.items():
             if body.expected_votes == other.expected_votes and not set(body.members) & set(other.members):
-                own_members, other_members = list(body.members), list(other.members)
+                own_members = list(body.members)
+                other_members = list(other.members)
                 self.fail(
                     event,
                     f"{own_members} are quorate, and so are {other_members} at node {node}, who have nobody in common",

@@ -55,7 +55,8 @@ class Barriers(Invariant):
     def _on_log(self, event: Event, body: Log) -> None:
         if body.subsystem != "SYNC" or not body.text.startswith(COMMITTING):
             return
-        configuration, position = self.facts.get_node(event.node).configuration, self._positions.get(event.node)
+        configuration = self.facts.get_node(event.node).configuration
+        position = self._positions.get(event.node)
         service = _ID_BY_NAME.get(body.text.removeprefix(COMMITTING))
         done = self._activated.setdefault(event.node, [])
         if configuration is None or position is None or service is None or position[0] != configuration.ring_id:

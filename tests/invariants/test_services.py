@@ -55,7 +55,8 @@ def find_violated(events: Iterable[Event]) -> list[int]:
 def check_swapped(first: int, second: int) -> list[int]:
     """Return the invariants that are violated if two events are swapped."""
     events = list(simulate_correct_run())
-    first_event, second_event = events[first], events[second]
+    first_event = events[first]
+    second_event = events[second]
     events[first] = msgspec.structs.replace(first_event, body=second_event.body, node=second_event.node)
     events[second] = msgspec.structs.replace(second_event, body=first_event.body, node=first_event.node)
     return find_violated(events)

@@ -48,7 +48,8 @@ def list_course_texts() -> list[tuple[str, int, str]]:
 
     Titles, hints, code, and quoted labels are left out.
     """
-    lessons, result = load_all_lessons(), []
+    lessons = load_all_lessons()
+    result = []
     for name in COURSE_ORDER:
         lesson = lessons[name]
         for index, step in enumerate(lesson.steps):

@@ -63,7 +63,8 @@ def test_the_starting_file_follows_the_rules_but_misses_a_requirement(check, nam
 
 @pytest.mark.parametrize("name", NAMES)
 def test_an_empty_file_and_cheats_fail(check, name):
-    solution, handout = get_solution(name), run_totemviz("assignment", name).stdout
+    solution = get_solution(name)
+    handout = run_totemviz("assignment", name).stdout
     assert "Restore" in check(name, "")
     assert "changes to `rules`" in check(name, solution + "[rules]\nquorum = false")
     assert "changes to `quirks`" in check(name, solution + "[quirks]\nholds_idle_token = false")

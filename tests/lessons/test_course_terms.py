@@ -10,7 +10,8 @@ from totemviz.narration.glossary import GLOSSARY
 
 @pytest.mark.slow
 def test_each_term_is_defined_where_it_first_appears() -> None:
-    defined, used_too_early = set(), {}
+    defined = set()
+    used_too_early = {}
     for name, index, text in list_course_texts():
         defined.update(find_bold_terms(text))
         for term in find_terms(text):

@@ -128,7 +128,8 @@ def test_simulation_does_not_advance_during_a_question() -> None:
     run = LessonRun.open(load_lesson(SOURCE))
     while run.question is None:
         complete_phase(run)
-    event_count, time_ns = len(run.session.timeline), run.session.cursor_time_ns
+    event_count = len(run.session.timeline)
+    time_ns = run.session.cursor_time_ns
     assert not run.session.advance(SECOND)
     run.update()
     assert (len(run.session.timeline), run.session.cursor_time_ns) == (event_count, time_ns)

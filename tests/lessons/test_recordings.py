@@ -31,7 +31,8 @@ def test_session_starts_five_seconds_before_the_fault() -> None:
 
 
 def test_missing_directory_is_downloaded_on_first_use(monkeypatch, tmp_path) -> None:
-    recording, downloads = find_recording("partition"), []
+    recording = find_recording("partition")
+    downloads = []
 
     def download(name: str) -> bool:
         downloads.append(name)

@@ -31,7 +31,8 @@ def test_exactly_the_listed_repairs_help(name: str) -> None:
     lesson = challenge.build_lesson()
     outage = LessonRun.open(lesson).session
     end_ns = outage.cursor_time_ns
-    original, damage = measure_damage(outage, STARTUP_NS, end_ns), {}
+    original = measure_damage(outage, STARTUP_NS, end_ns)
+    damage = {}
     for repair in Repair:
         repaired = run_job(simulate_repair_job(lesson.build_repair_scenario(), repair, end_ns))
         damage[repair] = measure_damage(repaired, STARTUP_NS, end_ns)

@@ -201,7 +201,8 @@ def test_goal_is_ignored_while_membership_forms() -> None:
     def votes(node: int, count: int, ring: RingId) -> tuple[Any, ...]:
         return 1, node, 0, QuorumChanged(count > 1, count, 2, 2, ring, (1, 2)[:count])
 
-    alone, both = RingId(2, 4), RingId(1, 8)
+    alone = RingId(2, 4)
+    both = RingId(1, 8)
     rings = [(1, node, 0, MembershipInstalled(both, (1, 2), (), (), ())) for node in (1, 2)]
     apart = (1, 2, 0, MembershipInstalled(alone, (2,), (), (), ()))
     timeline = make_timeline(*rings, votes(2, 1, both), votes(1, 2, both), apart, votes(2, 1, alone))

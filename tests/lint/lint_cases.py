@@ -20,7 +20,8 @@ def make_conf_text(votes: list[int], totem: str = "", quorum: str = "", links: i
         + "}\n"
         for number, count in enumerate(votes, 1)
     )
-    totem, quorum = totem.replace(";", "\n"), quorum.replace(";", "\n")
+    totem = totem.replace(";", "\n")
+    quorum = quorum.replace(";", "\n")
     head = f"totem {{\nversion: 2\nconfig_version: 1\nsecauth: on\n{totem}\n}}\n"
     return f"{head}nodelist {{\n{nodes}}}\nquorum {{\nprovider: corosync_votequorum\n{quorum}\n}}\n"
 

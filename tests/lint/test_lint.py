@@ -248,7 +248,8 @@ def test_misleading_link_settings_are_reported(totem: str, nodes: dict[str, str]
     listed = "".join(
         NODE.format(usual["name"].format(n), n, usual["first"].format(n), usual["second"].format(n)) for n in (1, 2)
     )
-    head, tail = f"totem {{\nversion: 2\n{totem}\n}}\n", "quorum {\nprovider: corosync_votequorum\n}\n"
+    head = f"totem {{\nversion: 2\n{totem}\n}}\n"
+    tail = "quorum {\nprovider: corosync_votequorum\n}\n"
     texts = {warning.topic: warning.text for warning in lint_conf(parse(f"{head}nodelist {{\n{listed}}}\n{tail}", "c"))}
     assert expected in texts.get(topic, "")
     plain = parse(f"totem {{\nversion: 2\n}}\nnodelist {{\n{VALID_NODES}}}\n{tail}", "c")

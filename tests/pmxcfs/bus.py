@@ -141,7 +141,9 @@ class PmxcfsBus:
         """Split the cluster into `components`. Each keeps the unordered messages of its own nodes."""
         sides = [sorted(side) for side in components]
         old = [(self.components[i], self.queues[i], self.groups[i]) for i in range(len(self.components))]
-        self.components, self.queues, self.groups = sides, [], []
+        self.components = sides
+        self.queues = []
+        self.groups = []
         for side in sides:
             self.queues.append(deque(item for _, queue, _ in old for item in queue if item[1].nodeid in side))
             names = sorted({name for _, _, groups in old for name in groups})

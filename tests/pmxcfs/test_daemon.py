@@ -92,7 +92,8 @@ def test_second_node_joins_with_an_empty_database(tmp_path):
     since = output_positions(bus)
     bus.start(2)
     bus.run(1)
-    members, epoch = "members: 1/1001, 2/2001", "1/1001/00000002"
+    members = "members: 1/1001, 2/2001"
+    epoch = "1/1001/00000002"
     assert bus.hosts[1].log("dcdb", since[1]) == [
         members,
         *state_exchange_lines(epoch),
@@ -144,7 +145,8 @@ def test_order_of_effects_for_a_write(tmp_path):
     daemon = Pmxcfs(1, 4242, "pve1", Recorded(connect, drain), ClusterInfo)
     bus = PmxcfsBus(tmp_path, 1)
     host = bus.hosts[1]
-    host.daemon, host.pid = daemon, 4242
+    host.daemon = daemon
+    host.pid = 4242
     bus._handle(host, daemon.start(0))
     bus._handle(host, daemon.corosync_available(0))
     bus.update_quorum()

@@ -46,7 +46,8 @@ def read_format_details(file: Path) -> dict[str, object]:
 def test_exported_database_has_real_format(exported: Path, tmp_path: Path) -> None:
     real = tmp_path / "real.db"
     real.write_bytes(REAL_DATABASE.read_bytes())
-    header, real_header = exported.read_bytes()[:100], real.read_bytes()[:100]
+    header = exported.read_bytes()[:100]
+    real_header = real.read_bytes()[:100]
     assert header[:24] == real_header[:24], "magic, page size, write-ahead log, payload fractions"
     assert not exported.with_name("config.db-wal").exists()
     assert read_format_details(exported) == read_format_details(real)

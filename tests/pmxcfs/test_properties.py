@@ -149,7 +149,8 @@ class ReferenceModel:
         if path not in self.files:
             return -2
         data = self.files[path]
-        old, new = parse_guest_path(path), parse_guest_path(to)
+        old = parse_guest_path(path)
+        new = parse_guest_path(to)
         migration = old is not None and new is not None and old.vmid == new.vmid
         if data is not None and not migration and self.is_vmid_taken(to):
             return -17
@@ -231,7 +232,8 @@ def check_history(bus: PmxcfsBus, host: BusHost) -> None:
 @pytest.mark.slow
 def test_all_nodes_apply_the_same_operations_with_the_same_results(script):
     with tempfile.TemporaryDirectory() as directory:
-        bus, model = start_cluster(Path(directory), 3, quirks=INVARIANT_SAFE_QUIRKS), ReferenceModel()
+        bus = start_cluster(Path(directory), 3, quirks=INVARIANT_SAFE_QUIRKS)
+        model = ReferenceModel()
         for number, directory_path in enumerate(DIRECTORIES):
             bus.call_and_wait(1 + number % 3, "mkdir", directory_path)
             model.mkdir(directory_path, "")

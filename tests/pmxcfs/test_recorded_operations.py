@@ -76,7 +76,8 @@ def test_operations_match_recorded_results_and_index():
     disk = make_disk()
     database = make_database(disk)
     memdb = Memdb(database.open(TIME_S)[0])
-    results, restarts = Counter(), Counter()
+    results = Counter()
+    restarts = Counter()
     for number, record in enumerate(load_records("operations.jsonl.gz")):
         if isinstance(record, dict):
             assert memdb.checksum().hex() == record["memory"]

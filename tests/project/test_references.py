@@ -52,7 +52,8 @@ def read_prose(path: Path) -> str:
 
 def is_importable(name: str) -> bool:
     """Return whether a dotted name is a package, a module, or something that the source of a module mentions."""
-    path, parts = ROOT, name.split(".")
+    path = ROOT
+    parts = name.split(".")
     while parts and (path / parts[0]).is_dir():
         path /= parts.pop(0)
     module = path / f"{parts.pop(0)}.py" if parts and (path / f"{parts[0]}.py").exists() else path / "__init__.py"

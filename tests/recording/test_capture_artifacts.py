@@ -139,7 +139,8 @@ def test_out_of_order_frames_are_sorted_with_a_warning(tmp_path: Path) -> None:
 def test_capture_is_read_from_standard_input(name: str) -> None:
     command = [sys.executable, "-m", "totemviz", "replay", name, "--json"]
     result = subprocess.run(command, input=KNET.read_bytes(), capture_output=True, check=True)
-    printed, expected = msgspec.json.decode(result.stdout), load_recording([KNET]).summary
+    printed = msgspec.json.decode(result.stdout)
+    expected = load_recording([KNET]).summary
     assert msgspec.convert(printed, type(expected)) == expected
     assert not result.stderr
 
@@ -160,7 +161,8 @@ def test_pipe_is_read_before_the_writer_finishes(tmp_path: Path) -> None:
 def test_truncated_timeline_file_keeps_its_complete_lines(tmp_path: Path) -> None:
     timeline = load_recording([COLDBOOT[0]]).timeline
     intact = b"".join(timeline.encode_jsonl())
-    uncompressed, compressed = tmp_path / "run.jsonl", tmp_path / "run.jsonl.gz"
+    uncompressed = tmp_path / "run.jsonl"
+    compressed = tmp_path / "run.jsonl.gz"
     uncompressed.write_bytes(intact[:-20])
     compressed.write_bytes(gzip.compress(intact)[:-2000])
     for path in (uncompressed, compressed):

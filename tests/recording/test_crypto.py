@@ -116,7 +116,8 @@ def test_encrypted_capture_gives_the_same_events(tmp_path: Path) -> None:
 def test_decrypted_export_gives_the_same_events_without_a_key(tmp_path: Path) -> None:
     copy = tmp_path / "copy.pcap"
     write_capture(copy, iter_decrypted_packets([write_encrypted_capture(tmp_path / "a")], Keyring([KEY])))
-    recording, copied = load_recording([tmp_path / "a"], keys=Keyring([KEY])), load_recording([copy])
+    recording = load_recording([tmp_path / "a"], keys=Keyring([KEY]))
+    copied = load_recording([copy])
     assert encode_events(copied) == encode_events(recording)
     assert copied.summary == recording.summary
     assert b"orf_token: nodeid " in copy.read_bytes()
@@ -176,7 +177,8 @@ def test_split_capture_files_are_merged(tmp_path: Path) -> None:
             parts.append(write_frames(name, frames[part * third : (part + 1) * third]))
     assert encode_events(load_recording(parts[::-1])) == encode_events(load_recording(COLDBOOT))
 
-    pings, others = tmp_path / "pings", tmp_path / "others"
+    pings = tmp_path / "pings"
+    others = tmp_path / "others"
     write_frames(pings, [frame for frame in read_frames(KNET) if frame[1][43] in (0x81, 0x82)])
     write_frames(others, [frame for frame in read_frames(KNET) if frame[1][43] not in (0x81, 0x82)])
     assert encode_events(load_recording([pings, others])) == encode_events(load_recording([KNET]))

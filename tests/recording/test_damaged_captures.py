@@ -23,8 +23,10 @@ from totemviz.trace.status import Part, State
 from totemviz.units import SECOND
 
 RECORDINGS = ROOT / "lessons" / "recordings"
-PAUSED, PAUSED_KEY = DATA / "paused-pve1.pcap", DATA / "paused.key"
-HEALTHY, HEALTHY_KEY = RECORDINGS / "one-write" / "pve1.pcap.gz", RECORDINGS / "one-write" / "authkey"
+PAUSED = DATA / "paused-pve1.pcap"
+PAUSED_KEY = DATA / "paused.key"
+HEALTHY = RECORDINGS / "one-write" / "pve1.pcap.gz"
+HEALTHY_KEY = RECORDINGS / "one-write" / "authkey"
 PAYLOAD_OFFSET = 42
 
 
@@ -44,7 +46,8 @@ def find_accusations(capture: Path, key: Path) -> set[tuple[State, int]]:
     ids=["clean shutdown", "pause"],
 )
 def test_one_missing_frame_accuses_no_healthy_node(capture: Path, sample, tmp_path: Path, exhaustive: bool) -> None:
-    frames, expected = read_frames(capture), find_accusations(capture, PAUSED_KEY)
+    frames = read_frames(capture)
+    expected = find_accusations(capture, PAUSED_KEY)
     for index in range(len(frames)) if exhaustive else sample:
         path = write_frames(tmp_path / "capture", frames[:index] + frames[index + 1 :])
         assert find_accusations(path, PAUSED_KEY) <= expected, index
@@ -56,7 +59,8 @@ def test_every_flipped_bit_is_reported(cipher: str, tmp_path: Path, exhaustive: 
     """The frames include each kind of packet, and a duplicate as `tcpdump -i any` records it."""
     frames = read_frames(write_encrypted_capture(tmp_path / "whole", cipher))
     frames = [*frames[:2], *frames[338:348], frames[347]]
-    keys, generator = Keyring([KEY]), random.Random(0)
+    keys = Keyring([KEY])
+    generator = random.Random(0)
     assert not any(
         "HMAC" in warning.message for warning in load_recording([write_frames(tmp_path / "a", frames)], keys).warnings
     )

@@ -176,7 +176,8 @@ def test_clock_set_back_during_capture_keeps_frame_order(tmp_path: Path) -> None
     frames = read_frames(KNET)
     half = len(frames) // 2
     set_back = [(time_s - 3 * (number >= half), frame) for number, (time_s, frame) in enumerate(frames)]
-    skewed, reference = load_recording([write_frames(tmp_path / "back", set_back)]), load_recording([KNET])
+    skewed = load_recording([write_frames(tmp_path / "back", set_back)])
+    reference = load_recording([KNET])
     assert list_memberships(skewed, 2) == list_memberships(reference, 2)
     assert "The clock was probably set" in skewed.summary.warnings[0]
 

@@ -200,7 +200,8 @@ def test_ip_fragments_are_reassembled_in_any_order(
 ) -> None:
     payload = bytes(range(250)) * 8
     intact = build_udp_packet(1, 2, payload)
-    header, data = intact[:20], intact[20:]
+    header = intact[:20]
+    data = intact[20:]
     fragments = [
         wrap_in_ethernet(
             struct.pack(
@@ -226,6 +227,7 @@ def test_ip_fragments_are_reassembled_in_any_order(
 
 @pytest.mark.parametrize("size", [65507, 65508, 65536])
 def test_largest_totem_messages_survive_an_export(tmp_path: Path, size: int) -> None:
-    path, data = tmp_path / "large.pcapng", b"x" * size
+    path = tmp_path / "large.pcapng"
+    data = b"x" * size
     write_capture(path, [encode_packet_block(1, "10.0.0.1", "10.0.0.2", (5405, 5405), data, "")])
     assert [datagram.payload for datagram in Capture(path).iter_datagrams()] == [data]

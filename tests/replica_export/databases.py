@@ -11,7 +11,8 @@ from tests.commands import run_test_command
 from tests.recording.recordings import DATA
 from tests.replica_export.__main__ import export as export_tool
 
-CAPTURE, CONF = DATA / "partition-pmxcfs-pve3.pcap.gz", DATA / "partition-pmxcfs.conf"
+CAPTURE = DATA / "partition-pmxcfs-pve3.pcap.gz"
+CONF = DATA / "partition-pmxcfs.conf"
 TreeRow = tuple[int, int, int, int, int, int, str, bytes | None]
 
 

@@ -34,7 +34,9 @@ def write_file(session: Simulation, path: str) -> Simulation:
 
 @pytest.mark.slow
 def test_each_changed_session_gets_its_own_file():
-    first, second, empty = start_simulation(), start_simulation(), start_simulation()
+    first = start_simulation()
+    second = start_simulation()
+    empty = start_simulation()
     autosavers = [Autosaver(session) for session in (first, second, empty)]
     write_file(first, "first.cfg")
     write_file(second, "second.cfg")

@@ -35,7 +35,8 @@ NODES = (f"node {{\n name: {name}\n nodeid: {node}\n ring0_addr: 10.0.0.{node}\n
 CONF = "\n".join(("totem {\n version: 2\n token: 7000\n}", "nodelist {", *NODES, "}", "quorum {", VOTES, "}")).encode()
 KEY = random.Random(1).randbytes(256)
 
-SQLITE, ELF = b"SQLite format 3\0" + bytes(4000), b"\x7fELF\2\1\1" + bytes(9)
+SQLITE = b"SQLite format 3\0" + bytes(4000)
+ELF = b"\x7fELF\2\1\1" + bytes(9)
 PICTURE = b"\x89PNG\r\n\x1a\n"
 SAMPLES = {
     FileType.DIAL: [b"[dominoes]"],

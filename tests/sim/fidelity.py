@@ -40,7 +40,8 @@ from totemviz.trace import events as ev
 
 TABLE_PATH = ROOT / "assets/docs/accuracy/timing.md"
 MS = 1e6
-DETERMINISTIC, STATISTICAL = 0.02, 0.15
+DETERMINISTIC = 0.02
+STATISTICAL = 0.15
 
 
 class Measurement(msgspec.Struct, frozen=True):

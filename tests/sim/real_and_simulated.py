@@ -113,15 +113,18 @@ SAME = Leeway("", 0.15)
 
 def compare_times(event: str, real_s: float, simulated_s: float, why: Leeway | Spread) -> Row:
     if isinstance(why, Spread):
-        comment, allowed = f"Other real runs: {why.low_s:g} to {why.high_s:g} s", (why.low_s, why.high_s)
+        comment = f"Other real runs: {why.low_s:g} to {why.high_s:g} s"
+        allowed = (why.low_s, why.high_s)
     else:
-        comment, allowed = why.comment, (real_s - why.limit_s, real_s + why.limit_s)
+        comment = why.comment
+        allowed = (real_s - why.limit_s, real_s + why.limit_s)
     return Row(event, f"{real_s:.1f} s", f"{simulated_s:.1f} s", comment, simulated_s, allowed)
 
 
 def compare_lines(name: str, event: str, pattern: str, why: Leeway | Spread, node: str = "", index: int = 0) -> Row:
     """Compare the time of the matching log line with the number `index`."""
-    real, simulated = read_real_lines(name), read_simulated_lines(name)
+    real = read_real_lines(name)
+    simulated = read_simulated_lines(name)
     return compare_times(event, *(find_times_s(lines, pattern, node)[index] for lines in (real, simulated)), why)
 
 
@@ -136,7 +139,8 @@ def compare_one_write() -> Iterator[Row]:
     for node, real_ms, simulated_s in zip(
         (1, 2), (4.6, 4.7), list_write_durations_s(simulate("one-write")), strict=True
     ):
-        simulated_ms, comment = simulated_s * 1000, "[CPU time](#cpu-time)"
+        simulated_ms = simulated_s * 1000
+        comment = "[CPU time](#cpu-time)"
         event = f"Duration of the write on pve{node}"
         yield Row(event, f"{real_ms} ms", f"{simulated_ms:.1f} ms", comment, simulated_ms, (0.1, real_ms))
 
@@ -222,11 +226,13 @@ def compare_return(name: str, receiver: str) -> Iterator[Row]:
 
 def compare_packet_loss() -> Iterator[Row]:
     """Compare the recording with the range of several seeds. The recorded value must be in or next to it."""
-    name, comment = "packet-loss", "[Random loss](#random-loss)"
+    name = "packet-loss"
+    comment = "[Random loss](#random-loss)"
     runs = [read_simulated_lines(name, seed) for seed in LOSS_SEEDS]
 
     def compare_range(event: str, real: float, values: list[float], unit: str = "", margin: int = 0) -> Row:
-        low, high = min(values), max(values)
+        low = min(values)
+        high = max(values)
         return Row(event, f"{real:g}{unit}", f"{low:.2g} to {high:.2g}{unit}", comment, real, (low, high + margin))
 
     counts = (("Links that go down", "link: 0 is down", 0), ("`Retransmit List` lines", "Retransmit List", 1))
@@ -245,7 +251,8 @@ def compare_short_pauses() -> Iterator[Row]:
         count = sum(
             bool(find_events(run_cluster(10, pause).timeline, MembershipInstalled, after_s=3)) for pause in pauses
         )
-        event, simulated = f"Pauses of {duration_s} s that cause a new membership", f"{count} of {len(pauses)}"
+        event = f"Pauses of {duration_s} s that cause a new membership"
+        simulated = f"{count} of {len(pauses)}"
         yield Row(event, f"{real_count} of 3", simulated, "", count / len(pauses), allowed)
 
 
@@ -260,7 +267,8 @@ def compare_disk_stall() -> Iterator[Row]:
     others = [
         recorded.load_recording(recorded.RECORDINGS_DIRECTORY / name) for name in ("hang-1", "d-pmxcfs-stopped-90s")
     ]
-    real_s, others_s = measure_downtime_s(stall.outcome), [measure_downtime_s(other.outcome) for other in others]
+    real_s = measure_downtime_s(stall.outcome)
+    others_s = [measure_downtime_s(other.outcome) for other in others]
     comment = f"Other real runs: {' s and '.join(f'{value:.1f}' for value in others_s)} s"
     simulated_s = measure_downtime_s(recorded.extract_outcome(recorded.simulate(stall)))
     yield Row(

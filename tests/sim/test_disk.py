@@ -73,7 +73,8 @@ def issue_workload(synchronous, transactions, data=b"x" * 300):
     connection = open_database(disk, synchronous)
     connection.pragma("wal_autocheckpoint", 20)
     complete_all(disk)
-    records, acknowledged_at = [], []
+    records = []
+    acknowledged_at = []
     for inode in range(1, transactions + 1):
         commit(connection, inode, data)
         records += disk.drain_io()
@@ -320,7 +321,8 @@ def test_exported_database_opens_with_standard_sqlite(tmp_path):
 
 def test_latency_sequence_continues_after_a_crash():
     sync = DiskIo("sync", "f", 0, 0)
-    crashed, reference = make_disk(), make_disk()
+    crashed = make_disk()
+    reference = make_disk()
     expected = [reference.start_io(sync, turn * SECOND) for turn in range(6)]
     drawn = [crashed.start_io(sync, turn * SECOND) for turn in range(3)]
     crashed = crashed.crash()
@@ -333,7 +335,8 @@ def test_writes_are_fast_until_they_wait_for_a_stalled_device():
     disk = make_disk()
     write_ns = PAGE_WRITE_NS
     frame, header, blob = (DiskIo("write", "f", 0, length) for length in (4096, 24, 8193))
-    truncate, sync = DiskIo("truncate", "f", 0, 0), DiskIo("sync", "f", 0, 0)
+    truncate = DiskIo("truncate", "f", 0, 0)
+    sync = DiskIo("sync", "f", 0, 0)
     assert [disk.start_io(io, 0) for io in (frame, header, blob)] == [write_ns, write_ns, 3 * write_ns]
     disk.device.hang(0, until_ns=8_000_000_000)
     assert disk.start_io(frame, 4_900_000_000) == write_ns, "writes are fast until the next journal commit"
@@ -394,7 +397,8 @@ def test_faults_survive_a_crash():
     disk = make_disk()
     for io in disk.write_file("f", b"12345678", sync=True):
         disk.complete(io)
-    disk.full, disk.io_error = True, True
+    disk.full = True
+    disk.io_error = True
     disk.device.hang(0, 7)
     disk = disk.crash()
     assert (disk.full, disk.io_error, disk.device.stalled_until_ns) == (True, True, 7)
@@ -403,7 +407,8 @@ def test_faults_survive_a_crash():
 
 def test_wal_frame_order_is_independent_of_sqlite_version():
     """Cover SQLite 3.55, which writes a frame's page first, and older versions, which write it last."""
-    header, page = DiskIo("write", DB, 32, 24), DiskIo("write", DB, 56, 4096)
+    header = DiskIo("write", DB, 32, 24)
+    page = DiskIo("write", DB, 56, 4096)
     for order in ([header, page], [page, header]):
         disk = make_disk()
         for io in order:

@@ -18,7 +18,8 @@ from totemviz.sim.world import World
 from totemviz.totem.effects import Log, MembershipInstalled
 from totemviz.trace import events as ev
 
-MEASURED, ARTICLE = HostModel.MEASURED, HostModel.ARTICLE
+MEASURED = HostModel.MEASURED
+ARTICLE = HostModel.ARTICLE
 
 
 def make_fault(kind: str, at_s: float = 2) -> do.InjectDiskFault:

@@ -15,9 +15,11 @@ OFFSETS = st.integers(0, 40)
 
 @given(st.lists(st.tuples(OFFSETS, st.none() | st.binary(max_size=12), OFFSETS, OFFSETS)))
 def test_file_behaves_like_a_byte_array(steps: list[tuple[int, bytes | None, int, int]]) -> None:
-    content, expected = FileContent(b"start"), bytearray(b"start")
+    content = FileContent(b"start")
+    expected = bytearray(b"start")
     for offset, data, read_offset, read_length in steps:
-        copy, before = content.copy(), bytes(expected)
+        copy = content.copy()
+        before = bytes(expected)
         expected.extend(bytes(max(0, offset - len(expected))))
         if data is None:
             content.truncate(offset)

@@ -23,7 +23,8 @@ def test_transcript_matches_golden_file(name: str, update_snapshots: bool) -> No
     log_messages = {(event.body.subsystem, event.body.text) for event in timeline if isinstance(event.body, Log)}
     assert len(log_messages) > 20
     assert [pair for pair in sorted(log_messages) if find_message(Log(LogLevel.NOTICE, *pair)) is None] == []
-    groups, selection = EVENT_FILTERS["groups"], EVENT_FILTERS["scenarios"][name]
+    groups = EVENT_FILTERS["groups"]
+    selection = EVENT_FILTERS["scenarios"][name]
     lines = list(
         format_transcript(timeline, TranscriptFilter({kind for part in selection for kind in groups.get(part, [part])}))
     )

@@ -57,7 +57,8 @@ def test_guest_is_created_and_migrated():
         do.MigrateGuest(at=at(9), node=1, target=2),
         seconds=13,
     )
-    source_path, target_path = "nodes/pve1/qemu-server/100.conf", "nodes/pve2/qemu-server/100.conf"
+    source_path = "nodes/pve1/qemu-server/100.conf"
+    target_path = "nodes/pve2/qemu-server/100.conf"
     assert list_syscalls(run) == [
         make_replace_calls(source_path, 1003),
         ["mkdir priv/lock/storage-ceph"],

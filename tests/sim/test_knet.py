@@ -25,7 +25,8 @@ def list_link_changes(world: World, node: int, host: int) -> list[tuple[str, flo
 
 
 def test_pings_of_a_healthy_cluster_cost_no_events_and_no_steps() -> None:
-    monitored, unmonitored = run_cluster(20), run_cluster(20, network=WITHOUT_MONITORING)
+    monitored = run_cluster(20)
+    unmonitored = run_cluster(20, network=WITHOUT_MONITORING)
     # The links report their status only while they come up.
     assert len(find_events(monitored.timeline, object, after_s=2)) == len(
         find_events(unmonitored.timeline, object, after_s=2)

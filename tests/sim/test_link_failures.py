@@ -44,7 +44,8 @@ def test_node_with_flapping_nic_leaves_and_rejoins() -> None:
     ]
     assert len(reduced_memberships) >= 2
     knet = [(event.time_ns / 1e9, log) for event, log in find_events(timeline, Log, node=2) if log.subsystem == "KNET"]
-    down, up = "link: host: 3 link: 0 is down", "rx: host: 3 link: 0 is up"
+    down = "link: host: 3 link: 0 is down"
+    up = "rx: host: 3 link: 0 is up"
     best = "host: host: 3 (passive) best link: 0 (pri: 1)"
     reset = "link: Resetting MTU for link 0 because host 3 joined"
     expected = [down, best, "host: host: 3 has no active links", up, reset, best]

@@ -63,7 +63,8 @@ def test_fast_sampling_gives_the_results_of_decimal_arithmetic(monkeypatch) -> N
 
 def test_saturated_disk_delays_a_new_membership() -> None:
     at = Duration(5 * SECOND)
-    failure, backup = CutPower(at=at, node=1), AddDiskLoad(at=at, node=3)
+    failure = CutPower(at=at, node=1)
+    backup = AddDiskLoad(at=at, node=3)
     idle_ns = list_event_times_ns(MembershipInstalled, 30, failure)[-1]
     assert list_event_times_ns(MembershipInstalled, 30, failure, backup)[-1] > idle_ns + SECOND > at + SECOND
 

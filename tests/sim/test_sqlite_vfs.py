@@ -149,7 +149,8 @@ def test_database_can_be_open_only_once(vfs):
 
 
 def test_vfs_names_are_unique_and_unregistered():
-    first, second = DiskVfs({}, lambda _: 0), DiskVfs({}, lambda _: 0)
+    first = DiskVfs({}, lambda _: 0)
+    second = DiskVfs({}, lambda _: 0)
     assert first.name != second.name
     assert {first.name, second.name} <= set(apsw.vfs_names())
     default = apsw.vfs_names()

@@ -63,8 +63,10 @@ def test_lrm_renews_its_lock_and_feeds_the_watchdog_every_ten_seconds() -> None:
 
 @pytest.mark.slow
 def test_quorum_loss_loses_the_lock_and_fences_the_node(partitioned: World) -> None:
-    fed, warned = get_event_times(partitioned, ev.WatchdogFed), get_event_times(partitioned, ev.WatchdogWarned)
-    expired, fenced = get_event_times(partitioned, ev.WatchdogExpired), get_event_times(partitioned, ev.NodeFenced)
+    fed = get_event_times(partitioned, ev.WatchdogFed)
+    warned = get_event_times(partitioned, ev.WatchdogWarned)
+    expired = get_event_times(partitioned, ev.WatchdogExpired)
+    fenced = get_event_times(partitioned, ev.NodeFenced)
     last = max(time for time in fed if time < expired[0])
     assert get_lrm_states(partitioned)[:3] == ["wait_for_agent_lock", "active", "lost_agent_lock"]
     messages = get_log_lines(partitioned, "pve-ha-lrm")

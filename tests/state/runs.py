@@ -41,7 +41,8 @@ class Run:
     def __init__(self, seconds: float, *actions: Any, without: str = "", **options: Any) -> None:
         rules = Rules(**({without: False} if without else {}))
         scenario = Scenario(interventions=(write(2, 1, 1024), *actions), rules=rules, **options)
-        self.world, self.state = World(scenario, build_cluster_conf(scenario)), ClusterState()
+        self.world = World(scenario, build_cluster_conf(scenario))
+        self.state = ClusterState()
         self.world.run_until(at(seconds))
         self.history: dict[Guarantee, list[Status]] = {guarantee: [] for guarantee in Guarantee}
         for event in self.world.timeline:
@@ -67,7 +68,8 @@ class Run:
         real = self.read_real_files()
         # A node that lacks a write is behind, even if that write changed only the version of a file.
         entries = [list(host.pmxcfs.memdb.walk()) for host in self.world.hosts.values() if host.pmxcfs is not None]
-        hosts, changes = self.world.hosts, (TreeLoaded, ChangeApplied, ChangeCommitted)
+        hosts = self.world.hosts
+        changes = (TreeLoaded, ChangeApplied, ChangeCommitted)
         last = {event.node: event.body.version for event in self.world.timeline if isinstance(event.body, changes)}
         versions = {host.pmxcfs.memdb.version for host in hosts.values() if host.pmxcfs is not None}
         stopped = [nodeid for nodeid, host in hosts.items() if host.pmxcfs is None and host.processes.powered]

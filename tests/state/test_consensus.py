@@ -9,8 +9,10 @@ from totemviz.totem import effects as totem
 from totemviz.totem.wire import Join
 from totemviz.trace import events as ev
 
-A, B = 1, 2
-JOIN_SENT, JOIN_READ = 1, 2
+A = 1
+B = 2
+JOIN_SENT = 1
+JOIN_READ = 2
 
 
 def read_matching_join() -> ClusterState:

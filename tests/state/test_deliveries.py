@@ -64,7 +64,8 @@ def test_user_messages_and_configurations_outlast_internal_messages():
 @pytest.mark.slow
 def test_every_internal_message_has_a_purpose():
     run = Run(18, do.CutPower(at=at(3), node=3), do.StartNode(at=at(10), node=3), ha=HaSpec((1,)))
-    state, purposes = ClusterState(), set()
+    state = ClusterState()
+    purposes = set()
     for event in run.world.timeline:
         state.apply(event)
         if isinstance(event.body, PacketDelivered):
@@ -156,7 +157,8 @@ def test_merging_partitions_have_their_transitional_configurations_in_one_column
 def test_logs_that_name_an_older_ring_do_not_reorder_the_deliveries_of_a_capture():
     directory = find_recording("one-write").directory
     timeline = open_files(*directory.glob("*.pcap.gz"), directory / "authkey").timeline
-    state, installed = ClusterState(), None
+    state = ClusterState()
+    installed = None
     for event in timeline:
         state.apply(event)
         if installed is None and state.deliveries.latest_sent is not None:
@@ -196,7 +198,8 @@ def test_watched_line_shows_the_change_in_any_format(old, new, lines):
 
 @pytest.mark.slow
 def test_same_files_is_pending_if_an_online_node_without_pmxcfs_misses_a_write():
-    kill, write = do.KillPermanently(at=at(3), node=3, process="pmxcfs"), do.WriteFile(at=at(3.4), node=1)
+    kill = do.KillPermanently(at=at(3), node=3, process="pmxcfs")
+    write = do.WriteFile(at=at(3.4), node=1)
     assert check_guarantees(Run(4, kill).state)[Guarantee.SAME_FILES].status is Status.HOLDING
     assert check_guarantees(Run(4, kill, write).state)[Guarantee.SAME_FILES] == Verdict(Status.PENDING, (3,))
     state = Run(4, kill, write, do.CutPower(at=at(3.5), node=3)).state

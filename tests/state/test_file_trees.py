@@ -6,12 +6,15 @@ from tests.state.runs import make_busy_world
 from totemviz.state.cluster import ClusterState
 from totemviz.units import SECOND
 
-STRIDE_NS, UNTIL_NS = SECOND // 3, 24 * SECOND
+STRIDE_NS = SECOND // 3
+UNTIL_NS = 24 * SECOND
 
 
 def test_derived_trees_match_pmxcfs():
-    world, state = make_busy_world(), ClusterState()
-    compared, trees_seen = 0, set()
+    world = make_busy_world()
+    state = ClusterState()
+    compared = 0
+    trees_seen = set()
     for now_ns in range(STRIDE_NS, UNTIL_NS, STRIDE_NS):
         world.run_until(now_ns)
         for event in world.timeline[state.event_id + 1 :]:

@@ -41,7 +41,8 @@ SPLIT = do.CutLinks(at=at(3), nodes=(3,)), edit(12, 1, 4096), edit(13, 3, 8192),
     ids=lambda value: value if isinstance(value, str) else "",
 )
 def test_a_missing_rule_breaks_a_guarantee_that_the_rule_keeps(rule, actions, broken):
-    attacked, protected = Run(20, *actions, without=rule), Run(20, *actions)
+    attacked = Run(20, *actions, without=rule)
+    protected = Run(20, *actions)
     assert attacked.ever_broken == broken.keys()
     for guarantee, nodeids in broken.items():
         assert attacked.verdicts[guarantee].status is Status.BROKEN
@@ -64,7 +65,8 @@ def test_write_that_only_a_failed_node_had_is_lost():
 @pytest.mark.slow
 @pytest.mark.parametrize(("name", "status"), [("lost-write", Status.BROKEN), ("lost-write-returns", Status.HOLDING)])
 def test_write_on_the_disk_of_a_failed_node_is_pending_until_a_leader_is_chosen(name, status):
-    world, state = World(*load_scenario(RECORDINGS / name / "scenario.toml")), ClusterState()
+    world = World(*load_scenario(RECORDINGS / name / "scenario.toml"))
+    state = ClusterState()
     world.run_until(at(30))
     statuses = []
     for event in world.timeline:
@@ -113,7 +115,8 @@ def test_only_fencing_keeps_an_isolated_guest_from_running_twice(rule, status):
     assert (len(run.state.guests["vm:130"].runs_on) == 2) == (status is Status.BROKEN)
 
 
-NODES, TIMES = st.integers(1, 3), st.integers(0, 40).map(lambda step: 3 + step * 0.00005)
+NODES = st.integers(1, 3)
+TIMES = st.integers(0, 40).map(lambda step: 3 + step * 0.00005)
 DELAYS = st.one_of(
     st.builds(edit, TIMES, NODES, st.integers(2000, 9999)),
     st.builds(write, TIMES, NODES, st.integers(2000, 9999)),
@@ -162,7 +165,8 @@ def test_memory_is_bounded(monkeypatch):
 
 
 def test_copy_of_the_state_is_independent():
-    timeline, state = lose_a_write().world.timeline, ClusterState()
+    timeline = lose_a_write().world.timeline
+    state = ClusterState()
     middle = timeline.position_at(at(3))
     for event in timeline[:middle]:
         state.apply(event)
@@ -170,7 +174,8 @@ def test_copy_of_the_state_is_independent():
     def describe(each: ClusterState) -> object:
         return check_guarantees(each), each.files.get_tree(2), each.deliveries.list_deliveries(2)
 
-    clone, before = state.copy(), describe(state)
+    clone = state.copy()
+    before = describe(state)
     for event in timeline[middle:]:
         state.apply(event)
     assert describe(clone) == before != describe(state)

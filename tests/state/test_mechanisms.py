@@ -16,7 +16,10 @@ from totemviz.state.kept_copies import CopyStatus, find_message_at_stake, get_co
 from totemviz.totem import effects as totem
 from totemviz.trace.events import Event
 
-A, B, C, D = 1, 2, 3, 4
+A = 1
+B = 2
+C = 3
+D = 4
 
 
 def replay(session: Session) -> Iterator[tuple[Event, ClusterState]]:
@@ -53,7 +56,8 @@ def test_the_sets_show_which_node_was_just_added():
 
 @pytest.mark.slow
 def test_the_commit_table_fills_row_by_row_and_shows_what_recovery_resends():
-    tables, resent = [], set()
+    tables = []
+    resent = set()
     for event, state in replay(mechanism_runs.recover_a_message()):
         if event.time_ns > 3e9 and (table := read_commit_table(state, (A, B, C))):
             tables += [table.rows] if table.rows not in tables else []

@@ -59,8 +59,11 @@ def get_buffered_seqs(machine: TotemStateMachine) -> set[int]:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 5, 6])
 def test_derived_receive_state_matches_daemons(seed):
-    world, rng, now_ns = make_lossy_world(seed), Random(seed), 0
-    cursor, seen = Cursor(world.timeline), Counter()
+    world = make_lossy_world(seed)
+    rng = Random(seed)
+    now_ns = 0
+    cursor = Cursor(world.timeline)
+    seen = Counter()
     while now_ns < UNTIL_NS:
         now_ns += rng.randrange(10_000, 20 * MS)
         world.run_until(now_ns)
@@ -71,10 +74,12 @@ def test_derived_receive_state_matches_daemons(seed):
             if host.daemon is None:
                 assert receive_state is None
                 continue
-            machine, node = host.daemon.ring, cursor.state.nodes[nodeid]
+            machine = host.daemon.ring
+            node = cursor.state.nodes[nodeid]
             if receive_state is None:  # The node has never been in a ring.
                 continue
-            aru, slots = (machine.old_ring_aru if machine.old_ring_saved else machine.aru), get_buffered_seqs(machine)
+            aru = machine.old_ring_aru if machine.old_ring_saved else machine.aru
+            slots = get_buffered_seqs(machine)
             while machine.state is RECOVERY and aru + 1 in slots:
                 aru += 1
             context = f"{now_ns} {nodeid} {machine.state}"
@@ -107,7 +112,8 @@ def test_stepping_through_ring_formation_and_back():
     session.intervene(do.WriteFile(node=1))
     assert run_job(session.run_until_job(compile_condition("unsent == 0", ()), SECOND))
     session.intervene(do.CutPower(node=1))
-    begin, paths = session.cursor.position, {}
+    begin = session.cursor.position
+    paths = {}
     for step in (StepUnit.STAGE, StepUnit.HOP, StepUnit.ROTATION):
         session.cursor.move_to(begin)
         path = []
@@ -130,7 +136,8 @@ def test_stepping_through_ring_formation_and_back():
 
 
 def test_a_ring_id_that_is_reused_after_a_power_failure_starts_empty() -> None:
-    tracker, ring_id = MulticastTracker(), totem.RingId(1, 14)
+    tracker = MulticastTracker()
+    ring_id = totem.RingId(1, 14)
     tracker.install_ring(1, ring_id, 0)
     for _ in range(2):
         tracker.record_token(1, ring_id, 9)

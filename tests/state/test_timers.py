@@ -66,7 +66,10 @@ def make_faulty_world(model: HostModel) -> World:
 )
 def test_derived_deadlines_match_daemons(world, names, least):
     world = world()
-    cursor, seen, rng, now_ns = Cursor(world.timeline), Counter(), Random(1), 0
+    cursor = Cursor(world.timeline)
+    seen = Counter()
+    rng = Random(1)
+    now_ns = 0
     while now_ns < UNTIL_NS:
         now_ns += rng.randrange(1_000_000, 28_000_000)
         world.run_until(now_ns)

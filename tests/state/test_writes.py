@@ -44,7 +44,8 @@ def test_partition_with_fewer_changes_loses_its_writes():
 @pytest.mark.slow
 def test_write_lost_in_power_cut_stays_lost():
     """The counters of pmxcfs restart with it, so later changes must not be mistaken for this write."""
-    saved, nodes = WriteFile(node=1, at=seconds(30)), (1, 2, 3)
+    saved = WriteFile(node=1, at=seconds(30))
+    nodes = (1, 2, 3)
     cuts = [CutPower(node=node, at=seconds(at)) for at in (30.001, 130) for node in nodes]
     restarts = [StartNode(node=node, at=seconds(at)) for at in (31, 131) for node in nodes]
     cursor = Cursor(run_cluster(150, saved, *cuts, *restarts, host_model=HostModel.MEASURED, ha=HaSpec(nodes)).timeline)

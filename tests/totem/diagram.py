@@ -16,8 +16,10 @@ from pathlib import Path
 from totemviz.totem.states import MembershipState
 from totemviz.totem.transitions import TRANSITIONS
 
-WIDTH, HEIGHT = 1080, 720
-BOX_WIDTH, BOX_HEIGHT = 230, 66
+WIDTH = 1080
+HEIGHT = 720
+BOX_WIDTH = 230
+BOX_HEIGHT = 66
 _POSITIONS = {
     MembershipState.OPERATIONAL: (190, 180),
     MembershipState.GATHER: (850, 180),
@@ -68,7 +70,8 @@ def render_svg() -> str:
 
 def _render_box(state: MembershipState) -> str:
     x, y = _POSITIONS[state]
-    left, top = x - BOX_WIDTH / 2, y - BOX_HEIGHT / 2
+    left = x - BOX_WIDTH / 2
+    top = y - BOX_HEIGHT / 2
     return (
         f'<rect class="box" x="{left:g}" y="{top:g}" width="{BOX_WIDTH}" height="{BOX_HEIGHT}" rx="12"/>'
         f'<text class="name" x="{x}" y="{y - 4}" text-anchor="middle">{state.value}</text>'
@@ -78,14 +81,17 @@ def _render_box(state: MembershipState) -> str:
 
 def _render_arrow(source: MembershipState, target: MembershipState, inputs: list[str]) -> str:
     """Return a labeled arrow that curves to one side, so that opposite arrows don't overlap."""
-    (x1, y1), (x2, y2) = _POSITIONS[source], _POSITIONS[target]
+    (x1, y1) = _POSITIONS[source]
+    (x2, y2) = _POSITIONS[target]
     length = math.hypot(x2 - x1, y2 - y1)
-    normal_x, normal_y = (y1 - y2) / length, (x2 - x1) / length
+    normal_x = (y1 - y2) / length
+    normal_y = (x2 - x1) / length
     middle_x = (x1 + x2) / 2 - normal_x * BEND * length
     middle_y = (y1 + y2) / 2 - normal_y * BEND * length
     start_x, start_y = _edge_point(source, middle_x, middle_y)
     end_x, end_y = _edge_point(target, middle_x, middle_y)
-    text_x, text_y = (start_x + 2 * middle_x + end_x) / 4, (start_y + 2 * middle_y + end_y) / 4
+    text_x = (start_x + 2 * middle_x + end_x) / 4
+    text_y = (start_y + 2 * middle_y + end_y) / 4
     top = text_y - LINE_HEIGHT * (len(inputs) - 1) / 2
     spots = [(top + LINE_HEIGHT * i, escape(label)) for i, label in enumerate(inputs)]
     lines = "".join(
@@ -104,7 +110,8 @@ def _render_arrow(source: MembershipState, target: MembershipState, inputs: list
 def _edge_point(state: MembershipState, toward_x: float, toward_y: float) -> tuple[float, float]:
     """Return the point at which a line from the center of a state's box toward a point leaves the box."""
     x, y = _POSITIONS[state]
-    dx, dy = toward_x - x, toward_y - y
+    dx = toward_x - x
+    dy = toward_y - y
     scale = min(
         (BOX_WIDTH / 2 + 6) / abs(dx) if dx else math.inf,
         (BOX_HEIGHT / 2 + 6) / abs(dy) if dy else math.inf,

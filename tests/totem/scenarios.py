@@ -365,7 +365,8 @@ def restart_increments_ring_id() -> None:
     cluster = ScenarioCluster(1)
     cluster.form()
     cluster.kill(1)
-    restarted, stored = len(cluster.timeline), cluster.stored[1]
+    restarted = len(cluster.timeline)
+    stored = cluster.stored[1]
     cluster.start(1)
     cluster.run(200 * MS)
     joins = [message for _, message in cluster.sent_messages(restarted) if isinstance(message, Join)]

@@ -130,7 +130,8 @@ def test_missing_message_is_requested_at_fifth_visit_and_resent_by_next_node() -
 def test_message_already_in_rtr_list_is_not_requested_again() -> None:
     cluster = make_cluster()
     node = cluster.rings[3]
-    hole, requested = node.aru + 1, ()
+    hole = node.aru + 1
+    requested = ()
     for _ in range(6):
         outputs = send_token(cluster, 3, seq=hole, rtr=((node.ring_id, hole),))
         requested += only_output(outputs, totem.RetransmitChecked).requested

@@ -25,7 +25,9 @@ def make_parts(number: int, sizes: list[int]) -> list[bytes]:
 @settings(max_examples=300)
 def test_packed_messages_are_reassembled(script: list, net_mtu: int) -> None:
     """Use arbitrary messages, buffer boundaries, and token arrival times."""
-    packer, packets, expected = Packer(net_mtu), [], []
+    packer = Packer(net_mtu)
+    packets = []
+    expected = []
     for number, step in enumerate(script):
         if step == "flush":
             flushed = packer.flush()
@@ -57,7 +59,8 @@ def test_fragments_of_different_senders_do_not_mix(messages: list[tuple[int, lis
     for source, packer in packers.items():
         if (last := packer.flush()) is not None:
             streams[source].append(last)
-    reassembler, received = Reassembler(), {1: [], 2: [], 3: []}
+    reassembler = Reassembler()
+    received = {1: [], 2: [], 3: []}
     while any(streams.values()):
         source = random.choice([source for source, stream in streams.items() if stream])
         received[source] += reassembler.receive(source, streams[source].pop(0).payload)

@@ -12,7 +12,10 @@ from totemviz.totem import wire
 from totemviz.totem.states import GatherReason, MembershipState
 from totemviz.totem.transitions import TRANSITIONS, RingInput
 
-OP, G, C, R = MembershipState.OPERATIONAL, MembershipState.GATHER, MembershipState.COMMIT, MembershipState.RECOVERY
+OP = MembershipState.OPERATIONAL
+G = MembershipState.GATHER
+C = MembershipState.COMMIT
+R = MembershipState.RECOVERY
 
 
 def cluster_in_state(state: MembershipState, node: int = 2) -> RingCluster:

@@ -144,7 +144,8 @@ FIXED_SIZES = dict(zip(wire.TYPE_NAMES, (57, 45, 29, 33, 41, 25), strict=True))
 
 @pytest.mark.parametrize("name", wire.TYPE_NAMES)
 def test_truncated_fixed_part_is_rejected(name: str) -> None:
-    kind, size = wire.TYPE_NAMES.index(name), FIXED_SIZES[name]
+    kind = wire.TYPE_NAMES.index(name)
+    size = FIXED_SIZES[name]
     empty = patch_bytes(HOLD, 3, kind)[:13] + bytes(size - 13)
     assert wire.decode(empty).encode() == empty
     assert_rejected(empty[:-1], f"Received {name} message is too short...  ignoring.")

@@ -25,8 +25,10 @@ class User:
     """Sends input through the same path as a terminal does. Each method returns when the app has settled."""
 
     def __init__(self, app: TotemvizApp, pilot: Pilot[None]) -> None:
-        self.app, self.pilot = app, pilot
-        self.workspace, self.simulator = app.workspace, app.simulator
+        self.app = app
+        self.pilot = pilot
+        self.workspace = app.workspace
+        self.simulator = app.simulator
 
     @property
     def lines(self) -> list[str]:

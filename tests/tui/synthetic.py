@@ -19,7 +19,9 @@ from totemviz.trace.timeline import Timeline
 from totemviz.units import MS
 
 US = 1_000
-A, B, C = 1, 2, 3
+A = 1
+B = 2
+C = 3
 DCDB_PAYLOAD = b"\0\0" + bytes(14)
 RING = RingId(1, 9)
 

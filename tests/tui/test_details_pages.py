@@ -110,7 +110,8 @@ def test_a_log_line_is_not_attributed_to_the_step_before_it():
 
 
 def test_the_node_page_omits_a_killed_process_from_the_cpg_groups():
-    session, page = simulate(6, do.KillPermanently(at=at(4), node=3, process="pmxcfs")), NodePage()
+    session = simulate(6, do.KillPermanently(at=at(4), node=3, process="pmxcfs"))
+    page = NodePage()
     text = str(page.list_lines(RenderContext(session, session.now_ns, selected_node=1), 80))
     assert "B/" in text
     assert "C/" not in text
@@ -179,7 +180,8 @@ def open_pause(name: str) -> Session:
 
 @pytest.mark.slow
 def test_a_missing_log_is_not_called_empty(snapshot):
-    page, session = LogPage(), open_pause("pve3.log")
+    page = LogPage()
+    session = open_pause("pve3.log")
     page.set_reactive(LogPage.render_context, RenderContext(session, session.cursor_time_ns, selected_node=1))
     assert page.format_empty_message() == snapshot
 

@@ -25,7 +25,8 @@ from totemviz.tui.views.names import Page
 from totemviz.units import SECOND
 
 FIRST_TRACK = TRACKS["protocol"].lessons
-MAX_PRESSES, MAX_WAIT_NS = 15, 80 * SECOND
+MAX_PRESSES = 15
+MAX_WAIT_NS = 80 * SECOND
 
 
 def assert_prompt_is_visible(user: User) -> None:
@@ -53,7 +54,8 @@ async def test_lesson_can_be_finished_on_a_small_screen(name: str) -> None:
 
 def list_mentioned_labels(run: LessonRun) -> list[str]:
     """Return the `{see:...}` labels in the text that the learner is reading now."""
-    step, question = run.step, run.question
+    step = run.step
+    question = run.question
     if run.phase is Phase.EXPLAIN:
         texts = [step.why]
     elif run.phase is Phase.OBSERVE:
@@ -92,7 +94,8 @@ def assert_headline_names_a_result(user: User) -> None:
 async def follow_instruction(user: User) -> None:
     """Press the keys that the open task names, and accept whatever the dialogs offer."""
     run = user.workspace.lesson
-    task, before = next(text for text, is_done in run.tasks if not is_done), (run.progress_key, run.tasks)
+    task = next(text for text, is_done in run.tasks if not is_done)
+    before = (run.progress_key, run.tasks)
     if "{key:write}" in task:
         await user.press("w", "enter")
     elif "{key:fault}" in task:
@@ -113,7 +116,8 @@ async def follow_instruction(user: User) -> None:
 @pytest.mark.slow
 async def test_first_track_needs_no_hints_and_mentions_only_what_is_visible(name: str) -> None:
     async with drive(open_lesson(name), (80, 24)) as user:
-        run, checked = user.workspace.lesson, None
+        run = user.workspace.lesson
+        checked = None
         while not run.finished:
             assert_prompt_is_visible(user)
             assert_view_uses_only_defined_terms(user)
@@ -132,7 +136,9 @@ async def test_first_track_needs_no_hints_and_mentions_only_what_is_visible(name
 @pytest.mark.parametrize("size", [(80, 24), (120, 40)], ids="{0[0]}x{0[1]}".format)
 async def test_every_summary_fits_without_scrolling(size: tuple[int, int]) -> None:
     async with drive(open_lesson("token"), size) as user:
-        run, panel, too_long = user.workspace.lesson, user.simulator.lesson_panel, []
+        run = user.workspace.lesson
+        panel = user.simulator.lesson_panel
+        too_long = []
         for lesson in map(find_lesson, COURSE_ORDER):
             run.lesson = lesson
             run.index = len(lesson.steps)
@@ -221,7 +227,8 @@ async def test_defined_term_links_to_the_glossary() -> None:
 @pytest.mark.slow
 async def test_question_freezes_the_cluster_until_a_click_answers_it() -> None:
     async with drive(open_lesson("system-disk")) as user:
-        run, position = user.workspace.lesson, user.workspace.session.cursor.position
+        run = user.workspace.lesson
+        position = user.workspace.session.cursor.position
         for key in ("right", "space", "w", "x", "end", "f"):
             await user.press(key)
             assert user.app.screen is user.simulator

@@ -30,7 +30,8 @@ async def test_arrow_keys_step_by_the_chosen_size() -> None:
         await user.press("s", "down", "enter")
         assert user.simulator.step_size is StepSize.HOP
         assert "s by hop" in user.text
-        start, holder = session.cursor.position, session.cursor.state.token.node
+        start = session.cursor.position
+        holder = session.cursor.state.token.node
         await user.press("right")
         assert session.cursor.state.token.node == holder % 3 + 1
         await user.press("left")
@@ -69,7 +70,8 @@ async def test_next_and_previous_problem_leave_the_current_problem() -> None:
 
 async def test_space_runs_and_pauses_and_no_frame_timer_remains() -> None:
     async with drive(TotemvizApp(session := started())) as user:
-        start_ns, timers = session.cursor_time_ns, set(user.simulator._timers)
+        start_ns = session.cursor_time_ns
+        timers = set(user.simulator._timers)
         await user.press("+", "space")
         await user.wait_until(lambda: session.cursor_time_ns > start_ns and "▶ 2×" in user.lines[0])
         await user.press("space")
@@ -80,8 +82,10 @@ async def test_space_runs_and_pauses_and_no_frame_timer_remains() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(("speed", "backward"), [(1.0, False), (0.001, False), (2.0, True)])
 def test_clock_moves_virtual_time_in_proportion_to_real_time(speed: float, backward: bool) -> None:
-    session, real_s = started(), [0.0]
-    clock, start_ns = PlaybackClock(lambda: real_s[0], speed), session.cursor_time_ns
+    session = started()
+    real_s = [0.0]
+    clock = PlaybackClock(lambda: real_s[0], speed)
+    start_ns = session.cursor_time_ns
     clock.start(start_ns, backward=backward)
     for _ in range(4):
         real_s[0] += 0.125
@@ -276,7 +280,8 @@ async def test_hovering_over_a_term_explains_it() -> None:
 
 async def test_dragging_the_time_bar_moves_the_cursor() -> None:
     async with drive(TotemvizApp(session := started())) as user:
-        y, times_ns = user.simulator.scrubber.region.y, []
+        y = user.simulator.scrubber.region.y
+        times_ns = []
         for kind, x in (events.MouseDown, 10), (events.MouseMove, 40), (events.MouseUp, 40), (events.MouseMove, 3):
             user.send_mouse(kind, x, y)
             await user.settle()
@@ -300,7 +305,8 @@ async def test_escape_clears_the_selection_before_it_leaves() -> None:
 async def test_details_pages_scroll_with_the_keys_and_the_wheel() -> None:
     async with drive(TotemvizApp(started()), (80, 16)) as user:
         await user.command("tab.node")
-        page, before = user.simulator.views.visible_content, user.lines
+        page = user.simulator.views.visible_content
+        before = user.lines
         y = page.region.y
         await user.press("down", "down")
         assert page.show_vertical_scrollbar and user.lines[y][:60] == before[y + 2][:60]
@@ -318,7 +324,8 @@ async def test_the_clock_and_the_time_axes_are_up_to_date_after_every_step() -> 
     session = partition()
     session.intervene(CutPower(node=1))
     async with drive(TotemvizApp(session), (200, 60)) as user:
-        screen, skipped = user.simulator, 0
+        screen = user.simulator
+        skipped = 0
         for key in ["right"] * 14 + ["left"] * 6:
             await user.press(key)
             context = screen.render_context

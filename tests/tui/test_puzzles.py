@@ -196,7 +196,8 @@ PACKET_VERBS = st.sets(st.sampled_from(["drop", "delay", "duplicate"])).map(sort
 @st.composite
 def generate_levels(draw: st.DrawFn) -> Level:
     rule, *others = draw(st.lists(st.sampled_from(list(PUZZLE_RULE_NAMES)), min_size=1, max_size=3, unique=True))
-    writers, split = draw(st.permutations("ABC")), draw(st.integers(0, 3))
+    writers = draw(st.permutations("ABC"))
+    split = draw(st.integers(0, 3))
     return msgspec.structs.replace(
         LEVELS["break-order"],
         rule=rule,

@@ -48,11 +48,9 @@ def send_random_input(user: User, random: Random) -> None:
     if kind < 0.7:
         user.send_keys(random.choice(KEYS))
     elif kind < 0.85:
-        x, y, button = (
-            random.randrange(user.app.size.width),
-            random.randrange(user.app.size.height),
-            random.choice((1, 3)),
-        )
+        x = random.randrange(user.app.size.width)
+        y = random.randrange(user.app.size.height)
+        button = random.choice((1, 3))
         user.send_mouse(random.choice((events.MouseMove, events.MouseScrollDown, events.MouseScrollUp)), x, y, 0)
         for event in [events.MouseDown, events.MouseUp] * random.choice((1, 1, 2)):
             user.send_mouse(event, x, y, button)
@@ -73,7 +71,8 @@ async def test_random_input_does_not_crash_the_app(name: str, seed: int, monkeyp
     )  # On a busy computer, playback would take all the time.
     for action in "action_quit", "action_suspend_process":  # A click on the footer or in the palette can run these.
         monkeypatch.setattr(TotemvizApp, action, lambda self: None)
-    random, remaining = Random(f"{name}/{seed}"), INPUT_COUNT
+    random = Random(f"{name}/{seed}")
+    remaining = INPUT_COUNT
     async with drive(APPS[name](), (80, 24)) as user:
         while remaining > 0:
             for _ in range(burst := random.choice((1, 1, 1, 2, 5, 12))):

@@ -47,7 +47,8 @@ async def test_delayed_call_happens_once_although_the_process_is_held_up(monkeyp
     calls: list[str] = []
     async with drive(TotemvizApp(started()), (80, 24)) as user:
         # The first two intervals are almost over when a Textual timer checks them, so it wouldn't wait at all.
-        lags_s, start_s = iter([0, 0.0019, 0.0019, 0.0039, 0.0039]), monotonic()
+        lags_s = iter([0, 0.0019, 0.0019, 0.0039, 0.0039])
+        start_s = monotonic()
         clock = SimpleNamespace(get_time=lambda: start_s + next(lags_s, monotonic() - start_s))
         monkeypatch.setattr(timer, "_time", clock)
         call_after_delay(user.app.screen, 0.002, lambda: calls.append("call"))

@@ -45,7 +45,8 @@ def test_text_after_wide_characters_stays_on_the_grid() -> None:
 
 
 def test_reverse_video_swaps_the_colors() -> None:
-    page, chip = Style.parse("#ffffff on #000000"), Style.parse("reverse #ff0000 on #000000")
+    page = Style.parse("#ffffff on #000000")
+    chip = Style.parse("reverse #ff0000 on #000000")
     svg = render_svg([Frame([[Segment("long text", page), Segment("ok", chip)]])], "test")
     assert '<path fill="#ff0000" d="M81 0h18v18h-18z"/>' in svg
     assert '<g fill="#000000"><text x="81"' in svg

@@ -79,7 +79,8 @@ def generate_input(target: FuzzTarget, rng: Random) -> bytes:
     samples = target.samples()
     data = mutate(rng.choice(samples), rng, text=target.text)
     if rng.random() < 0.1:
-        other, cut = rng.choice(samples), rng.random()
+        other = rng.choice(samples)
+        cut = rng.random()
         data = data[: int(len(data) * cut)] + other[int(len(other) * cut) :]
     return data
 
@@ -110,7 +111,8 @@ def mutate(data: bytes, rng: Random, *, text: bool) -> bytes:
 def _mutate_lines(data: bytes, rng: Random) -> bytes:
     """Delete or duplicate a line, or replace a value. Well-formed input reaches deeper code."""
     lines = data.split(b"\n")
-    position, mutation = rng.randrange(len(lines)), rng.randrange(6)
+    position = rng.randrange(len(lines))
+    mutation = rng.randrange(6)
     if mutation == 0:
         del lines[position]
     elif mutation == 1:

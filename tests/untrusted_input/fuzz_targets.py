@@ -52,7 +52,8 @@ def load_pcap_samples() -> list[bytes]:
     """Return the first frames of captures from real clusters."""
     samples = []
     for path in sorted((TESTS / "recording" / "data").glob("*.pcap.gz"))[:5]:
-        data, offset = gzip.decompress(path.read_bytes()), 24
+        data = gzip.decompress(path.read_bytes())
+        offset = 24
         order = "<" if data[:1] in b"\xd4\x4d" else ">"
         for _ in range(FRAMES_PER_SAMPLE):
             offset += 16 + (struct.unpack_from(f"{order}I", data, offset + 8)[0] if offset + 16 <= len(data) else 0)
@@ -67,7 +68,8 @@ def load_pcapng_samples() -> list[bytes]:
     from totemviz.fileio.input_streams import InputSource
     from totemviz.recording.packets.decrypted_export import iter_decrypted_packets
 
-    path, samples = Path(f"sample-{os.getpid()}.pcapng"), []
+    path = Path(f"sample-{os.getpid()}.pcapng")
+    samples = []
     for data in load_pcap_samples():
         write_capture(path, iter_decrypted_packets([InputSource("", "sample", 0, data)], None))
         samples.append(path.read_bytes())
@@ -255,7 +257,8 @@ def load_log_samples() -> list[bytes]:
 @lru_cache
 def load_archive_samples() -> list[bytes]:
     """Return some log samples in a zip file and in a compressed tar file."""
-    compressed, tar = BytesIO(), BytesIO()
+    compressed = BytesIO()
+    tar = BytesIO()
     with zipfile.ZipFile(compressed, "w") as members, tarfile.open(fileobj=tar, mode="w:xz") as others:
         for number, log in enumerate(load_log_samples()[:3]):
             members.writestr(f"{number}", log)

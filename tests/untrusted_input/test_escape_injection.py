@@ -18,7 +18,8 @@ from totemviz.units import SECOND
 INJECTION = "\x1b[2J\x1b]0;owned\x07\x9b5m\u202e\x7f[@click=app.quit]x[/][link=http://x]\r"
 TEXT_FIELDS = {"title", "name", "text", "letter", "host_model", "disk", "transport", "machine", "process", "subsystem"}
 
-END, CTRL_P = "\x1b[F", "\x10"
+END = "\x1b[F"
+CTRL_P = "\x10"
 
 PAGE_TEXTS = {
     "3": "more lap",

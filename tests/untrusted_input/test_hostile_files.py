@@ -42,7 +42,8 @@ def has_warning(path: Path) -> bool:
 @pytest.mark.slow
 @pytest.mark.parametrize("compress", [gzip.compress, lzma.compress, zstandard.compress], ids=["gzip", "xz", "zstd"])
 def test_truncated_compressed_log_is_reported(compress: Callable[[bytes], bytes], tmp_path: Path) -> None:
-    path, half = tmp_path / "syslog.1", len(HEALTHY_LOG) // 2
+    path = tmp_path / "syslog.1"
+    half = len(HEALTHY_LOG) // 2
     content = compress(HEALTHY_LOG[:half]) + compress(HEALTHY_LOG[half:])
     path.write_bytes(content)
     assert not has_warning(path)
@@ -111,5 +112,6 @@ def test_work_for_one_line_is_bounded() -> None:
 
 def test_jump_in_the_sequence_number_is_not_counted_as_messages() -> None:
     fields = dict.fromkeys(wire.Token.__struct_fields__, 0) | {"ring_id": RingId(1, 5), "rtr": ()}
-    incoming, outgoing = wire.Token(**fields), wire.Token(**fields | {"seq": 1 << 30})
+    incoming = wire.Token(**fields)
+    outgoing = wire.Token(**fields | {"seq": 1 << 30})
     assert infer_token_stages(incoming, outgoing, 1, 2)[1].count == 0

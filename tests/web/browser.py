@@ -124,14 +124,16 @@ class BrowserUser:
             each for each in enumerate(self.page.evaluate(READ_TERMINAL_JS).split("\n")) if text in each[1]
         )
         columns, rows = self.page.evaluate("[totemviz.terminal.cols, totemviz.terminal.rows]")
-        box, column = self.page.locator(".xterm-screen").bounding_box(), line.index(text) + len(text) / 2
+        box = self.page.locator(".xterm-screen").bounding_box()
+        column = line.index(text) + len(text) / 2
         self.page.touchscreen.tap(
             box["x"] + box["width"] * column / columns, box["y"] + box["height"] * (row + 0.5) / rows
         )
 
     def swipe(self, x: int, start_y: int, end_y: int) -> None:
         """Flick a finger up the screen. The coordinates are in pixels. This works only in Chromium."""
-        session, start_s = self.page.context.new_cdp_session(self.page), time.time()
+        session = self.page.context.new_cdp_session(self.page)
+        start_s = time.time()
         # The timestamps give the finger the same speed, however busy the machine is.
         for y in (*range(start_y, end_y, -10), end_y):
             kind = {start_y: "touchStart", end_y: "touchEnd"}.get(y, "touchMove")
@@ -157,7 +159,8 @@ class BrowserUser:
         lesson = find_lesson(name)
         title = f"{lesson.summary} · totemviz"
         expect(self.page).to_have_title(title, timeout=TIMEOUT_S * 1000)
-        done_text, deadline_s = f"finished\n{lesson.title}", time.monotonic() + LESSON_TIMEOUT_S
+        done_text = f"finished\n{lesson.title}"
+        deadline_s = time.monotonic() + LESSON_TIMEOUT_S
         attempts: dict[str, Iterator[int]] = {}  # The answers to try for each question, in every order.
         # If the title changes, the next lesson has started.
         while done_text not in self.page.inner_text("#lesson") and self.page.title() == title:

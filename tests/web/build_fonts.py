@@ -42,12 +42,16 @@ FONT_NAME = "totemviz"
 
 def build_font(mono: Path, sans: Path) -> TTFont:
     """Return the monospace font, extended with glyphs from the sans-serif font and reduced to the needed glyphs."""
-    font, sans_font = TTFont(mono), TTFont(sans)
+    font = TTFont(mono)
+    sans_font = TTFont(sans)
     width = font["hmtx"]["M"][0]
-    glyphs, names = sans_font.getGlyphSet(), sans_font.getBestCmap()
+    glyphs = sans_font.getGlyphSet()
+    names = sans_font.getBestCmap()
     for code in COPIED_CODE_POINTS:
-        name, advance = f"cell{code:04x}", glyphs[names[code]].width
-        outline, pen = DecomposingRecordingPen(glyphs), TTGlyphPen(None)
+        name = f"cell{code:04x}"
+        advance = glyphs[names[code]].width
+        outline = DecomposingRecordingPen(glyphs)
+        pen = TTGlyphPen(None)
         glyphs[names[code]].draw(outline)
         outline.replay(TransformPen(pen, (min(1.0, width / advance), 0, 0, 1, max(0, width - advance) / 2, 0)))
         font["glyf"][name] = glyph = pen.glyph()
@@ -71,8 +75,13 @@ def build_font(mono: Path, sans: Path) -> TTFont:
 
 def _draw_hourglass(font: TTFont, width: int) -> None:
     """Add an hourglass glyph that is two cells wide and as tall as a capital letter."""
-    left, middle, right, waist, top = width // 2, width, width * 3 // 2, width // 12, font["glyf"]["H"].yMax
-    half, rim = top // 2, top // 8
+    left = width // 2
+    middle = width
+    right = width * 3 // 2
+    waist = width // 12
+    top = font["glyf"]["H"].yMax
+    half = top // 2
+    rim = top // 8
     pen = TTGlyphPen(None)
     pen.moveTo((left, 0))
     for point in (

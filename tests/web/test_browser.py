@@ -296,7 +296,8 @@ def check_captures_and_downloads(user: BrowserUser, directory: Path) -> None:
 
 
 def check_log_analyzer(user: BrowserUser, directory: Path) -> None:
-    page, first_request = user.page, len(user.requested_urls)
+    page = user.page
+    first_request = len(user.requested_urls)
     page.evaluate(DROP_FILE_JS, ["pve1.log", (EXAMPLE_LOGS / "node-dies.log").read_text()])
     page.click("text=Copy report and link")
     page.wait_for_selector("text=Copied")
@@ -326,7 +327,9 @@ def wait_until(condition: Callable[[], bool], failure: str) -> None:
 
 def check_updates_and_offline_use(user: BrowserUser, site: Path) -> None:
     page = user.page
-    (old_release,), new_name, index = site.glob(RELEASE_GLOB), f"totemviz-{'0' * 12}", site / "index.html"
+    (old_release,) = site.glob(RELEASE_GLOB)
+    new_name = f"totemviz-{'0' * 12}"
+    index = site / "index.html"
     assert not list(old_release.glob("*.mjs")), "nginx would send these files with the wrong MIME type"
     old_release.rename(site / new_name)
     index.write_text(index.read_text().replace(old_release.name, new_name))

@@ -9,7 +9,8 @@ from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
 from totemviz.session.session import Session
 
-MIN_COLUMNS, MAX_COLUMNS = 45, 300
+MIN_COLUMNS = 45
+MAX_COLUMNS = 300
 
 
 class Picture:

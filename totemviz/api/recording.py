@@ -149,7 +149,8 @@ class Recording:
         return find_nodeid(node, self._list_node_infos())
 
     def _iter_events(self, kinds: tuple[str, ...], nodeid: int | None) -> Iterator[Event]:
-        timeline, types = self._session.timeline, {ev.BODY_BY_KIND[kind] for kind in kinds}
+        timeline = self._session.timeline
+        types = {ev.BODY_BY_KIND[kind] for kind in kinds}
         cursor = Cursor(timeline)
         for event in timeline:
             if nodeid in (None, event.node) and (type(event.body) in types if types else is_milestone(event)):
@@ -158,9 +159,11 @@ class Recording:
 
     def _describe_event(self, cursor: Cursor) -> Event:
         """Return the event at a cursor."""
-        event, state = cursor.timeline[cursor.position], cursor.state
+        event = cursor.timeline[cursor.position]
+        state = cursor.state
         fields = msgspec.to_builtins(event.body, builtin_types=(bytes,))
-        kind, name = fields.pop("type"), state.nodes[event.node].info.name if event.node in state.nodes else None
+        kind = fields.pop("type")
+        name = state.nodes[event.node].info.name if event.node in state.nodes else None
         return Event(event.id, event.time_ns / SECOND, name, kind, describe_event(event, state), fields, event.inferred)
 
 

@@ -150,7 +150,8 @@ def group_repetitions(repetitions: Sequence[Repetition], base_shift_ns: int = 0)
     groups = []
     for _, members in sorted(by_ending.items(), reverse=True):
         outcomes = tuple(repetition.outcome for repetition in members)
-        clauses, share = _describe_ending(outcomes), _format_share(len(members), len(repetitions))
+        clauses = _describe_ending(outcomes)
+        share = _format_share(len(members), len(repetitions))
         is_short = len(clauses) == 1 and outcomes[0].fenced
         summary = f"{clauses[0]} in {share}" if is_short else f"in {share}, {join_clauses(clauses)}"
         shift_ns = base_shift_ns + members[0].shift_ns

@@ -222,7 +222,8 @@ class Run(Recording):
             OSError: The write failed as it would on a real node. For example, a node without quorum raises
                 `PermissionError`. If the write still hangs after two minutes, the error is `TimeoutError`.
         """
-        session, first_id = self._session, len(self._session.timeline)
+        session = self._session
+        first_id = len(self._session.timeline)
         self.inject("write", node=node, path=path, content=content).advance(Duration(0))
         events = session.timeline.iter_range(first_id, len(session.timeline))
         number = next(e.body.write for e in events if isinstance(e.body, WriteStarted) and e.cause == first_id)
@@ -282,7 +283,8 @@ class Run(Recording):
         session = self._session
         reason: PauseReason | None
         if condition.is_true(session.cursor.state, None, session.world.now_ns):
-            reason, event = PauseReason(condition.text, session.world.now_ns), self._describe_event(session.cursor)
+            reason = PauseReason(condition.text, session.world.now_ns)
+            event = self._describe_event(session.cursor)
         else:
             with self._running(session.run_until_job(condition, limit_ns)):
                 reason, event = session.pause_reason, self._describe_event(session.cursor)

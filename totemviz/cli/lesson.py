@@ -45,8 +45,10 @@ def _print_lesson_list() -> None:
     from totemviz.lessons.tracks import MENU_TRACKS, PUZZLE_TRACK
     from totemviz.narration.formatting import format_count
 
-    lessons, progress = load_all_lessons(), ProgressStore()
-    width, finished = max(map(len, (*lessons, *PUZZLE_TRACK.lessons))), progress.finished_names
+    lessons = load_all_lessons()
+    progress = ProgressStore()
+    width = max(map(len, (*lessons, *PUZZLE_TRACK.lessons)))
+    finished = progress.finished_names
     for track in MENU_TRACKS:
         print_line(f"{track.title} ({track.describe_progress(finished)})")
         if track is PUZZLE_TRACK:

@@ -116,7 +116,8 @@ def find_unreloadable_changes(old: CorosyncConf, new: CorosyncConf) -> Iterator[
     """
     for path in FIXED_KEYS:
         section, _, key = path.partition(".")
-        before, after = _effective_value(old.tree, section, key), _effective_value(new.tree, section, key)
+        before = _effective_value(old.tree, section, key)
+        after = _effective_value(new.tree, section, key)
         if after is not None and after != before:
             yield path
 

@@ -13,7 +13,8 @@ from totemviz.totem.effects import LogLevel, RingId
 
 CONFIG_VERSION = b"totem.config_version"
 KIND_U64 = 8
-REASON_SYNC, REASON_NEW_VERSION = 0, 1
+REASON_SYNC = 0
+REASON_NEW_VERSION = 1
 
 
 class CmapService(ServiceEngine):

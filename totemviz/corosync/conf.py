@@ -123,7 +123,8 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
 
         Source: `qdevice-net-instance.c` and `qdevice-net-algo-ffsplit.c: check_cmap_validity, check_vqinfo_validity`.
         """
-        options, fixes = self.quorum, dict[str, str]()
+        options = self.quorum
+        fixes = dict[str, str]()
         if options.device is None:
             return fixes
         if options.device_algorithm not in ("ffsplit", "lms", "2nodelms"):
@@ -412,7 +413,9 @@ class _ConfValidator:
 
         Source: `totemconfig.c: totem_config_validate`.
         """
-        add_error, totem, multicast = self.errors.add_error, self.totem, transport is Transport.UDP
+        add_error = self.errors.add_error
+        totem = self.totem
+        multicast = transport is Transport.UDP
         interfaces: dict[int, ConfSection] = {}
         # If a link has several sections, later values override earlier ones.
         for section in totem.find_sections("interface"):
@@ -481,7 +484,8 @@ class _ConfValidator:
                 nodeid = 0
             else:
                 nodeid = self._read_nodeid(section, transport, nodes)
-            name, votes = section.get_text("name", addresses[0]), section.get_int("quorum_votes", 1)
+            name = section.get_text("name", addresses[0])
+            votes = section.get_int("quorum_votes", 1)
             nodes.append(NodeConf(nodeid or next(unused_ids), name, votes, addresses, section.line, is_generated))
         return tuple(nodes)
 

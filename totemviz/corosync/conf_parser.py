@@ -153,10 +153,12 @@ class ConfSection(msgspec.Struct, frozen=True):
                 return msgspec.structs.replace(self, entries=(*entries, ConfEntry(name, value, 0)))
             sections = tuple(section for section in self.sections if section.name != name)
             return msgspec.structs.replace(self, entries=entries, sections=sections)
-        matching, others = [*self.find_sections(name)], [section for section in self.sections if section.name != name]
+        matching = [*self.find_sections(name)]
+        others = [section for section in self.sections if section.name != name]
         number, _, inner = rest.partition(".")
         if number.isdecimal():
-            index, rest = int(number), inner
+            index = int(number)
+            rest = inner
             if not rest:
                 return msgspec.structs.replace(self, sections=(*others, *matching[:index], *matching[index + 1 :]))
         else:  # The last section wins, so remove the key from all of them and set it in the last one.
@@ -267,7 +269,8 @@ def _read_line(line: str, number: int, stack: list[_OpenSection]) -> str | None:
 
 def _open_section(line: str, number: int, stack: list[_OpenSection]) -> str | None:
     before, after = line.split("{", 1)
-    name, parent = before.rstrip(WHITESPACE + ":{"), stack[-1]
+    name = before.rstrip(WHITESPACE + ":{")
+    parent = stack[-1]
     if not name:
         return "missing section name before '{'; add a name, as in 'totem {'"
     if after.strip(WHITESPACE):

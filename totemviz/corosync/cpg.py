@@ -130,7 +130,8 @@ class CpgService(ServiceEngine):
         result = JOIN_RESULTS[connection.state]
         if result is CpgError.OK:
             connection.state = ConnectionState.JOIN_STARTED
-            connection.pid, connection.group = pid, group
+            connection.pid = pid
+            connection.group = group
             self._core.multicast(wire.ProcJoin(group, pid, ConfchgReason.JOIN).encode())
         return result
 
@@ -161,7 +162,10 @@ class CpgService(ServiceEngine):
             text = f"*** {client:#x} can't mcast to group {name} state:{connection.state:d}"
             self._log(f"{text}, error:{error:d}", LogLevel.ERROR)
             return
-        group, pid, source, size = connection.group, connection.pid, (self._core.nodeid, client), len(payload)
+        group = connection.group
+        pid = connection.pid
+        source = (self._core.nodeid, client)
+        size = len(payload)
         if size <= ATOMIC_MESSAGE_SIZE_MAX:
             self._core.multicast(*wire.CpgMcast(group, pid, source, payload).encode_parts())
             return
@@ -267,7 +271,8 @@ class CpgService(ServiceEngine):
 
     def _send_confchg(self, group: bytes, left: Iterable[CpgMember] = (), joined: Iterable[CpgMember] = ()) -> None:
         """Send a configuration change event to each connection in `group` (`notify_lib_joinlist`)."""
-        left, joined = tuple(left), tuple(joined)
+        left = tuple(left)
+        joined = tuple(joined)
         departed = {(member.nodeid, member.pid) for member in left}
         members = tuple(
             _to_cpg_member(process, ConfchgReason.NONE)

@@ -381,7 +381,8 @@ class CorosyncDaemon:
 
     def _process_ring_outputs(self, outputs: Iterable[totem.Output]) -> None:
         """Pass each output of the ring to its handler, or forward it to the host if it has none."""
-        out, consumers = self._out, self._consumers
+        out = self._out
+        consumers = self._consumers
         for output in outputs:
             consumer = consumers.get(type(output))
             if consumer is None:
@@ -392,7 +393,8 @@ class CorosyncDaemon:
     def _finish(self) -> list[totem.Output]:
         if self._pending_exit is not None and not self.exited:
             self._exit(self._pending_exit)
-        out, self._out = self._out, []
+        out = self._out
+        self._out = []
         return out
 
     def _exit(self, event: DaemonExited) -> None:

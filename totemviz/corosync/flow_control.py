@@ -85,7 +85,8 @@ class FlowControl:
         A change emits `QueueLevelChanged`, and a change to CRITICAL also starts `RECHECK_TIMER`. The source is
         `totempg.c: check_q_level`.
         """
-        free, old_level = self._core.ring.send_queue_free - RESERVED_SLOTS - reserved, self.level
+        free = self._core.ring.send_queue_free - RESERVED_SLOTS - reserved
+        old_level = self.level
         percent = 100 - free * 100 // self._core.ring.send_queue_size
         if percent >= 75:
             self.level = QueueLevel.CRITICAL

@@ -68,7 +68,8 @@ class Qnetd:
     ) -> None:
         self._is_lms = algorithm != "ffsplit"
         self._tie_breaker = tie_breaker
-        self._send_vote, self._schedule_retry = send_vote, schedule_retry
+        self._send_vote = send_vote
+        self._schedule_retry = schedule_retry
         self.clients: dict[int, QnetdClient] = {}
         self._partition: frozenset[int] = frozenset()
 
@@ -88,7 +89,9 @@ class Qnetd:
             previous_ring_id = client.ring_id or ring_id
             client.ring_id = ring_id
             self._decide_lms(client, previous_ring_id)
-        client.nodelist, client.ring_id, client.members = nodelist, ring_id, members
+        client.nodelist = nodelist
+        client.ring_id = ring_id
+        client.members = members
         if not self._is_lms:
             self._decide_ffsplit()
 
@@ -136,7 +139,8 @@ class Qnetd:
                 best = client
         self._partition = best.members if best is not None else frozenset()
         for client in clients:
-            client.vote, client.vote_sent = client.nodeid in self._partition, False
+            client.vote = client.nodeid in self._partition
+            client.vote_sent = False
         if losers := [client for client in clients if not client.vote]:
             for client in losers:
                 client.vote_sent = True
@@ -173,7 +177,8 @@ class Qnetd:
         same_partition = (
             peer for peer in self.clients.values() if peer.nodeid in client.members or client.nodeid in peer.members
         )
-        is_new, client.vote_sent = not client.vote_sent, True
+        is_new = not client.vote_sent
+        client.vote_sent = True
         if any(peer.ring_id != client.ring_id for peer in same_partition):
             client.vote = None
             self._send_vote(client.nodeid, None)

@@ -80,7 +80,8 @@ def format_member_list(title: str, nodes: Sequence[int]) -> list[str]:
     The list is cut at 63 characters, marked with a backslash, and continued on the next line. The ID at the cut appears
     partially on the first line and in full on the next.
     """
-    lines, text = [], ""
+    lines = []
+    text = ""
     for node in nodes:
         if len(text) + len(f" {node}") >= VIEW_BUFFER_SIZE:
             cut = f"{text} {node}"[: VIEW_BUFFER_SIZE - 1]

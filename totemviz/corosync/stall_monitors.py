@@ -61,7 +61,8 @@ class SchedulingDelayMonitor:
         Call this with the current virtual time when `SCHEDULER_MONITOR_TIMER` expires.
         """
         token_ns = self._token_ms() * MS
-        passed_ns, threshold_ns = now_ns - self._last_ns, token_ns * 4 // 5
+        passed_ns = now_ns - self._last_ns
+        threshold_ns = token_ns * 4 // 5
         if passed_ns > threshold_ns:
             text = f"(@{self._wall_ms(now_ns)}) for {passed_ns / MS:.4f} ms (threshold is {threshold_ns / MS:.4f} ms)"
             text = f"Corosync main process was not scheduled {text}. Consider token timeout increase."

@@ -120,7 +120,8 @@ class VoteTable:
 
         Source: `votequorum.c: get_total_votes`.
         """
-        members, device = self.members(), self.qdevice.votes
+        members = self.members()
+        device = self.qdevice.votes
         return sum(node.votes for node in members) + device, len(members) + bool(device)
 
     def count_quorum_votes(self) -> tuple[int, int, int]:

@@ -180,7 +180,8 @@ def _resolve_tie_breaker_conflicts(
 
 
 def _read_device_votes(section: ConfSection, device: ConfSection, node_votes: list[int], errors: ErrorCollector) -> int:
-    expected, entry = section.get_int("expected_votes"), device.get("votes")
+    expected = section.get_int("expected_votes")
+    entry = device.get("votes")
     if entry is None:
         if expected:
             errors.fail(device, "expected_votes is set, but the QDevice's votes aren't; add 'votes: N' to the device")

@@ -19,7 +19,8 @@ import msgspec
 from totemviz.totem.config import PROCESSOR_COUNT_MAX
 from totemviz.totem.effects import RingId
 
-GROUP_SERVICES, GROUP_SYNC = b"a", b"sync"
+GROUP_SERVICES = b"a"
+GROUP_SYNC = b"sync"
 PREFIX_SERVICES = b"\x01\x00\x01\x00a"
 PREFIX_SYNC = b"\x01\x00\x04\x00sync"
 
@@ -155,7 +156,8 @@ class JoinList(KnownServiceMessage, frozen=True, tag="joinlist"):
 
     entries: tuple[JoinEntry, ...]
 
-    message_id, layout = make_message_id(CPG, 2), _make_layout("8x")
+    message_id = make_message_id(CPG, 2)
+    layout = _make_layout("8x")
 
     def _fixed_fields(self) -> tuple[int | bytes, ...]:
         return ()
@@ -185,7 +187,8 @@ class CpgMcast(KnownServiceMessage, frozen=True, gc=False, tag="mcast"):
     source: tuple[int, int]
     payload: bytes
 
-    message_id, layout = make_message_id(CPG, 3), _make_layout(f"{_NAME}I4xI4xI4xQ")
+    message_id = make_message_id(CPG, 3)
+    layout = _make_layout(f"{_NAME}I4xI4xI4xQ")
 
     def _fixed_fields(self) -> tuple[int | bytes, ...]:
         return len(self.group), self.group, len(self.payload), self.pid, *self.source
@@ -214,7 +217,8 @@ class DownList(KnownServiceMessage, frozen=True, tag="downlist"):
     left_nodes: int
     nodeids: tuple[int, ...]
 
-    message_id, layout = make_message_id(CPG, 5), _make_layout(f"I4xI4x{PROCESSOR_COUNT_MAX * 4}s")
+    message_id = make_message_id(CPG, 5)
+    layout = _make_layout(f"I4xI4x{PROCESSOR_COUNT_MAX * 4}s")
 
     def _fixed_fields(self) -> tuple[int | bytes, ...]:
         return self.old_members, self.left_nodes, struct.pack(f"<{len(self.nodeids)}I", *self.nodeids)
@@ -246,7 +250,8 @@ class CpgPartialMcast(KnownServiceMessage, frozen=True, gc=False, tag="partial_m
     part: int
     fragment: bytes
 
-    message_id, layout = make_message_id(CPG, 6), _make_layout(f"{_NAME}I4xI4xI4xI4xI4xQ")
+    message_id = make_message_id(CPG, 6)
+    layout = _make_layout(f"{_NAME}I4xI4xI4xI4xI4xQ")
 
     def _fixed_fields(self) -> tuple[int | bytes, ...]:
         name = len(self.group), self.group
@@ -271,7 +276,8 @@ class SyncBarrier(KnownServiceMessage, frozen=True, gc=False, tag="barrier"):
 
     ring_id: RingId
 
-    message_id, layout = 0, _make_layout("IQ4x")
+    message_id = 0
+    layout = _make_layout("IQ4x")
 
     def _fixed_fields(self) -> tuple[int | bytes, ...]:
         return self.ring_id.rep, self.ring_id.seq
@@ -288,7 +294,8 @@ class SyncServiceBuild(KnownServiceMessage, frozen=True, tag="service_build"):
     ring_id: RingId
     services: tuple[int, ...]
 
-    message_id, layout = 1, _make_layout(f"IQ4xi4x{SERVICES_MAX * 4}s")
+    message_id = 1
+    layout = _make_layout(f"IQ4xi4x{SERVICES_MAX * 4}s")
 
     def _fixed_fields(self) -> tuple[int | bytes, ...]:
         services = struct.pack(f"<{len(self.services)}i", *self.services)
@@ -311,7 +318,8 @@ class NodeInfoMessage(KnownServiceMessage, frozen=True, gc=False, tag="nodeinfo"
     expected_votes: int
     flags: int
 
-    message_id, layout = make_message_id(VOTEQUORUM, 0), _make_layout("IIII")
+    message_id = make_message_id(VOTEQUORUM, 0)
+    layout = _make_layout("IIII")
 
 
 class VotequorumReconfigure(KnownServiceMessage, frozen=True, gc=False, tag="reconfigure"):
@@ -327,7 +335,8 @@ class VotequorumReconfigure(KnownServiceMessage, frozen=True, gc=False, tag="rec
     value: int
     parameter: int
 
-    message_id, layout = make_message_id(VOTEQUORUM, 1), _make_layout("IIB7x")
+    message_id = make_message_id(VOTEQUORUM, 1)
+    layout = _make_layout("IIB7x")
 
 
 class QdeviceRegister(KnownServiceMessage, frozen=True, tag="qdevice_reg"):
@@ -339,7 +348,8 @@ class QdeviceRegister(KnownServiceMessage, frozen=True, tag="qdevice_reg"):
     operation: int
     name: bytes
 
-    message_id, layout = make_message_id(VOTEQUORUM, 2), _make_layout("I255s5x")
+    message_id = make_message_id(VOTEQUORUM, 2)
+    layout = _make_layout("I255s5x")
 
 
 # cmap and cfg
@@ -371,7 +381,8 @@ class CmapMcast(KnownServiceMessage, frozen=True, tag="cmap_mcast"):
     reason: int
     items: tuple[CmapItem, ...]
 
-    message_id, layout = make_message_id(CMAP, 0), _make_layout("B7xB23x")
+    message_id = make_message_id(CMAP, 0)
+    layout = _make_layout("B7xB23x")
 
     def _fixed_fields(self) -> tuple[int | bytes, ...]:
         return self.reason, len(self.items)
@@ -403,7 +414,8 @@ def align_to_8(size: int) -> int:
 class ShutdownMessage(KnownServiceMessage, frozen=True, tag="shutdown"):
     """A cfg message announcing that the sender is being stopped with `corosync-cfgtool -H`, as systemd does."""
 
-    message_id, layout = make_message_id(CFG, 2), _make_layout("")
+    message_id = make_message_id(CFG, 2)
+    layout = _make_layout("")
 
 
 class ReloadConfig(KnownServiceMessage, frozen=True, tag="reload_config"):
@@ -415,7 +427,8 @@ class ReloadConfig(KnownServiceMessage, frozen=True, tag="reload_config"):
     nodeid: int
     connection: int = 0
 
-    message_id, layout = make_message_id(CFG, 3), _make_layout("I4xQ")
+    message_id = make_message_id(CFG, 3)
+    layout = _make_layout("I4xQ")
 
 
 class CryptoReconfig(KnownServiceMessage, frozen=True, tag="crypto_reconfig"):
@@ -426,7 +439,8 @@ class CryptoReconfig(KnownServiceMessage, frozen=True, tag="crypto_reconfig"):
 
     phase: int
 
-    message_id, layout = make_message_id(CFG, 4), _make_layout("I4x")
+    message_id = make_message_id(CFG, 4)
+    layout = _make_layout("I4x")
 
 
 # Decoding

@@ -50,7 +50,8 @@ def run_to_breakpoint(
     """
     timed = [condition for condition in breakpoints.values() if condition.timed]
     was_true = {text: condition.is_true(cursor.state, None, begin_ns) for text, condition in breakpoints.items()}
-    timeline, now_ns = cursor.timeline, begin_ns
+    timeline = cursor.timeline
+    now_ns = begin_ns
     while cursor.position < target:
         event = timeline[cursor.position + 1]
         if timed and event.time_ns > now_ns:
@@ -143,7 +144,8 @@ def _find_timed_trigger(
     for condition in conditions:
         if was_true[condition.text]:
             continue
-        low, high = begin_ns, end_ns - 1
+        low = begin_ns
+        high = end_ns - 1
         if high < low or not condition.is_true(cursor.state, None, high):
             continue
         while low < high:

@@ -98,7 +98,11 @@ class ConditionAttribute(NamedTuple):
     get: Callable[[Any, EvaluationContext], Any]
 
 
-BOOLEAN, NUMBER, TIME, TEXT, NODEID = "truth", "number", "time", "text", "node"
+BOOLEAN = "truth"
+NUMBER = "number"
+TIME = "time"
+TEXT = "text"
+NODEID = "node"
 
 ENUM_VALUES = {
     "state": ("OPERATIONAL", "GATHER", "COMMIT", "RECOVERY", "DOWN", "STARTING"),
@@ -365,10 +369,8 @@ class _Compiler:
     def _compile_expression(self, node: ast.AST) -> CompiledExpression:
         match node:
             case ast.BoolOp(op=op, values=values):
-                operands, combine = (
-                    [self._compile_boolean(value) for value in values],
-                    all if isinstance(op, ast.And) else any,
-                )
+                operands = [self._compile_boolean(value) for value in values]
+                combine = all if isinstance(op, ast.And) else any
                 return CompiledExpression(BOOLEAN, lambda context: combine(evaluate(context) for evaluate in operands))
             case ast.UnaryOp(op=ast.Not(), operand=operand):
                 inner = self._compile_boolean(operand)
@@ -480,7 +482,8 @@ class _Compiler:
         match name, args:
             case "some" | "every", [inner]:
                 self._in_quantifier = True
-                evaluate, combine = self._compile_boolean(inner), all if name == "every" else any
+                evaluate = self._compile_boolean(inner)
+                combine = all if name == "every" else any
                 self._in_quantifier = False
                 return CompiledExpression(
                     BOOLEAN,
@@ -489,7 +492,8 @@ class _Compiler:
                     ),
                 )
             case "log", [ast.Constant(value=str(substring)), *node_args] if len(node_args) < 2:
-                is_log, text = self._compile_event_test("log", node_args), substring.lower()
+                is_log = self._compile_event_test("log", node_args)
+                text = substring.lower()
                 return CompiledExpression(
                     BOOLEAN,
                     lambda context: is_log(context) and text in context.event.body.text.lower(),  # type: ignore[union-attr]
@@ -504,7 +508,8 @@ class _Compiler:
         raise self._make_error(node, f"Unknown function or wrong arguments. Use one of these: {FUNCTIONS_HELP}")
 
     def _compile_event_test(self, kind: str, node_args: Sequence[ast.expr] | None) -> Evaluator:
-        body_type, nodeid = BODY_BY_KIND[kind], self._resolve_node(node_args[0]) if node_args else None
+        body_type = BODY_BY_KIND[kind]
+        nodeid = self._resolve_node(node_args[0]) if node_args else None
         return lambda context: (
             context.event is not None and type(context.event.body) is body_type and nodeid in (None, context.event.node)
         )
@@ -518,7 +523,8 @@ def _make_comparison(left: Evaluator, test: Callable[[Any, Any], bool], right: E
     """Return an evaluator that compares two values, and is false if either is unknown (None or -1)."""
 
     def evaluate(context: EvaluationContext) -> bool:
-        a, b = left(context), right(context)
+        a = left(context)
+        b = right(context)
         return a not in (None, -1) and b not in (None, -1) and test(a, b)
 
     return evaluate

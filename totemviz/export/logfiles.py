@@ -35,7 +35,8 @@ from totemviz.trace.timeline import Timeline
 MAX_NODE_NAME_LENGTH = 200
 """Maximum length of the node name in a file name. File systems allow 255 bytes in total."""
 
-LEVEL_WIDTH, TAG_WIDTH = 7, 6
+LEVEL_WIDTH = 7
+TAG_WIDTH = 6
 # Independent of the locale.
 MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 

@@ -25,10 +25,14 @@ from totemviz.trace.timeline import Timeline
 MAX_COMMENT_LENGTH = 8000
 """Maximum length of a packet comment, in characters. The file format allows 65,535 bytes."""
 
-_SECTION, _INTERFACE, _PACKET = 0x0A0D0D0A, 1, 6
-_COMMENT, _RESOLUTION = 1, 9
+_SECTION = 0x0A0D0D0A
+_INTERFACE = 1
+_PACKET = 6
+_COMMENT = 1
+_RESOLUTION = 9
 _RAW_IP = 101
-_UDP, _TTL = 17, 64
+_UDP = 17
+_TTL = 64
 
 
 def write_capture(path: Path, packets: Iterable[bytes]) -> None:
@@ -63,7 +67,8 @@ def encode_packet_block(
         data: The UDP payload.
         comment: The packet comment, which Wireshark shows. It is truncated to `MAX_COMMENT_LENGTH` characters.
     """
-    addresses, size = _pack_address(source) + _pack_address(target), 8 + len(data)
+    addresses = _pack_address(source) + _pack_address(target)
+    size = 8 + len(data)
     # knet would split the largest messages. As with segmentation offload, a length that doesn't fit is written as 0.
     size, ip_size = (length if length <= 0xFFFF else 0 for length in (size, 20 + size))
     udp = struct.pack(">HHH", *ports, size)
@@ -88,7 +93,9 @@ def iter_packet_blocks(timeline: Timeline, event_ids: Container[int]) -> Iterato
     nodes: list[int] = []
     epoch_ns = 0
     for event in timeline:
-        body, sent, targets = event.body, event, [event.node]
+        body = event.body
+        sent = event
+        targets = [event.node]
         if isinstance(body, RunStarted):
             nodes = [info.nodeid for info in body.nodes]
             epoch_ns = body.effective_epoch_ns

@@ -71,8 +71,10 @@ def summarize_run(timeline: Timeline, virtual_ns: int, wall_seconds: float) -> R
         virtual_ns: The simulated duration to report.
         wall_seconds: The real time that the simulation took.
     """
-    digest, counts = hashlib.sha256(), Counter[type]()
-    token_hops, installations = 0, list[Event]()
+    digest = hashlib.sha256()
+    counts = Counter[type]()
+    token_hops = 0
+    installations = list[Event]()
     for event in timeline:
         digest.update(encode_event(event))
         counts[type(event.body)] += 1

@@ -90,7 +90,8 @@ def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EV
     Consecutive token visits in which nothing happens are replaced by one line with their number, unless the filter
     selects event kinds.
     """
-    state, idle_visits = ClusterState(), 0
+    state = ClusterState()
+    idle_visits = 0
     for visit in _group_by_token_visit(timeline):
         is_narrated = event_filter.kinds is not None or not all(map(is_idle_rotation_event, visit))
         idle_visits += not is_narrated and (event_filter.events is None or visit[0].id in event_filter.events)

@@ -90,8 +90,10 @@ class _ZstdReader:
     _CHUNK_BYTES = 1024  # A chunk can expand 30,000 times.
 
     def __init__(self, compressed: io.BufferedReader[Any], decompressor: Any) -> None:
-        self._compressed, self._decompressor = compressed, decompressor
-        self._frame, self._output = decompressor.decompressobj(), io.BytesIO()
+        self._compressed = compressed
+        self._decompressor = decompressor
+        self._frame = decompressor.decompressobj()
+        self._output = io.BytesIO()
 
     def read1(self, size: int) -> bytes:
         """Return up to `size` decompressed bytes, or raise `EOFError` if the input ends inside a frame."""
@@ -138,7 +140,8 @@ class _PrefixedReader(io.RawIOBase):
     """A raw stream that returns the bytes already read from a pipe, followed by the rest of the pipe."""
 
     def __init__(self, start: bytes, rest: io.BufferedReader[Any]) -> None:
-        self._start, self._rest = io.BytesIO(start), rest
+        self._start = io.BytesIO(start)
+        self._rest = rest
 
     def readable(self) -> bool:
         return True
@@ -179,7 +182,9 @@ class InputSource:
     def __init__(self, path: Path | str, name: str = "", mtime_s: float = 0.0, content: bytes | None = None) -> None:
         self.path = path
         self.name = name or str(path)
-        self.size, self.mtime_s, self.content = len(content or b""), mtime_s, content
+        self.size = len(content or b"")
+        self.mtime_s = mtime_s
+        self.content = content
         if content is None:
             status = os.fstat(0) if path == STDIN else os.stat(path)
             self.size = status.st_size if stat.S_ISREG(status.st_mode) else 0
@@ -231,7 +236,8 @@ class InputSource:
         On a pipe, this blocks until enough data arrives. The result is shorter if the input ends or its compressed data
         is damaged, which adds a warning.
         """
-        chunks, remaining = [], size
+        chunks = []
+        remaining = size
         try:
             while remaining > 0 and (chunk := self.file.read1(min(remaining, 1 << 20))):
                 chunks.append(chunk)

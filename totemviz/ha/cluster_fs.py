@@ -68,7 +68,9 @@ class ClusterFs:
         If another node holds the lock, the daemon sends an unlock request. pmxcfs removes the lock if it hasn't been
         renewed for 120 seconds, and a later attempt can then acquire it. See `Env/PVE2.pm: get_pve_lock`.
         """
-        path, now_s, previous = f"{LOCK_DIRECTORY}/{name}", self._host.now_s, self._locks.get(name, _LockState())
+        path = f"{LOCK_DIRECTORY}/{name}"
+        now_s = self._host.now_s
+        previous = self._locks.get(name, _LockState())
         error_text = ""
         if now_s - previous.renewed_s < LOCK_LIFETIME_S:
             try:

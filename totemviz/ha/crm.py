@@ -16,7 +16,10 @@ from totemviz.ha.manager import HaManager
 from totemviz.ha.states import HaNodeState, ServiceState
 from totemviz.ha.syscalls import DaemonProcessApi, HaCoroutine, ReadFileCall, SleepCall, SleepUntilCall, SyscallError
 
-WAITING, SLAVE, MASTER, LOST = "wait_for_quorum", "slave", "master", "lost_manager_lock"
+WAITING = "wait_for_quorum"
+SLAVE = "slave"
+MASTER = "master"
+LOST = "lost_manager_lock"
 MAX_IDLE_ROUNDS = 90
 """Number of rounds without any service after which the master goes idle (about 15 minutes)."""
 

@@ -40,7 +40,8 @@ def execute_crm_command(manager: ManagerApi, command: str, resources: dict[str, 
 
 
 def _request_move(manager: ManagerApi, command: str, task: str, sid: str, node: str) -> None:
-    log, service = manager.host.log, manager.services.get(sid)
+    log = manager.host.log
+    service = manager.services.get(sid)
     if service is None:
         log("err", f"crm command error - no such service: {command}")
         manager.host.report_ignored_command(command, "unknown_service")
@@ -56,7 +57,8 @@ def _request_move(manager: ManagerApi, command: str, task: str, sid: str, node: 
 
 
 def _enable_maintenance(manager: ManagerApi, command: str, node: str) -> None:
-    log, state = manager.host.log, manager.nodes[node]
+    log = manager.host.log
+    state = manager.nodes[node]
     if manager.status.disarm is not None:
         log("warning", f"ignoring maintenance command for node {node} - HA stack is disarmed")
         manager.host.report_ignored_command(command, "disarmed")
@@ -71,7 +73,8 @@ def _enable_maintenance(manager: ManagerApi, command: str, node: str) -> None:
 
 
 def _disarm(manager: ManagerApi, mode: str) -> None:
-    log, disarm = manager.host.log, manager.status.disarm
+    log = manager.host.log
+    disarm = manager.status.disarm
     if disarm is not None:
         log("notice", f"ignoring disarm-ha command - already in disarm state ({disarm.state})")
         manager.host.report_ignored_command(f"disarm-ha {mode}", "not_needed")
@@ -85,7 +88,8 @@ def _disarm(manager: ManagerApi, mode: str) -> None:
 
 
 def _arm(manager: ManagerApi, resources: dict[str, HaResource]) -> None:
-    log, disarm = manager.host.log, manager.status.disarm
+    log = manager.host.log
+    disarm = manager.status.disarm
     if disarm is None:
         log("notice", "ignoring arm-ha command - HA stack is not disarmed")
         manager.host.report_ignored_command("arm-ha", "not_needed")

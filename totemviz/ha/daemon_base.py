@@ -12,7 +12,8 @@ STARTUP = "startup"
 ROUND_S = 10
 IDLE_ROUND_S = 5
 SLOW_ROUND_S = 30
-LOCK_RETRIES, LOCK_RETRY_TIMEOUT_S = 5, 5
+LOCK_RETRIES = 5
+LOCK_RETRY_TIMEOUT_S = 5
 
 
 class DaemonStateSpec(NamedTuple):
@@ -118,7 +119,8 @@ class HaDaemon:
         Nothing happens if it is the current state. Otherwise, `STATES` must list it as a successor of the current
         state.
         """
-        old, self.state = self.state, state
+        old = self.state
+        self.state = state
         if state != old:
             self.entered_s = self.host.now_s
             assert old == STARTUP or state in self.STATES[old].to, f"{old} does not lead to {state}"

@@ -15,8 +15,11 @@ import msgspec
 from totemviz.ha.states import HaNodeState, ServiceState
 from totemviz.ha.syscalls import SyscallError
 
-MANAGER_STATUS_PATH, CRM_COMMANDS_PATH = "ha/manager_status", "ha/crm_commands"
-RESOURCES_PATH, RULES_PATH, DATACENTER_PATH = "ha/resources.cfg", "ha/rules.cfg", "datacenter.cfg"
+MANAGER_STATUS_PATH = "ha/manager_status"
+CRM_COMMANDS_PATH = "ha/crm_commands"
+RESOURCES_PATH = "ha/resources.cfg"
+RULES_PATH = "ha/rules.cfg"
+DATACENTER_PATH = "datacenter.cfg"
 CONFIG_DIRECTORIES = {"vm": "qemu-server", "ct": "lxc"}
 """The subdirectory of `nodes/NODE` that holds the configurations of each type of HA resource."""
 

@@ -29,7 +29,10 @@ from totemviz.ha.syscalls import (
     WriteFileCall,
 )
 
-WAITING, ACTIVE, LOST, MAINTENANCE = "wait_for_agent_lock", "active", "lost_agent_lock", "maintenance"
+WAITING = "wait_for_agent_lock"
+ACTIVE = "active"
+LOST = "lost_agent_lock"
+MAINTENANCE = "maintenance"
 MAX_IDLE_ROUNDS = 60
 """Number of rounds without a service after which the LRM releases its lock and watchdog.
 

@@ -43,7 +43,8 @@ def execute_command(host: DaemonProcessApi, command: ServiceCommand, resource: H
 
 
 def _execute(host: DaemonProcessApi, command: ServiceCommand, resource: HaResource | None) -> HaCoroutine[int]:
-    sid, state = command.sid, command.state
+    sid = command.sid
+    state = command.state
     if resource is None:
         host.log("err", f"missing resource configuration for '{sid}'")
         return AgentExitCode.UNKNOWN_SERVICE
@@ -83,7 +84,8 @@ def _start(host: DaemonProcessApi, sid: str) -> HaCoroutine[int]:
 
 
 def _stop(host: DaemonProcessApi, command: ServiceCommand) -> HaCoroutine[int]:
-    sid, timeout_s = command.sid, command.timeout_s
+    sid = command.sid
+    timeout_s = command.timeout_s
     limit = "" if timeout_s is None else f" (timeout={timeout_s})"
     host.log("info", f"stopping service {sid}{limit}")
     yield GuestOperationCall("stop", sid, timeout_s=timeout_s)

@@ -112,7 +112,8 @@ def _next_state_stopped(manager: ManagerApi, context: ServiceContext) -> None:
         log("info", f"fixup service '{sid}' location ({service.node} => {resource.node})")
         service.node = resource.node
     if service.cmd:
-        task, target = service.cmd[0], str(service.cmd[1])
+        task = service.cmd[0]
+        target = str(service.cmd[1])
         if task == "stop":
             log("info", f"ignore service '{sid}' {task} request - service already stopped")
         elif _can_move(manager, context, target):
@@ -129,7 +130,8 @@ def _next_state_stopped(manager: ManagerApi, context: ServiceContext) -> None:
 
 def _can_move(manager: ManagerApi, context: ServiceContext, target: str) -> bool:
     """Return whether `target` is online and isn't the service's current node. If not, log the reason."""
-    sid, service = context.sid, context.service
+    sid = context.sid
+    service = context.service
     if manager.nodes[target] is not HaNodeState.ONLINE:
         manager.host.log("err", f"ignore service '{sid}' {service.cmd[0]} request - node '{target}' not online")
         return False
@@ -161,7 +163,8 @@ def _next_state_started(manager: ManagerApi, context: ServiceContext) -> HaCorou
 
 def _execute_pending_command(manager: ManagerApi, context: ServiceContext) -> HaCoroutine[None]:
     """Execute the stop, migrate, or relocate command that is pending for a started service."""
-    sid, service = context.sid, context.service
+    sid = context.sid
+    service = context.service
     task, value = service.cmd
     if task == "stop":
         stop_kind = f"graceful stop with timeout '{value}'" if value else "immediate service hard-stop"
@@ -247,7 +250,8 @@ def _next_state_error(manager: ManagerApi, context: ServiceContext) -> None:
 def _next_state_recovery(manager: ManagerApi, context: ServiceContext) -> HaCoroutine[None]:
     """Recover a guest from a fenced node by moving its configuration to the selected node."""
     sid, service, resource, _ = context
-    log, fenced_node = manager.host.log, service.node
+    log = manager.host.log
+    fenced_node = service.node
     node = manager.placement.select_node(service, resource, NodePreference.BEST)
     if node is None:
         log("err", f"recovering service '{sid}' from fenced node '{fenced_node}' failed, no recovery node found")

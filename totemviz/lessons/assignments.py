@@ -189,7 +189,8 @@ def check_answer_job(assignment: Assignment, answer: Scenario, conf: CorosyncCon
     Raises:
         UserError: A requirement names a node that the student has removed from the cluster.
     """
-    answer, end = extract_current_branch(answer), assignment.scenario.stop_after
+    answer = extract_current_branch(answer)
+    end = assignment.scenario.stop_after
     if violation := next(_iter_rule_violations(assignment, answer), None):
         return violation
     session = Simulation(answer, conf)

@@ -27,7 +27,8 @@ def build_course_summary(conf: CorosyncConf, is_own_cluster: bool) -> Report:
         if is_own_cluster
         else ["To see which failures your own cluster tolerates, open its corosync.conf from the start screen."]
     )
-    totem, votes = conf.totem, calculate_votes(conf)
+    totem = conf.totem
+    votes = calculate_votes(conf)
     values = {
         "node": conf.nodes[-1].name if is_own_cluster else "a node",
         "silent": f"{totem.failure_detection_ms / 1000:.1f} s",

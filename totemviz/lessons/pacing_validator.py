@@ -28,7 +28,9 @@ MAX_WAIT_S = 11.0
 MAX_OVERSHOOT_NS = 100 * MS
 """How long after the predicted event a task can stop, for example to let a new membership form."""
 
-PLAY_KEY, WRITE_KEY, FAULT_KEY = "{key:play}", "{key:write}", "{key:fault}"
+PLAY_KEY = "{key:play}"
+WRITE_KEY = "{key:write}"
+FAULT_KEY = "{key:fault}"
 STEP_KEY = re.compile(r"\{key:(\w+\.next|down)\}")
 
 
@@ -41,9 +43,12 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
     Raises:
         ValueError: An action of the solution isn't possible.
     """
-    step, index, session = run.step, run.index, run.session
+    step = run.step
+    index = run.index
+    session = run.session
     assert step is not None
-    first_id, begin_ns = session.cursor.position, session.cursor_time_ns
+    first_id = session.cursor.position
+    begin_ns = session.cursor_time_ns
     problems: list[str] = []
     stops: list[int] = []
 
@@ -123,7 +128,8 @@ def _report_wrong_speed(step: LessonStep, duration_ns: int) -> Iterator[str]:
     """Yield a message if a task needs playback, which then takes too long or is over too soon."""
     if duration_ns <= 0 or STEP_KEY.search(step.task):
         return
-    speed, better = round_speed(step.speed or 1), round_speed(duration_ns / SECOND / IDEAL_WAIT_S)
+    speed = round_speed(step.speed or 1)
+    better = round_speed(duration_ns / SECOND / IDEAL_WAIT_S)
     wait_s = duration_ns / SECOND / speed
     if wait_s > MAX_WAIT_S:
         yield f"Playback takes {wait_s:.0f} s. Set speed = {better:g} in this step."

@@ -40,7 +40,8 @@ def find_scenario_path(name: str) -> Path:
     Raises:
         UserError: The argument looks like such a name, but there is no such quirk or file.
     """
-    quirk, path = name.removeprefix(PAPER_PREFIX), Path(name)
+    quirk = name.removeprefix(PAPER_PREFIX)
+    path = Path(name)
     if quirk == name or path.suffix or path.exists():
         return path
     if quirk not in Quirks.__struct_fields__:

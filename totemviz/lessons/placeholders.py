@@ -86,7 +86,8 @@ def fill_placeholders(text: str, named_events: Mapping[str, Event], start_event:
         events = [named_events.get(part.strip()) for part in name.split(",")]
         if None in events:
             return "…"
-        first, last = events[0], events[-1]
+        first = events[0]
+        last = events[-1]
         assert first is not None and last is not None
         if kind == "span":
             return format_duration(abs(last.time_ns - first.time_ns))

@@ -109,7 +109,9 @@ def _try_wrong_answers(run: LessonRun, question: Question) -> None:
 def _validate_task(run: LessonRun, step: LessonStep) -> Iterator[str]:
     """Try the task's mistakes, its solution, and variations of the solution, and yield a message for each problem."""
     index = run.index
-    label, begin_ns, copy = _format_step_label(run), run.session.cursor_time_ns, run.snapshot()
+    label = _format_step_label(run)
+    begin_ns = run.session.cursor_time_ns
+    copy = run.snapshot()
     for number, near_miss in enumerate(step.near, start=1):
         yield from _validate_near_miss(copy(), near_miss, number)
     try:
@@ -168,7 +170,8 @@ def _find_dead_end(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: 
     failed. Without feedback, the learner performs the subtasks that are still open.
     """
     assert run.step is not None
-    index, solution = run.index, run.step.solution
+    index = run.index
+    solution = run.step.solution
     _try_actions(run, actions, timeout_ns)
     for _ in range(MAX_RETRIES):
         if run.index != index or run.phase is not Phase.TASK:
@@ -196,7 +199,8 @@ def _find_remaining_actions(run: LessonRun, solution: Sequence[LessonAction]) ->
 
 def _try_actions(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: int) -> None:
     """Perform the actions that are possible, and wait for the task to complete or for new feedback."""
-    index, previous_feedback = run.index, run.near_miss_text
+    index = run.index
+    previous_feedback = run.near_miss_text
     for action in actions:
         with suppress(ValueError):  # An action that can't be repeated has already taken effect.
             run_job(perform_actions_job(run, [action]))

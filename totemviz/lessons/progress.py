@@ -25,7 +25,9 @@ from totemviz.sim.scenario import Scenario, ScenarioError, dump_scenario, parse_
 from totemviz.trace.events import Event
 
 T = TypeVar("T")
-GLYPH_FINISHED, GLYPH_STARTED, GLYPH_NOT_STARTED = "✓", "▸", "·"
+GLYPH_FINISHED = "✓"
+GLYPH_STARTED = "▸"
+GLYPH_NOT_STARTED = "·"
 
 
 _JSON_KEYS = {
@@ -138,7 +140,8 @@ class ProgressStore:
         self._write_unsaved()
 
     def _write_unsaved(self) -> None:
-        previous_error, self._save_error = self._save_error, ""
+        previous_error = self._save_error
+        self._save_error = ""
         try:
             for name, record in [*self._unsaved.items()]:
                 write_private_file(self.get_path(name), msgspec.json.format(msgspec.json.encode(record)).decode())

@@ -210,7 +210,8 @@ def parse_typed_duration(text: str) -> int:
     words = [word for word in words if word not in FILLER_WORDS]
     if not words:
         raise ValueError("Type a duration, such as 5 s or 20 ms.")
-    total_ns, unit_ns = 0.0, SECOND
+    total_ns = 0.0
+    unit_ns = SECOND
     numbers: list[float] = []
     for word in words:
         if word in units:

@@ -90,7 +90,8 @@ def measure_damage(session: Session, start_ns: int, end_ns: int) -> Damage:
     end = timeline.position_at(end_ns)
     spans = session.cursor.fork(timeline, end).state.spans
     downtime_ns = sum(span.get_duration_ns(end_ns) for span in spans if span.state is State.GUEST_DOWN)
-    lost_at_ns, without_quorum_ns = dict[int, int](), 0
+    lost_at_ns = dict[int, int]()
+    without_quorum_ns = 0
     for event in timeline.iter_range(timeline.position_at(start_ns) + 1, end + 1):
         match event.body:
             case QuorumChanged(quorate=False):

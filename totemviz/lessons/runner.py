@@ -147,7 +147,8 @@ class LessonRun:
             pass
         session.cursor.move_to(position)
         run = cls(lesson, session)
-        run.index, run.start_event_id = max(0, min(progress.step_index, len(lesson.steps))), progress.start_event_id
+        run.index = max(0, min(progress.step_index, len(lesson.steps)))
+        run.start_event_id = progress.start_event_id
         run.predictions = dict(progress.predictions)
         run.completed_at = dict(progress.completed_at)
         run.named_events = dict(progress.named_events)
@@ -337,7 +338,8 @@ class LessonRun:
                 self._asked_at = (session.cursor.position, session.cursor_time_ns)
             elif self._asked_at != (session.cursor.position, session.cursor_time_ns):
                 session.seek(*self._asked_at)
-        done, self._newly_completed = self._newly_completed, []
+        done = self._newly_completed
+        self._newly_completed = []
         return done
 
     def seek_for_intervention(self) -> None:
@@ -435,7 +437,8 @@ class LessonRun:
         An intervention counts as performed if the learner has applied one of the same type to the same node since the
         task began. While `near_miss_text` reports a mistake, none counts as performed.
         """
-        done, solution = self._find_performed_actions(), self.step.solution if self.step is not None else ()
+        done = self._find_performed_actions()
+        solution = self.step.solution if self.step is not None else ()
         return [each for each in solution if isinstance(each, Intervention) and each.__struct_config__.tag not in done]
 
     def _find_performed_actions(self) -> set[str]:
@@ -460,11 +463,13 @@ class LessonRun:
         Raises:
             UserError: The recording can't be downloaded, which happens only in a browser.
         """
-        model, session = self.required_host_model, self.session
+        model = self.required_host_model
+        session = self.session
         if self.required_recording:
             self.attach(_open_recording(self.required_recording))
         elif model is not None and isinstance(session, Simulation):
-            other, start_ns = session.with_host_model(model), int(self.lesson.start)
+            other = session.with_host_model(model)
+            start_ns = int(self.lesson.start)
             first_ns = min((int(action.at) for action in other.scenario.interventions), default=start_ns)
             other.advance(max(0, min(start_ns, first_ns - MS)))
             self.attach(other)
@@ -493,7 +498,9 @@ class LessonRun:
 
     def end_free_play(self) -> None:
         """Resume the lesson where `start_free_play` suspended it. The learner's experiments remain as a branch."""
-        bookmark, self._bookmark, session = self._bookmark, None, self.session
+        bookmark = self._bookmark
+        self._bookmark = None
+        session = self.session
         if bookmark is not None and isinstance(session, Simulation):
             bookmark.restore(session)
         self.in_free_play = False
@@ -525,7 +532,8 @@ class LessonRun:
 
     def _should_pause(self) -> bool:
         """Return whether the simulation must pause. This runs before every event, so it must be fast."""
-        tracker, event = self._tracker, self.session.cursor.event
+        tracker = self._tracker
+        event = self.session.cursor.event
         if tracker is not None and event is not None and not tracker.is_relevant(event, self.session):
             return False
         self._check_task()
@@ -548,7 +556,8 @@ class LessonRun:
     def _enter_phase(self, after: Phase | None = None) -> None:
         """Enter the first pending phase of the current step that follows `after`, or else the next step."""
         step = self.step
-        self.retry_feedback, self.partial_order = "", ()
+        self.retry_feedback = ""
+        self.partial_order = ()
         self._tracker = self._asked_at = None
         if step is None:
             return
@@ -595,7 +604,8 @@ class LessonRun:
 
     def _handle_branch_change(self) -> None:
         """Reopen any tasks that were completed after the point where the new branch diverges."""
-        new, old = self.session.timeline, self._timeline
+        new = self.session.timeline
+        old = self._timeline
         if new is old:
             return
         if self.needs_new_session:

@@ -229,10 +229,8 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
             ScenarioError: An intervention of the variant doesn't fit the cluster.
         """
         by_name = {other.name: other for other in self.variants}
-        remapped, distractors = (
-            variant.remap_nodes(order),
-            [by_name[name].remap_nodes(order) for name in variant.beside],
-        )
+        remapped = variant.remap_nodes(order)
+        distractors = [by_name[name].remap_nodes(order) for name in variant.beside]
         steps = tuple(
             msgspec.structs.replace(
                 step,

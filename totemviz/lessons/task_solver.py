@@ -32,7 +32,8 @@ def solve_task_job(run: LessonRun) -> Job[None]:
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
-    step, index = run.step, run.index
+    step = run.step
+    index = run.index
     if step is None or run.phase is not Phase.TASK:
         return
     yield from perform_actions_job(run, step.solution)
@@ -126,7 +127,8 @@ def choose_answers(run: LessonRun, correct: bool) -> Sequence[int]:
     Returns:
         One choice index, all choice indexes for an ordering question, or one duration in nanoseconds.
     """
-    question, named_events = run.question, run.named_events
+    question = run.question
+    named_events = run.named_events
     assert question is not None
     if not question.check_names:
         return [next((i for i, choice in enumerate(question.choices) if choice.right is correct), 0)]

@@ -134,7 +134,8 @@ class TaskTracker:
 
         A check that requires a period without an event (`no_event`) is always reported as not met.
         """
-        state, now_ns = session.cursor.state, session.cursor_time_ns
+        state = session.cursor.state
+        now_ns = session.cursor_time_ns
         return tuple(
             check.goal.is_true(state, None, now_ns) if check.goal is not None else check.completed_by is not None
             for check in self._checks
@@ -167,7 +168,8 @@ class TaskTracker:
 
     def _evaluate_goals(self, session: Session, position: int) -> None:
         """Complete the task if all goals hold and no membership is forming."""
-        state, now_ns = session.cursor.state, session.cursor_time_ns
+        state = session.cursor.state
+        now_ns = session.cursor_time_ns
         event = self.timeline[position] if position >= 0 else None
         forming = is_membership_forming(state) and not self._can_end_while_forming
         if not forming and all(goal.is_true(state, event, now_ns) for goal in self._goals):

@@ -227,7 +227,8 @@ class _FailureSimulator:
         return tuple(node.nodeid for node in order)
 
     def _isolate(self, isolated: tuple[int, ...]) -> NodeFailureTrialResult:
-        world, others = self.world, [node for node in self.world.hosts if node not in isolated]
+        world = self.world
+        others = [node for node in self.world.hosts if node not in isolated]
         world.intervene(CutLinks(nodes=isolated))  # The QDevice stays connected to the remaining nodes.
         self._wait()
         trial = NodeFailureTrialResult(isolated, self._has_quorum(isolated), self._has_quorum(others))
@@ -236,7 +237,8 @@ class _FailureSimulator:
         return trial
 
     def _wait(self) -> None:
-        world, until_ns = self.world, self.world.now_ns + self.settle_ns
+        world = self.world
+        until_ns = self.world.now_ns + self.settle_ns
         budget = BASE_EVENT_BUDGET + EVENT_BUDGET_FACTOR * len(self.conf.nodes) ** 3
         while (next_ns := world.next_ns) is not None and next_ns <= until_ns:
             if world.run_until(min(until_ns, next_ns + _TIME_SLICE_NS)) or world.event_count > budget:

@@ -39,7 +39,8 @@ def check_general_rules(conf: CorosyncConf) -> Iterator[LintWarning]:
 
 def _check_watchdog_margin(conf: CorosyncConf) -> LintWarning | None:
     """Check that a new membership forms before the watchdog expires. Until then, no HA lock is renewed."""
-    out_ms, token_ms = conf.totem.failure_detection_ms, conf.totem.token_ms
+    out_ms = conf.totem.failure_detection_ms
+    token_ms = conf.totem.token_ms
     if not is_proxmox(conf) or out_ms + token_ms < WATCHDOG_MS:
         return None
     name = "watchdog" if out_ms >= WATCHDOG_MS else "watchdog.second_try"
@@ -153,7 +154,8 @@ def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
     keys = "secauth", "crypto_cipher", "crypto_hash", "transport"
     configured = {key: entry.value for key in keys if (entry := conf.tree.get_effective_entry("totem", key))}
     line = _find_totem_line(conf, "crypto_cipher", "secauth", "transport")
-    is_knet, digest = conf.transport is Transport.KNET, configured.get("crypto_hash", "none")
+    is_knet = conf.transport is Transport.KNET
+    digest = configured.get("crypto_hash", "none")
     if is_knet and digest != "none":
         return make_warning(conf, "encryption.signed", line, ConfEdit("totem.crypto_cipher", "aes256"), digest=digest)
     reason = _explain_missing_encryption(conf.transport, configured.get("secauth", "off"))

@@ -46,13 +46,17 @@ def list_link_settings(conf: CorosyncConf) -> tuple[LinkSettings, ...]:
 
     With `link_mode: passive`, only one link is active: the one with the highest priority, and then the lowest number.
     """
-    preferred, mode = conf.select_best_link(conf.links), conf.tree.merged("totem").get_text("link_mode", "passive")
+    preferred = conf.select_best_link(conf.links)
+    mode = conf.tree.merged("totem").get_text("link_mode", "passive")
     settings = []
     for index, link in enumerate(conf.links):
-        interface, addresses = conf.get_interface_section(link), tuple(node.addresses[index] for node in conf.nodes)
+        interface = conf.get_interface_section(link)
+        addresses = tuple(node.addresses[index] for node in conf.nodes)
         is_sctp = conf.transport is Transport.KNET and interface.get_text("knet_transport") == "sctp"
-        port, is_active = interface.get_int("mcastport", PORT + link), link == preferred or mode != "passive"
-        priority, protocol = conf.get_link_priority(link), "SCTP" if is_sctp else "UDP"
+        port = interface.get_int("mcastport", PORT + link)
+        is_active = link == preferred or mode != "passive"
+        priority = conf.get_link_priority(link)
+        protocol = "SCTP" if is_sctp else "UDP"
         settings.append(LinkSettings(link, port, priority, is_active, addresses, protocol))
     return tuple(settings)
 
@@ -204,7 +208,8 @@ def _check_missing_ids(conf: CorosyncConf) -> Iterator[LintWarning]:
             for node in without_id
             if (literal := _parse_ip_address(node.addresses[0]))
         ]
-        ids, twice = f" ({', '.join(known)})" if known else "", count_address_only_nodes(conf.tree)
+        ids = f" ({', '.join(known)})" if known else ""
+        twice = count_address_only_nodes(conf.tree)
         values = {"token_ms": conf.totem.token_ms, "count": len(conf.nodes) + twice}
         name = "nodeid_missing.counted_twice" if twice else "nodeid_missing"
         yield make_warning(conf, name, without_id[0].line, *suggest_node_id_edits(conf), ids=ids, **values)
@@ -242,10 +247,8 @@ def _check_ineffective_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
         )
     group = keys.get("mcastaddr")
     if conf.transport is Transport.UDP:
-        port, group_address = (
-            list_link_settings(conf)[0].port,
-            group.value if group else "an address that is derived from cluster_name",
-        )
+        port = list_link_settings(conf)[0].port
+        group_address = group.value if group else "an address that is derived from cluster_name"
         yield make_warning(
             conf, "multicast", group.line if group else 0, group=group_address, port=port, below=port - 1
         )

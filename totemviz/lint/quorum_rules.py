@@ -152,17 +152,20 @@ def _reset_node_votes(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
 
 
 def _check_even_votes(conf: CorosyncConf) -> LintWarning | None:
-    votes, options = calculate_votes(conf), conf.quorum
+    votes = calculate_votes(conf)
+    options = conf.quorum
     if len(conf.nodes) < 3 or not votes.splits_in_half or options.auto_tie_breaker or conf.qdevice_fixes:
         return None
-    nodes, uneven = len(conf.nodes), _reset_node_votes(conf)
+    nodes = len(conf.nodes)
+    uneven = _reset_node_votes(conf)
     edits: tuple[ConfEdit, ...] = uneven
     if uneven and (nodes + (options.device or 0)) % 2:
         fix = describe_edits(conf, uneven)
         if not (options.device or options.expected_votes):
             fix += f" Any {nodes // 2} of the {nodes} nodes can then fail."
     elif options.device is None:
-        edits, fix = _add_qdevice(conf), "To get an odd number of votes, add a node or a QDevice."
+        edits = _add_qdevice(conf)
+        fix = "To get an odd number of votes, add a node or a QDevice."
     else:
         edits = (ConfEdit(QDEVICE_SECTION) if nodes % 2 else ConfEdit(f"{QDEVICE_SECTION}.votes", "1"),)
         fix = describe_edits(conf, edits)
@@ -207,7 +210,9 @@ def _check_last_man_standing(conf: CorosyncConf) -> LintWarning | None:
 
 
 def _check_qdevice(conf: CorosyncConf) -> LintWarning | None:
-    device, nodes, line = conf.quorum.device, len(conf.nodes), _find_qdevice_section(conf).line
+    device = conf.quorum.device
+    nodes = len(conf.nodes)
+    line = _find_qdevice_section(conf).line
     if device is None and line:
         return make_warning(conf, "device.without_model", line, *_add_qdevice(conf))
     if device is None or (nodes == 2 and device == 1):  # This is the setup that a QDevice is designed for.

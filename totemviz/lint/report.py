@@ -200,7 +200,8 @@ def list_timeouts(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
     Yields:
         A tuple of (name, milliseconds, calculation), such as `("consensus", 3600, "1.2 x 3000")`.
     """
-    totem, nodes = conf.totem, len(conf.nodes) + count_address_only_nodes(conf.tree)
+    totem = conf.totem
+    nodes = len(conf.nodes) + count_address_only_nodes(conf.tree)
     token = totem.token_ms
     explanation = f"{totem.token_base_ms} + ({nodes} - 2) x {totem.token_coefficient_ms}"
     explanation = explanation if nodes > 2 else "no coefficient with 1 or 2 nodes"
@@ -266,7 +267,8 @@ def _format_overview(conf: CorosyncConf) -> Iterator[str]:
     name = conf.cluster_name or "(no cluster_name)"
     encrypted = "encrypted" if conf.encrypted else "not encrypted"
     yield f"{conf.path}: cluster {name}, config_version {conf.config_version}"
-    nodes, links = format_count(len(conf.nodes), "node"), format_count(len(conf.links), "link")
+    nodes = format_count(len(conf.nodes), "node")
+    links = format_count(len(conf.links), "link")
     yield f"{nodes}, {conf.transport.value}, {links}, {encrypted}"
     yield f"This report applies to corosync 3{' (Proxmox VE 6 and later)' if is_proxmox(conf) else ''}."
 

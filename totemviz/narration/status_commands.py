@@ -140,7 +140,8 @@ def _format_date(timestamp_s: int) -> str:
 
 def _get_verbose_service_state(service: file_formats.ServiceStatus, resource: file_formats.HaResource | None) -> str:
     """Return the service state that is shown to users (`Tools.pm: get_verbose_service_state`)."""
-    state, request = service.state, resource.state if resource is not None else "ignored"
+    state = service.state
+    request = resource.state if resource is not None else "ignored"
     if request == "ignored" or (state is ServiceState.STOPPED and request == "disabled"):
         return request
     if request == "started" and (

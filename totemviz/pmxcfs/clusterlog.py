@@ -111,7 +111,9 @@ class _StoredEntry:
 
     def __init__(self, ring: bytes | bytearray, position: int) -> None:
         _, _, uid, time_s, node_digest, _, _, _, *lengths = _ENTRY.unpack_from(ring, position)
-        self.uid, self.time_s, self.node_digest = uid, time_s, node_digest
+        self.uid = uid
+        self.time_s = time_s
+        self.node_digest = node_digest
         size = _ENTRY.size + _UNUSED_BYTES + sum(lengths)
         self.data = bytes(ring[position : position + min(size, ENTRY_BYTES_MAX)])
 
@@ -234,7 +236,8 @@ def _iter_positions(ring: bytes | bytearray) -> Iterator[int]:
     pmxcfs trusts the offsets. This function also stops at an offset that is outside the buffer.
     """
     newest = _RING_HEADER.unpack_from(ring)[1]
-    position, steps = newest, 0
+    position = newest
+    steps = 0
     while position and (position <= newest or position > newest + ENTRY_BYTES_MAX):
         steps += 1
         if position + _ENTRY.size > len(ring) or steps > RING_BYTES // _ENTRY.size:

@@ -110,7 +110,8 @@ class CpgHandle:
         Returns:
             A tuple (last result, number of retries).
         """
-        call, retries = CpgCall(operation, self.client, self.group, payload), 0
+        call = CpgCall(operation, self.client, self.group, payload)
+        retries = 0
         while True:
             if not self.open:
                 return CpgError.BAD_HANDLE, retries

@@ -28,7 +28,8 @@ from totemviz.pmxcfs.tree_entry import (
 from totemviz.pmxcfs.tree_index import TreeIndex, decode_index, encode_index
 
 VERSION_NAME = "__version__"
-_VERSION_NAME_BYTES, _VERSION_TYPE = VERSION_NAME.encode(), int(EntryType.FILE)
+_VERSION_NAME_BYTES = VERSION_NAME.encode()
+_VERSION_TYPE = int(EntryType.FILE)
 _BUSY_TIMEOUT_MS = 10_000
 _MASK_32 = 2**32 - 1
 _MASK_64 = 2**64 - 1
@@ -316,7 +317,9 @@ def convert_row_to_entry(
     Raises:
         TreeLoadError: The row has an invalid name or type, or is a directory with data.
     """
-    inode, parent, version = inode & _MASK_64, parent & _MASK_64, version & _MASK_64
+    inode = inode & _MASK_64
+    parent = parent & _MASK_64
+    version = version & _MASK_64
     if not raw_name:
         raise TreeLoadError(f"inode has no name (inode = {inode:016X})")
     name = decode_name(raw_name.partition(b"\0")[0])

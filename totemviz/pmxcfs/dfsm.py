@@ -241,7 +241,8 @@ class Dfsm:
         self._we_are_member = False
         self._epoch_counter += 1
         self._epoch = Epoch(self._epoch_counter, self._process.wall_s, self._identity.nodeid, self._identity.pid)
-        self._checksum_id, self._checksum_epoch = self._checksum_counter, NO_EPOCH
+        self._checksum_id = self._checksum_counter
+        self._checksum_epoch = NO_EPOCH
         self._sync_queue.clear()
         if self.mode.is_error:
             return
@@ -280,7 +281,8 @@ class Dfsm:
 
         Source: `dfsm.c: dfsm_resend_queue`.
         """
-        queued, self._message_queue = self._message_queue, []
+        queued = self._message_queue
+        self._message_queue = []
         self._notice(f"queue not emtpy - resening {len(queued)} messages")  # The typos are in pmxcfs.
         for entry in queued:
             if entry.sender == self._identity:
@@ -411,7 +413,8 @@ class Dfsm:
         """
         sync = self.sync
         assert sync is not None
-        queued, self._message_queue = self._message_queue, []
+        queued = self._message_queue
+        self._message_queue = []
         if queued:
             self._notice(f"dfsm_deliver_queue: queue length {len(queued)}")
         for entry in queued:
@@ -464,7 +467,8 @@ class Dfsm:
         except MalformedMessageError as decode_error:
             raise LeaveGroupError(f"{decode_error} form node {sender}") from decode_error  # The typo is in pmxcfs.
         self._checksum = self._callbacks.checksum()
-        self._checksum_id, self._checksum_epoch = checksum_id, self._epoch
+        self._checksum_id = checksum_id
+        self._checksum_epoch = self._epoch
         if sender == self._identity:
             error = yield from self._send_state(DfsmMessageType.VERIFY, encode_verify(checksum_id, self._checksum))
             if error is not CpgError.OK:

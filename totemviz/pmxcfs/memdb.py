@@ -242,10 +242,12 @@ class Memdb:
         if existing.is_directory:
             raise _ErrnoError(Errno.ENOTDIR)
         end = offset + len(data)
-        content, hole = b"", offset
+        content = b""
+        hole = offset
         if existing.data or data or not self._quirks.truncate_makes_size_without_data:
             tail = b"" if truncate else existing.data[end:]
-            content, hole = existing.data[:offset].ljust(offset, b"\0") + data + tail, 0
+            content = existing.data[:offset].ljust(offset, b"\0") + data + tail
+            hole = 0
         change = self._update_entry(existing, writer, mtime, data=content, hole=hole)
         if guest is not None:
             self.guests.register(guest)
@@ -294,7 +296,8 @@ class Memdb:
         Returns:
             0 and the change, or a negative errno.
         """
-        old_guest, new_guest = parse_guest_path(path), parse_guest_path(to)
+        old_guest = parse_guest_path(path)
+        new_guest = parse_guest_path(to)
         entry = self._find_existing(path)
         if not entry.is_directory and not _is_migration(old_guest, new_guest):
             self._check_vmid(new_guest)

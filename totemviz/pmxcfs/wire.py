@@ -14,8 +14,10 @@ import msgspec
 
 from totemviz.pmxcfs.tree_entry import EntryType, TreeEntry, decode_name, encode_name
 
-DCDB_GROUP, DCDB_PROTOCOL_VERSION = "pve_dcdb_v1", 1
-STATUS_GROUP, STATUS_PROTOCOL_VERSION = "pve_kvstore_v1", 0
+DCDB_GROUP = "pve_dcdb_v1"
+DCDB_PROTOCOL_VERSION = 1
+STATUS_GROUP = "pve_kvstore_v1"
+STATUS_PROTOCOL_VERSION = 0
 GROUPS = {"dcdb": DCDB_GROUP, "status": STATUS_GROUP}
 """The CPG group of each of the two state machines, by the name of the machine."""
 

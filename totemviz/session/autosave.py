@@ -120,7 +120,8 @@ class Autosaver:
         began_s = time.monotonic()
         if not self._write_lock.acquire(timeout=EXIT_WAIT_S if at_exit else 0):
             return
-        fingerprint, position = _make_fingerprint(self.session), _get_position(self.session)
+        fingerprint = _make_fingerprint(self.session)
+        position = _get_position(self.session)
         has_moved = position != self._saved_position
         has_switched_branch = self.has_file and position[0] != self._saved_position[0]
         has_changed = has_switched_branch or fingerprint != self._saved_fingerprint
@@ -138,7 +139,8 @@ class Autosaver:
             return
         text = dump_scenario(serialize_session(self.session))
         self._next_save_s = began_s + SAVE_INTERVAL_FACTOR * (time.monotonic() - began_s)
-        self._saved_fingerprint, self._saved_position = fingerprint, position
+        self._saved_fingerprint = fingerprint
+        self._saved_position = position
         if at_exit:
             self._write(path, text)
         else:

@@ -148,7 +148,8 @@ class BranchTree:
             requested if len(requested) <= MAX_BRANCH_NAME_LENGTH else f"{requested[: MAX_BRANCH_NAME_LENGTH - 1]}…"
         )
         taken = {branch.name for branch in self.branches}
-        name, number = requested, 1
+        name = requested
+        number = 1
         while name in taken:
             number += 1
             name = f"{requested[: MAX_BRANCH_NAME_LENGTH - 4]} {number}"

@@ -48,9 +48,12 @@ class CapturePreviewSession(Session):
         make_session: Callable[[Recording], Session],
     ) -> None:
         super().__init__(partial.timeline)
-        self._loader, self._sources, self._make_session = loader, sources, make_session
+        self._loader = loader
+        self._sources = sources
+        self._make_session = make_session
         self._full_session: Session | None = None
-        self._error, self._is_complete = "", False
+        self._error = ""
+        self._is_complete = False
         self.cursor.move_to(_find_first_problem(partial))
         self._opened_at = self.cursor.position
         loader.on_progress = ignore_progress  # Disable progress reports, because the progress bar is gone.
@@ -75,13 +78,15 @@ class CapturePreviewSession(Session):
         """
         if self._reader.ident is None:
             self._reader.start()
-        full_session, time_ns = self._full_session, self.cursor_time_ns
+        full_session = self._full_session
+        time_ns = self.cursor_time_ns
         if full_session is not None:
             has_moved = self.cursor.position != self._opened_at
             self.timeline = full_session.timeline
             self.cursor = full_session.cursor
             self.build_report = full_session.build_report
-            self._is_complete, self._full_session = True, None
+            self._is_complete = True
+            self._full_session = None
             if has_moved:
                 self.seek(self.timeline.position_at(time_ns), time_ns)
         return False
@@ -117,7 +122,8 @@ def read_to_first_problem(loader: CaptureLoader, sources: Sequence[InputSource])
         The recording so far, or None if the whole capture was read because it is small or has no early problem. In that
         case, call `loader.finish()`.
     """
-    is_large, has_threads = sum(source.size for source in sources) >= LARGE_CAPTURE_BYTES, sys.platform != "emscripten"
+    is_large = sum(source.size for source in sources) >= LARGE_CAPTURE_BYTES
+    has_threads = sys.platform != "emscripten"
     next_check = FIRST_CHECK_FRACTION if is_large and has_threads else 1.0
     while loader.read_batch():
         if loader.has_messages and get_read_fraction(sources) > next_check:

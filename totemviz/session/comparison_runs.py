@@ -33,7 +33,8 @@ class ComparisonRun:
     """
 
     def __init__(self, scenario: Scenario, conf: CorosyncConf, label: str = "", offset_ns: int = 0) -> None:
-        self.label, self.offset_ns = label, offset_ns
+        self.label = label
+        self.offset_ns = offset_ns
         self.world = World(scenario, conf)
         self.history = History(self.world.timeline)
 

@@ -100,7 +100,8 @@ def run_world_job(world: World, until_ns: int, chunk_events: int = EVENTS_PER_CH
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
-    begin_ns, chunks = world.now_ns, ProgressReportThrottle(world, chunk_events)
+    begin_ns = world.now_ns
+    chunks = ProgressReportThrottle(world, chunk_events)
     while not world.storm_message and (next_ns := world.next_ns) is not None and next_ns <= until_ns:
         world.step()
         if chunks.is_chunk_complete():

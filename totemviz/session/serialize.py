@@ -173,7 +173,8 @@ def _restore_branch_job(
             saved = msgspec.structs.replace(saved, forked_at=-1)
         by_name[saved.name] = yield from _create_branch_job(saved, base_scenario, by_name, source)
     branch = by_name[saved.name]
-    branch.is_what_if, branch.created_by_intervention = saved.is_what_if, saved.created_by_intervention
+    branch.is_what_if = saved.is_what_if
+    branch.created_by_intervention = saved.created_by_intervention
     yield from run_world_job(branch.world, int(saved.until))
     if _is_reproduced(branch, saved):
         branch.cursor.move_to(saved.position)
@@ -213,7 +214,8 @@ def extract_current_branch(scenario: Scenario) -> Scenario:
 
     A scenario without a saved session is returned unchanged.
     """
-    base_scenario, saved_session = msgspec.structs.replace(scenario, session=None), scenario.session or SavedSession()
+    base_scenario = msgspec.structs.replace(scenario, session=None)
+    saved_session = scenario.session or SavedSession()
     current = next(
         (branch for branch in saved_session.branches if branch.name == saved_session.current != "main"), None
     )

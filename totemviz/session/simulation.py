@@ -150,8 +150,10 @@ class Simulation(Session):
         if step in LONG_STEPS and self.should_pause is None and (yield from super().step_forward_job(step)):
             return True
         self.pause_reason = None
-        ends_step, position = self.cursor.make_step_predicate(step, follows_cursor=True), self.cursor.position
-        chunks, begin_ns = ProgressReportThrottle(self.world), self.world.now_ns
+        ends_step = self.cursor.make_step_predicate(step, follows_cursor=True)
+        position = self.cursor.position
+        chunks = ProgressReportThrottle(self.world)
+        begin_ns = self.world.now_ns
         while not self._check_paused() and (event := self._next_event(begin_ns + STEP_SEARCH_LIMIT_NS)) is not None:
             if self._move_forward(event.id, check_breakpoints=step in LONG_STEPS) or ends_step(event):
                 self._check_paused()
@@ -164,7 +166,8 @@ class Simulation(Session):
 
     def advance_job(self, duration_ns: int) -> Job[bool]:
         self.pause_reason = None
-        chunks, begin_ns = ProgressReportThrottle(self.world), self.cursor_time_ns
+        chunks = ProgressReportThrottle(self.world)
+        begin_ns = self.cursor_time_ns
         until_ns = begin_ns + duration_ns
         # Nothing can pause the run, so skip the slower check of each event.
         if self.should_pause is None and not self.breakpoints:
@@ -227,7 +230,8 @@ class Simulation(Session):
         Yields:
             The progress, from 0 to 1. The work happens only while the job is iterated.
         """
-        position, now_ns = self.cursor.position, self.cursor_time_ns
+        position = self.cursor.position
+        now_ns = self.cursor_time_ns
         parent = self.branch_tree.current
         branch = yield from Branch.fork_job(name, parent, self.world.get_scenario_until(position), position)
         if now_ns > branch.cursor.state.time_ns and branch.cursor.at_end:
@@ -282,8 +286,11 @@ class Simulation(Session):
         if not done:
             raise ValueError("There is nothing to undo.")
         count = next((index for index, intervention in enumerate(done) if not intervention.with_previous), 0)
-        last, more = done[count], ", and the rest of that action" if count else ""
-        current, position, now_ns = self.branch_tree.current, self.cursor.position, self.cursor_time_ns
+        last = done[count]
+        more = ", and the rest of that action" if count else ""
+        current = self.branch_tree.current
+        position = self.cursor.position
+        now_ns = self.cursor_time_ns
         if current.created_by_intervention and current.parent is not None and current.forked_at == last.after_event:
             self.switch_branch(current.parent)
         else:
@@ -311,7 +318,9 @@ class Simulation(Session):
         Yields:
             The progress, from 0 to 1. The work happens only while the job is iterated.
         """
-        current, position, end_ns = self.branch_tree.current, self.cursor.position, self.cursor_time_ns
+        current = self.branch_tree.current
+        position = self.cursor.position
+        end_ns = self.cursor_time_ns
         applied = next(
             (candidate for candidate in self.world.applied if candidate.intervention.after_event == event_id - 1), None
         )
@@ -367,7 +376,8 @@ class Simulation(Session):
         Yields:
             The progress, from 0 to 1. The work happens only while the job is iterated.
         """
-        end_ns, scenario = self.cursor_time_ns, self._make_scenario_for_model(model)
+        end_ns = self.cursor_time_ns
+        scenario = self._make_scenario_for_model(model)
 
         def matches(branch: Branch) -> bool:
             interventions = tuple(action.without_position() for action in branch.to_scenario().interventions)

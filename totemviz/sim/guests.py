@@ -145,7 +145,8 @@ class GuestManager:
         migration succeeded, or None for a start or stop. A start that fails leaves the guest stopped. `on_done` isn't
         called if the host loses power first. The task makes no progress while the host is frozen.
         """
-        host, guest = self._clients.hosts[nodeid], call.service
+        host = self._clients.hosts[nodeid]
+        guest = call.service
         boot = host.reset_count
 
         def schedule(delay_ns: int, step: Callable[[], None]) -> None:

@@ -42,7 +42,8 @@ def find_line_number(text: str, key_path: list[str]) -> int:
     best = 1
     for number, line in enumerate(text.splitlines(), start=1):
         if match := re.match(r"\s*(\[\[?)\s*([\w.\-]+)\s*\]", line):
-            header, (*above, name) = [], match[2].split(".")
+            header = []
+            (*above, name) = match[2].split(".")
             for part in above:  # A nested table belongs to the latest element of an array of tables.
                 header.append(part)
                 header += [str(counts[tuple(header)])] if tuple(header) in counts else []

@@ -21,7 +21,8 @@ from totemviz.totem import wire
 from totemviz.totem.effects import ConfigurationChange, PacketDelivered, RingId
 from totemviz.trace.message_contents import ContentReader, MessageContent, Purpose
 
-MAX_RECENT_DELIVERIES, MAX_NOTABLE_DELIVERIES = 48, 24
+MAX_RECENT_DELIVERIES = 48
+MAX_NOTABLE_DELIVERIES = 24
 MAX_SENT_MESSAGES = 2048
 """The number of sent messages to remember. A message that is delivered later than that has an unknown content."""
 
@@ -201,7 +202,8 @@ class DeliveryLog:
         packet = _decode_multicast(datagram)
         if packet is None or self.find_message(packet.ring_id, packet.seq, packet.system_from) is not None:
             return None
-        ring_id, seq = packet.ring_id, packet.seq
+        ring_id = packet.ring_id
+        seq = packet.seq
         self.latest_sent = self._add_message(ring_id, seq, packet.system_from, self._reader.read(packet))
         return self.latest_sent
 
@@ -277,7 +279,8 @@ class DeliveryLog:
             return
         if body.ring_id not in self._memberships:
             self._memberships[body.ring_id] = Membership(event_id, body.ring_id, body.members)
-        log.membership, log.highest_seq = self._memberships[body.ring_id], 0
+        log.membership = self._memberships[body.ring_id]
+        log.highest_seq = 0
         log.append(Configuration(log.membership, False, body.members), is_notable=True)
         self._forget_old_memberships()
 

@@ -67,7 +67,8 @@ class FileSync(NamedTuple):
 
     def might_have_updated(self, node: NodeSnapshot) -> bool:
         """Return whether a node was sent a newer tree, but nothing shows whether it has adopted that tree."""
-        own, best = self.versions.get(node.info.nodeid), self.versions.get(self.leader)
+        own = self.versions.get(node.info.nodeid)
+        best = self.versions.get(self.leader)
         return self.finished_ns >= 0 and not node.dcdb_mode and own not in (None, best)
 
     def find_role(self, node: NodeSnapshot, *, is_simulated: bool) -> SyncRole | None:

@@ -65,7 +65,8 @@ class Replica:
         path = f"{directory}/{entry.name}" if directory else entry.name
         if path in self.entries:
             self._remove(self.entries[path].inode)
-        self.entries[path], self._paths[entry.inode] = entry, path
+        self.entries[path] = entry
+        self._paths[entry.inode] = path
         self._toggle_in_fingerprints(path, entry)
         return path
 

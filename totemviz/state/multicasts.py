@@ -186,7 +186,8 @@ class MulticastTracker:
         aru = ev.UNKNOWN if receive_state is None else self.get_aru(nodeid, receive_state.ring_id)
         if receive_state is None or aru < 0:
             return (), ()
-        missing, waiting = [], []
+        missing = []
+        waiting = []
         for (ring_id, seq), message in self.messages.items():
             if ring_id != receive_state.ring_id or seq <= aru or nodeid in message.delivered:
                 continue
@@ -308,7 +309,8 @@ class MulticastTracker:
         `body` is the body of `event`, and `members` has the node IDs in the sender's ring. Other types of packets and
         invalid packets are ignored.
         """
-        recovery_seq, recovery_ring = 0, None
+        recovery_seq = 0
+        recovery_ring = None
         try:
             packet = wire.decode(body.data)
             if isinstance(packet, wire.Mcast) and packet.encapsulated == wire.ENCAPSULATED:
@@ -332,7 +334,8 @@ class MulticastTracker:
             message.lost = message.requested_by = NO_NODES
             # In recovery, every node that has the message resends it. Only the first transmission shows who lacked it.
             if not message.recovery_seq:
-                message.recipients, message.recovery_seq = lacking, recovery_seq
+                message.recipients = lacking
+                message.recovery_seq = recovery_seq
         message.send_event_ids = (*message.send_event_ids, event.id)
         self._by_event[event.id] = message
         if recovery_ring is not None:

@@ -94,13 +94,15 @@ def _group_members(state: ClusterData) -> list[OrderBlock]:
 
 def _has_skipped(state: ClusterData, nodeid: int, ring_id: RingId) -> bool:
     """Return whether a simulated node has moved on to a later ring without installing the membership of this one."""
-    own, installed = state.nodes[nodeid].ring_id, state.nodes[nodeid].members_ring_id
+    own = state.nodes[nodeid].ring_id
+    installed = state.nodes[nodeid].members_ring_id
     return state.is_simulated and own is not None and installed is not None and installed.seq < ring_id.seq < own.seq
 
 
 def summarize_order_inputs(state: ClusterData) -> object:
     """Return a value that is equal for two states only if their order tables are equal. It is cheap to compare."""
-    deliveries, multicasts = state.deliveries, state.multicasts
+    deliveries = state.deliveries
+    multicasts = state.multicasts
     return (
         (state.is_simulated, deliveries.latest_sent, deliveries.conflict),
         [(deliveries.get_latest(nodeid), deliveries.get_membership(nodeid)) for nodeid in state.nodes],
@@ -120,7 +122,8 @@ def find_rejected_packets(state: ClusterData) -> set[tuple[RingId | None, int]]:
     Only errors about a name count, because a disk error can be limited to one node.
     """
     writes = (write for write in state.writes.values() if write.failed or write.finished_ns < 0)
-    errors, find_changes = (-Errno.EEXIST, -Errno.ENOENT), state.write_tracker.find_changes_in_packet
+    errors = (-Errno.EEXIST, -Errno.ENOENT)
+    find_changes = state.write_tracker.find_changes_in_packet
     packets = {(each.ring_id, each.seq) for write in writes for each in write.changes if each.result in errors}
     return {packet for packet in packets if all(change.result in errors for _, change in find_changes(*packet))}
 

@@ -120,7 +120,8 @@ def _find_token_timer_starts(node: NodeSnapshot, state: ClusterState, timeline: 
     As in real corosync, a message from another node doesn't stop the retransmit timer. Timelines don't record whether
     that quirk (`only_token_ends_resending`) was turned off.
     """
-    released, canceled_ns = False, -1
+    released = False
+    canceled_ns = -1
     for event in _iter_events_backward(node, state, timeline):
         body = event.body
         if isinstance(body, totem.TokenPassed):

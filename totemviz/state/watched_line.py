@@ -126,7 +126,8 @@ def choose_line(path: str, old: bytes, new: bytes, current: str) -> WatchedLine:
 
     Prefer an added line, then a removed line, and then a moved line. Within each group, prefer the key `current`.
     """
-    before, after = _index_lines(old), _index_lines(new)
+    before = _index_lines(old)
+    after = _index_lines(new)
     added = Counter(after.values()) - Counter(before.values())
     removed = Counter(before.values()) - Counter(after.values())
     changed = [place for place in after | before if before.get(place) != after.get(place)]

@@ -35,7 +35,8 @@ def find_watched_line(state: ClusterData) -> WatchedLine | None:
 
 def find_watched_path(state: ClusterData, nodeid: int, line: WatchedLine | None = None) -> str:
     """Return the path under which a node has the watched file, or "" if the node isn't known to have it."""
-    watched, replica = line or find_watched_line(state), state.files.replicas.get(nodeid)
+    watched = line or find_watched_line(state)
+    replica = state.files.replicas.get(nodeid)
     if watched is None or replica is None:
         return ""
     if watched.path in replica.entries:
@@ -50,12 +51,14 @@ def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None
 
     In a capture, this is inferred from the writes that the node has received, because pmxcfs could have rejected them.
     """
-    watched, replica = line or find_watched_line(state), state.files.replicas.get(nodeid)
+    watched = line or find_watched_line(state)
+    replica = state.files.replicas.get(nodeid)
     if watched is not None and replica is not None:
         entry = replica.entries.get(find_watched_path(state, nodeid, watched))
         if entry is None or entry.is_directory:
             return WatchedValue(Presence.NO_FILE if entry is None else Presence.DIRECTORY)
-        content, writer = entry.data, entry.writer
+        content = entry.data
+        writer = entry.writer
     elif nodeid in state.nodes and state.nodes[nodeid].dcdb_mode == "LEFT":
         return WatchedValue(Presence.UNKNOWN)  # corosync still receives the writes, but pmxcfs doesn't.
     elif watched is not None and (captured := state.files.captured.get((nodeid, watched.path))):

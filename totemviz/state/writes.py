@@ -312,7 +312,8 @@ class WriteTracker:
         refs = [ref for number in body.numbers for ref in self._refs.pop(("number", event.node, number), ())]
         self._set_refs(tuple(refs), "seq", ring_id, body.seq)
         for change in self._iter_mutable_changes("seq", ring_id, body.seq):
-            change.ring_id, change.seq = ring_id, body.seq
+            change.ring_id = ring_id
+            change.seq = body.seq
             change.ordered_ns = event.time_ns
 
     def record_multicast(self, event: ev.Event, body: totem.MessagesMulticast, ring_id: totem.RingId | None) -> None:
@@ -450,7 +451,8 @@ class WriteTracker:
         """Record the end time and the result of a write, which is the stage `FINISHED`."""
         if body.write > 0:
             write = self._get_mutable_write(body.write)
-            write.finished_ns, write.result = event.time_ns, body.result
+            write.finished_ns = event.time_ns
+            write.result = body.result
             self._record_stage(event, WriteStage.FINISHED, [(body.write, -1)])
 
 
@@ -460,7 +462,8 @@ def _find_entry(path: str, entries: Mapping[int, TreeEntry]) -> TreeEntry | None
     for entry in entries.values():
         if entry.name != name:
             continue
-        parent, names = entries.get(entry.parent), list(directories)
+        parent = entries.get(entry.parent)
+        names = list(directories)
         while names and parent is not None and parent.name == names[-1]:
             names.pop()
             parent = entries.get(parent.parent)

@@ -116,7 +116,8 @@ class TotemStateMachine(TotemInstance):
         return self._drain_outputs()
 
     def _drain_outputs(self) -> list[Output]:
-        out, self.out = self.out, []
+        out = self.out
+        self.out = []
         return out
 
     def _dispatch_message(self, message: TotemMessage, datagram: bytes) -> None:
@@ -140,7 +141,8 @@ class TotemStateMachine(TotemInstance):
             dispatch_input(self, RingInput.JOIN, message)
 
 
-_ORF_TOKEN, _OWN_MCAST = RingInput.ORF_TOKEN, RingInput.OWN_MCAST
+_ORF_TOKEN = RingInput.ORF_TOKEN
+_OWN_MCAST = RingInput.OWN_MCAST
 
 _IMMUTABLE_TYPES = (bytes([MCAST]), bytes([JOIN]))
 """The type bytes of the frequent multicasts. Tokens can't be shared, because their receiver modifies them."""

@@ -22,7 +22,9 @@ VERSION = 3
 ORF_TOKEN, MCAST, MERGE_DETECT, JOIN, COMMIT_TOKEN, HOLD_CANCEL = range(6)
 TYPE_NAMES = ("orf_token", "mcast", "memb_merge_detect", "memb_join", "memb_commit_token", "token_hold_cancel")
 
-NOT_ENCAPSULATED, ENCAPSULATED, ORDINARY = 0, 1, 2
+NOT_ENCAPSULATED = 0
+ENCAPSULATED = 1
+ORDINARY = 2
 
 
 class WireError(ValueError):
@@ -61,7 +63,8 @@ class Token(msgspec.Struct, gc=False, tag="orf_token"):
 
     def encode(self) -> bytes:
         """Return the token as a packet in corosync's wire format."""
-        ring, rtr = self.ring_id, self.rtr
+        ring = self.ring_id
+        rtr = self.rtr
         numbers = self.nodeid, self.target, self.seq, self.token_seq, self.aru, self.aru_addr, ring.rep, ring.seq
         fixed = _TOKEN.pack(_TOKEN_HEAD, *numbers, self.backlog, self.fcc, self.retrans_flg, len(rtr))
         return fixed + b"".join(_RTR.pack(ring.rep, ring.seq, seq) for ring, seq in rtr) if rtr else fixed
@@ -230,7 +233,9 @@ _COMMIT = struct.Struct("<5sIIIIQIii")
 _HOLD = struct.Struct("<5sIIIQ")
 _RTR = struct.Struct("<IQI")
 _ENTRY = struct.Struct("<IQIII")
-_HEADER_SIZE, TOKEN_SIZE, MCAST_SIZE = 13, _TOKEN.size, _MCAST.size
+_HEADER_SIZE = 13
+TOKEN_SIZE = _TOKEN.size
+MCAST_SIZE = _MCAST.size
 _TOKEN_HEAD = _HEADERS[ORF_TOKEN]
 _MCAST_HEAD = _HEADERS[MCAST][:4]
 
@@ -304,7 +309,8 @@ def decode_token(data: bytes) -> Token:
 
 def _decode_mcast(data: bytes) -> Mcast:
     _, encapsulated, nodeid, target, system_from, seq, this_seqno, rep, ring_seq, *last = _MCAST.unpack_from(data)
-    ring_id, payload = RingId(rep, ring_seq), data[_MCAST.size :]
+    ring_id = RingId(rep, ring_seq)
+    payload = data[_MCAST.size :]
     return Mcast(nodeid, target, system_from, seq, this_seqno, ring_id, payload, encapsulated, *last)
 
 

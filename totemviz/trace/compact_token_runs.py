@@ -93,15 +93,19 @@ class CompactTokenRun(msgspec.Struct, gc=False):
 
     def expand(self) -> Iterator[Event]:
         """Yield the events that this run stands for, in order, with consecutive IDs that start at `id`."""
-        node, event_id, cause = self.node, self.id, NO_CAUSE
+        node = self.node
+        event_id = self.id
+        cause = NO_CAUSE
         tokens = (wire.decode_token(data) for data in self.datagrams if data[3] == wire.ORF_TOKEN)
         steps: Iterator[Body] = iter(())
         for time_ns, source, data in zip(self.times_ns, self.sources, self.datagrams, strict=True):
-            is_token, kind = data[3] == wire.ORF_TOKEN, wire.TYPE_NAMES[data[3]]
+            is_token = data[3] == wire.ORF_TOKEN
+            kind = wire.TYPE_NAMES[data[3]]
             if source == node:
                 if is_token:
                     yield Event(event_id, time_ns, node, cause, next(steps), inferred=True)
-                    cause, event_id = event_id, event_id + 1
+                    cause = event_id
+                    event_id = event_id + 1
                 sent = DatagramSent(node, self.target if is_token else 0, kind, data)
                 yield Event(event_id, time_ns, node, cause, sent)
                 event_id += 1
@@ -111,7 +115,8 @@ class CompactTokenRun(msgspec.Struct, gc=False):
             yield Event(event_id + 1, time_ns, node, event_id, DatagramReceived(source, event_id, kind))
             event_id += 2
             if is_token:
-                incoming, outgoing = next(tokens), next(tokens)
+                incoming = next(tokens)
+                outgoing = next(tokens)
                 received = TokenReceived(incoming.ring_id, *get_token_event_fields(incoming), UNKNOWN, UNKNOWN)
                 steps = iter((received, *infer_token_stages(incoming, outgoing, node, self.target)))
                 for body in islice(steps, 3):

@@ -160,7 +160,8 @@ class Timeline(Sequence[Event]):
             OSError: The file can't be read.
         """
         timeline = cls()
-        events, decoder = timeline._events, msgspec.json.Decoder(Event)
+        events = timeline._events
+        decoder = msgspec.json.Decoder(Event)
         with InputSource.coerce(path) as source:
             for number, line in enumerate(source.iter_lines(), start=1):
                 try:

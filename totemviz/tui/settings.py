@@ -22,7 +22,8 @@ from totemviz.session.storage_paths import get_settings_path
 from totemviz.sim.strict_toml import TomlError, parse_toml, parse_validation_error
 from totemviz.tui.commands.table import COMMANDS, Keymap
 
-MIN_SPEED, MAX_SPEED = 0.0001, 1000.0
+MIN_SPEED = 0.0001
+MAX_SPEED = 1000.0
 MAX_WARNINGS = 20
 """Maximum number of ignored settings that are reported."""
 

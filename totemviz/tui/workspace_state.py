@@ -40,7 +40,8 @@ MAX_EVENTS_PER_PLAY = 2_000_000
 """Playback and "Go to" pause after this many new events, which take about half a gigabyte of memory."""
 
 BOOTING_NOTICE = "The cluster is starting."
-BOOT_BUDGET_S, BOOT_PAUSE_S = 0.12, 0.005
+BOOT_BUDGET_S = 0.12
+BOOT_PAUSE_S = 0.005
 
 NOTICE_MARGIN = 4
 """The columns of the screen that a notice can't use."""
@@ -195,9 +196,12 @@ class Workspace:
         self.save_all()
         while not self._screen.is_active:
             self._screen.app.pop_screen()
-        self.session, self.lesson = session, lesson
+        self.session = session
+        self.lesson = lesson
         self._saved_progress = lesson.progress_key if lesson is not None else None
-        self.picked_event_id, self._demo_end_ns, self.is_comparing = -1, None, False
+        self.picked_event_id = -1
+        self._demo_end_ns = None
+        self.is_comparing = False
         self.conclusion = ""
         self.return_to_dial = None
         self.set_autosave(lesson is None)
@@ -384,7 +388,8 @@ class Workspace:
 
     def describe_pause(self) -> str:
         """Return a notice that says why a lesson, demo, or breakpoint paused the session, or "" if none is needed."""
-        reason, describe = self.session.pause_reason, self.keymap.describe
+        reason = self.session.pause_reason
+        describe = self.keymap.describe
         if reason is None or (self.lesson is not None and self.lesson.is_paused):
             return ""
         if self.lesson is not None and self.lesson.has_failed:

@@ -113,7 +113,8 @@ def _read_runtime(dependencies: Path) -> dict[str, bytes]:
 def _build_bundles(dependencies: Path) -> dict[str, bytes]:
     """Return the Python bundles (see `bundler`) by file name. They are gzipped, because not every server compresses."""
     with TemporaryDirectory(prefix="totemviz-") as temporary:
-        sources, output = Path(temporary) / "sources", Path(temporary) / "bundles"
+        sources = Path(temporary) / "sources"
+        output = Path(temporary) / "bundles"
         output.mkdir()
         excluded = shutil.ignore_patterns("__pycache__", "_data", "site", "templates")
         shutil.copytree(WEB_PACKAGE.parent, sources / "totemviz", ignore=excluded)

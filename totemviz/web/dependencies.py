@@ -53,7 +53,8 @@ def fetch_dependencies(log: Callable[[str], None]) -> Path:
     cache.parent.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(prefix="web-", dir=cache.parent) as temporary:
         staging = Path(temporary) / "staging"  # This is renamed at the end, so the cache is never incomplete.
-        runtime, library = staging / "runtime", staging / "library"
+        runtime = staging / "runtime"
+        library = staging / "library"
         runtime.mkdir(parents=True)
         _install_npm_packages(Path(temporary), runtime, library)
         _install_python_packages(library / "site-packages")

@@ -42,7 +42,9 @@ def add_figure_players(markdown: str, directory: Path, simulator_url: str) -> st
         return f'width="{image.get("width")}" height="{image.get("height")}"'
 
     def replace(figure: re.Match[str]) -> str:
-        wide, narrow, title = f"{figure['stem']}.svg", f"{figure['stem']}-narrow.svg", escape(figure["title"])
+        wide = f"{figure['stem']}.svg"
+        narrow = f"{figure['stem']}-narrow.svg"
+        title = escape(figure["title"])
         if not (runs := list_share_strings(directory / wide)):
             return figure[0]
         captions = (" ".join(caption.split()) for caption in _LIST_MARKER.split(figure["captions"])[1:])

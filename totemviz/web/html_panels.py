@@ -105,7 +105,9 @@ def _render_lesson(simulator: SimulatorScreen) -> str:
     """Return the lesson and its buttons. In free play, only the button that returns to the lesson is rendered."""
     if simulator.workspace.guiding_lesson is None:
         return f"<p>{_render_button('command', 'lesson.free', 'Back to the lesson')}</p>"
-    text, keymap, footer = simulator.lessons.text, simulator.workspace.keymap, simulator.footer
+    text = simulator.lessons.text
+    keymap = simulator.workspace.keymap
+    footer = simulator.footer
     body, prompt = ("".join(_render_paragraph(each, keymap) for each in part) for part in (text.body, text.prompt))
     if text.asks_for_time:
         prompt += '<input id="field-time" aria-label="Time" placeholder="For example, 5 s" autocapitalize="off">'
@@ -118,7 +120,8 @@ def _render_lesson(simulator: SimulatorScreen) -> str:
 
 def _render_puzzle(puzzle: PuzzleScreen, keymap: Keymap) -> str:
     """Return the rows and the buttons of a level. The terminal shows its headline."""
-    text, footer = puzzle.text, puzzle.footer
+    text = puzzle.text
+    footer = puzzle.footer
     rows = "".join(
         f'<dt>{escape(label)}</dt><dd class="{mood}">{_render_markdown(words)}</dd>' for label, words, mood in text.rows
     )
@@ -201,7 +204,8 @@ def _render_option(index: int, html: str, menu: OptionList) -> str:
 
 def _render_markdown(text: str, keymap: Keymap | None = None) -> str:
     """Return the HTML of a line of a lesson. Glossary terms and the keys of `keymap` become buttons."""
-    content, buttons = render_inline_markup(text), dict[int, str]()
+    content = render_inline_markup(text)
+    buttons = dict[int, str]()
     commands = {keymap.describe(command.id): command for command in keymap.values()} if keymap else {}
     for start, end, style in content.spans:
         words = content.plain[start:end]
@@ -219,7 +223,8 @@ def _render_text(content: object, replacements: Mapping[int, str] | None = None)
     `replacements` has the HTML to use instead for some spans, by the index of their first character.
     """
     assert isinstance(content, Content)
-    html, position = "", 0
+    html = ""
+    position = 0
     for start, end, style in content.spans:
         if start >= position:
             tag = "small" if "dim" in str(style) else "b"

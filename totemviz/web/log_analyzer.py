@@ -88,12 +88,14 @@ def _analyze(inputs: Inputs, theme: Theme) -> dict[str, Any]:
 
 def _render_forum_post(report: Report, chart: TimelinePicture | None) -> tuple[str, str]:
     """Return the report as Markdown and as HTML, with a link to the analyzer that includes the chart, if any."""
-    url, label = os.environ.get("TOTEMVIZ_PAGE", "") + ANALYZER_PAGE, "Analyzed with totemviz"
+    url = os.environ.get("TOTEMVIZ_PAGE", "") + ANALYZER_PAGE
+    label = "Analyzed with totemviz"
     if chart is not None:
         content = msgspec.json.encode((report.headline, chart))
         url += CHART_FRAGMENT + base64.urlsafe_b64encode(zlib.compress(content, 9)).decode()
         label = "View the timeline of this outage"
-    markdown, html = "\n".join(render_markdown(report)), "".join(_render_report(report, short=True))
+    markdown = "\n".join(render_markdown(report))
+    html = "".join(_render_report(report, short=True))
     return f"{markdown}\n\n[{label}]({url})", f'{html}<p><a href="{url}">{label}</a></p>'
 
 

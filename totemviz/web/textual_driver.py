@@ -60,7 +60,8 @@ class BrowserDriver(Driver):
         active: The driver of the running application, or None between applications.
     """
 
-    columns, rows = 80, 24
+    columns = 80
+    rows = 24
     active: BrowserDriver | None = None
 
     def __init__(self, app: App[Any], **options: Any) -> None:
@@ -171,7 +172,8 @@ def dispatch_input(method: str, *arguments: Any) -> None:
 
 def set_terminal_size(columns: int, rows: int) -> None:
     """Set the terminal size for the running application and for later ones."""
-    BrowserDriver.columns, BrowserDriver.rows = columns, rows
+    BrowserDriver.columns = columns
+    BrowserDriver.rows = rows
     if BrowserDriver.active is not None:
         BrowserDriver.active.send_resize()
 

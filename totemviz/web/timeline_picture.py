@@ -46,7 +46,8 @@ def draw_incident_picture(recording: MergedRecording, theme: Theme) -> TimelineP
     if not incidents.ranked or not incidents.end_ns:
         return None
     scene = build_incident_scene(recording.timeline, incidents.ranked[0].start_ns)
-    canvas, palette = draw_timeline(scene, PICTURE_COLUMNS, None).canvas, create_palette(theme)
+    canvas = draw_timeline(scene, PICTURE_COLUMNS, None).canvas
+    palette = create_palette(theme)
     styles: dict[tuple[str, str, bool], int] = {}
     rows = [
         [(text, styles.setdefault(_pack_style(style), len(styles))) for text, style, _ in Segment.simplify(segments)]

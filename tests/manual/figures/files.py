@@ -17,7 +17,8 @@ from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.web.figures import measure_reading_time_s
 
 MARKDOWN_WIDTH = 140
-_DARK, _LIGHT = create_palette(DARK), create_palette(LIGHT)
+_DARK = create_palette(DARK)
+_LIGHT = create_palette(LIGHT)
 
 
 def choose_narrow_width(steps: Sequence[Step]) -> int:

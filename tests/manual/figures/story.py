@@ -28,7 +28,9 @@ from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.dial.picture import draw_dial
 from totemviz.units import SECOND
 
-A, B, C = 1, 2, 3
+A = 1
+B = 2
+C = 3
 SEARCH_LIMIT_NS = 200 * SECOND
 
 VM_100 = """
@@ -92,7 +94,8 @@ class Story:
 
     def do(self, *interventions: AnyIntervention) -> None:
         """Apply interventions, and restart `elapsed_s`. The cursor stays where it is, so that no effect is skipped."""
-        position, self._intervened_ns = self.session.cursor.position, self.session.cursor_time_ns
+        position = self.session.cursor.position
+        self._intervened_ns = self.session.cursor_time_ns
         for intervention in interventions:
             self.session.intervene(intervention)
         self.session.seek(position, self._intervened_ns)

@@ -39,7 +39,10 @@ from totemviz.tui.views.cluster.scene import TokenMotion
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
 
-LARGE, SMALL, PHONE, LESSON = (120, 33), (80, 19), (45, 30), (80, 14)
+LARGE = (120, 33)
+SMALL = (80, 19)
+PHONE = (45, 30)
+LESSON = (80, 14)
 
 
 @cache

@@ -23,7 +23,10 @@ class Host(App[None]):
 
     def __init__(self, session: Session) -> None:
         super().__init__()
-        self.session, self.view, self.narration, self.received = session, ClusterView(), NarrationBar(), []
+        self.session = session
+        self.view = ClusterView()
+        self.narration = NarrationBar()
+        self.received = []
 
     def compose(self) -> ComposeResult:
         yield from (self.narration, self.view)

@@ -77,7 +77,8 @@ def read_lines(canvas: Canvas) -> list[str]:
     ids=str,
 )
 def test_picture(name, size, snapshot):
-    session, time_ns = get_session(name), RUNS[name][1]
+    session = get_session(name)
+    time_ns = RUNS[name][1]
     if time_ns is None:
         commits = [row for row in get_rows(name) if row.kind is RowKind.COMMIT_TOKEN]
         position = commits[-1].event.id
@@ -96,7 +97,8 @@ def test_every_packet_has_one_row(name):
 
 def test_each_hop_shows_the_fields_with_which_the_node_passed_the_token():
     rows = {row.event.id: row for row in get_rows("lost-message")}
-    passed, checked = {}, 0
+    passed = {}
+    checked = 0
     for event in get_session("lost-message").timeline:
         if isinstance(event.body, totem.TokenPassed):
             passed[event.node] = event.body
@@ -207,7 +209,8 @@ def test_idle_laps_are_counted():
 @pytest.mark.parametrize("detail", Detail)
 @pytest.mark.parametrize("size", [(20, 2), (45, 8), (100, 30)], ids=str)
 def test_cursor_is_visible_at_every_event(detail, size):
-    session, stepping = Playable(domino().timeline), SequenceDiagramView()
+    session = Playable(domino().timeline)
+    stepping = SequenceDiagramView()
     for position in range(0, len(session.timeline), 29):
         fresh = SequenceDiagramView()
         fresh.detail = stepping.detail = detail

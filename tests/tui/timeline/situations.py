@@ -50,7 +50,8 @@ def read_capture(recording: str) -> History:
 
 
 def stack_logs_and_simulation() -> TimelineScene:
-    recording, logs = find_recording("hung-disk"), read_logs("hung-disk")
+    recording = find_recording("hung-disk")
+    logs = read_logs("hung-disk")
     fault_ns = recording.get_fault_time_ns(logs.timeline)
     comparison = compare_with_scenario(*recording.load_scenario(), fault_ns)
     run_job(comparison.advance_job(logs.end_ns))

@@ -114,12 +114,14 @@ def test_columns_and_times_are_inverse_across_compressed_waits():
 
 
 def test_zooming_keeps_the_anchor_in_its_column():
-    axis, anchor_ns = fit_axis_to_incident(get_scene("failover"), 100), 140 * SECOND
+    axis = fit_axis_to_incident(get_scene("failover"), 100)
+    anchor_ns = 140 * SECOND
     assert axis.zoom(4, anchor_ns).to_column(anchor_ns) == axis.to_column(anchor_ns)
 
 
 def test_during_playback_the_axis_only_scrolls_and_only_at_its_edge():
-    world, viewport = start_demo(1), Viewport()
+    world = start_demo(1)
+    viewport = Viewport()
     history = History(world.timeline)
     axes: list[TimeAxis] = []
     for time_s in range(4, 130):

@@ -60,7 +60,8 @@ async def test_the_mouse_seeks_and_zooms_and_the_keys_zoom_and_scroll():
     session = run_demo_session(3, 15)
     async with drive(TotemvizApp(session)) as user:
         await user.press("2")
-        fitted, left = get_axis(user), user.simulator.views.timeline.picture.left
+        fitted = get_axis(user)
+        left = user.simulator.views.timeline.picture.left
         _, y = user.find("token wait")
         await user.click(left + 20, y)
         assert fitted.to_column(session.cursor_time_ns) == 20

@@ -95,7 +95,8 @@ class Attack:
         return attack
 
     def _run(self) -> _Turns:
-        level, cluster = self.level, self.cluster
+        level = self.level
+        cluster = self.cluster
         yield from self._write(level.opening)
         while level.closing or not level.goal.check(cluster).is_won:
             moves_before = len(self.moves)
@@ -131,7 +132,8 @@ class Attack:
 
     def _observe(self) -> None:
         """Process the new events, and queue the turns that they open. Packets that are sent together share a turn."""
-        world, packets = self.cluster.world, list[Target]()
+        world = self.cluster.world
+        packets = list[Target]()
         for event in world.timeline.iter_range(self._observed_count, world.event_count):
             body = event.body
             if type(body) is ev.DatagramSent:

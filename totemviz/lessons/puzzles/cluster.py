@@ -124,7 +124,8 @@ class PuzzleCluster:
 
     def apply(self, move: Move, sent_event: int) -> None:
         """Make a move. If it applies to a packet, `sent_event` is the ID of the event that sent the packet."""
-        world, nodeid = self.world, NODE_IDS[move.node]
+        world = self.world
+        nodeid = NODE_IDS[move.node]
         hop = world.scenario.network.delay
         match move.verb:
             case Verb.DROP:

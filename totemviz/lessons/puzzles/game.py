@@ -91,7 +91,8 @@ class Game:
     """
 
     def __init__(self, level: Level, shared_moves: Sequence[Move] = ()) -> None:
-        self.level, self.shared_moves = level, tuple(shared_moves)
+        self.level = level
+        self.shared_moves = tuple(shared_moves)
         self.phase = Phase.SETUP
         self.attack = Attack(level)
         self.review = Review(self.attack)
@@ -206,7 +207,9 @@ class Game:
 
     def _rerun(self, decisions: list[Move | None]) -> None:
         """Rebuild the attack from the boot, because a simulation can't run backward."""
-        attack, self._decisions, self.outcomes = Attack(self.level), decisions, None
+        attack = Attack(self.level)
+        self._decisions = decisions
+        self.outcomes = None
         attack.start()
         for move in decisions:
             attack.decide(move)

@@ -112,7 +112,8 @@ def _check_guest_runs_twice(cluster: PuzzleCluster) -> Verdict:
 
 
 def _check_acknowledged_write_lost(cluster: PuzzleCluster) -> Verdict:
-    values, value = cluster.values, cluster.acknowledged_value
+    values = cluster.values
+    value = cluster.acknowledged_value
     if len(values) < MAJORITY or cluster.isolated:
         return Verdict(False, "The goal needs a majority that is running, with no node isolated.")
     if not value:

@@ -32,7 +32,8 @@ SAFE_DELIVERY = "safe_delivery"
 PUZZLE_RULE_NAMES = RULE_NAMES | {SAFE_DELIVERY: "safe delivery"}
 
 MAX_MOVES = 3
-MAX_SETTLE_NS, MAX_WAIT_NS = 30 * SECOND, 300 * SECOND
+MAX_SETTLE_NS = 30 * SECOND
+MAX_WAIT_NS = 300 * SECOND
 
 _Line: TypeAlias = Annotated[str, msgspec.Meta(min_length=1, max_length=100)]
 _Text: TypeAlias = Annotated[str, msgspec.Meta(min_length=1, max_length=600)]

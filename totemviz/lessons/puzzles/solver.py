@@ -64,7 +64,8 @@ def iter_attacks(
         LevelError: The level has too many sequences, or one of them never settles.
     """
     queue: deque[tuple[tuple[Move, ...], int]] = deque([((), -1)])
-    event_count, next_collection = 0, _EVENTS_PER_COLLECTION
+    event_count = 0
+    next_collection = _EVENTS_PER_COLLECTION
     while queue:
         moves, last_turn = queue.popleft()
         attack = Attack(level, has_rule=has_rule)

@@ -55,7 +55,8 @@ class MomentKind(Enum):
     GUEST_STARTED_TWICE = "HA started VM 100 on {nodes}, although it was still running elsewhere.", ""
 
     def __init__(self, template: str, rule: str) -> None:
-        self.template, self.rule = template, rule
+        self.template = template
+        self.rule = rule
 
 
 class Damage(NamedTuple):
@@ -124,7 +125,9 @@ class Story:
 
     def __init__(self, cluster: PuzzleCluster, packets: dict[int, Packet], *, follows_aru: bool) -> None:
         self.moments: list[Moment] = []
-        self._cluster, self._packets, self._follows_aru = cluster, packets, follows_aru
+        self._cluster = cluster
+        self._packets = packets
+        self._follows_aru = follows_aru
         self._messages: dict[int, Mcast] = {}
         self._verbs: dict[tuple[int, Node], Verb] = {}
         self._dropped: set[tuple[int, Node]] = set()
@@ -228,7 +231,9 @@ class Story:
         return MomentKind.OK_WHILE_ISOLATED if node == self._cluster.isolated else MomentKind.OK
 
     def _read_transmission(self, packet: Packet) -> Iterator[Moment]:
-        cue, nodes, step_end = packet.cue, (packet.source,), self._cluster.world.event_count - 1
+        cue = packet.cue
+        nodes = (packet.source,)
+        step_end = self._cluster.world.event_count - 1
         if packet.message is None:
             if cue.transmission > 1:
                 yield Moment(MomentKind.TOKEN_RESENT, step_end, nodes)
@@ -239,8 +244,10 @@ class Story:
             yield Moment(MomentKind.RECOVERED if packet.is_recovery else MomentKind.RESENT, step_end, nodes, cue.value)
 
     def _read_arrival(self, packet: Packet, node: Node) -> Iterator[Moment]:
-        world, copy = self._cluster.world, (packet.sent_event, node)
-        ring, step_end = world.hosts[NODE_IDS[node]].ring, world.event_count - 1
+        world = self._cluster.world
+        copy = (packet.sent_event, node)
+        ring = world.hosts[NODE_IDS[node]].ring
+        step_end = world.event_count - 1
         if copy in self._arrived:
             yield Moment(MomentKind.DUPLICATE, step_end, (node,))
             return

@@ -94,11 +94,13 @@ def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLin
         if (match := _VERBOSE_HEADER.match(line)) is not None:
             if fields:
                 yield number - 1, _convert_record(fields)
-            fields, binary = {"__REALTIME_TIMESTAMP": str(int(match[1][:_MAX_FIELD_LENGTH], 16))}, ""
+            fields = {"__REALTIME_TIMESTAMP": str(int(match[1][:_MAX_FIELD_LENGTH], 16))}
+            binary = ""
             continue
         if not line:
             yield number, _convert_record(fields)
-            fields, binary = {}, ""
+            fields = {}
+            binary = ""
             continue
         name, equals, value = line.removeprefix("    ").partition("=")
         if binary:  # The previous line was the name of a binary field, whose value starts with an 8-byte length.

@@ -41,7 +41,8 @@ _TIME_OF_DAY = re.compile(r"(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?")
 _NUMBERS = re.compile(r"\d+")
 _WORD = re.compile(r"[^\W\d_]+")
 _MAX_TIME_NS = 1 << 62  # The year 2116.
-_EPOCH, _MICROSECOND = datetime(1970, 1, 1, tzinfo=UTC), timedelta(microseconds=1)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_MICROSECOND = timedelta(microseconds=1)
 _ZONE_ABBREVIATIONS = {
     "+00:00": "UTC GMT WET",
     "+01:00": "CET WEST BST",
@@ -130,7 +131,8 @@ class TimestampParser:
             month, day = numbers
         else:
             name = _WORD.search(text)
-            month, day = MONTH_NUMBERS[name.group().lower() if name is not None else ""], numbers[0]
+            month = MONTH_NUMBERS[name.group().lower() if name is not None else ""]
+            day = numbers[0]
         year = years[0] if years else self._infer_year(month, day)
         return int(datetime(year, month, day, tzinfo=UTC).timestamp()) * SECOND
 

@@ -68,7 +68,8 @@ class HostStorage:
 
         Corosync exits if the write fails.
         """
-        disk, now_ns = self.disk, self._processes.now_ns
+        disk = self.disk
+        now_ns = self._processes.now_ns
         file = get_ring_id_filename(self._processes.info.nodeid)
         try:
             ios = disk.write_file(file, effect.seq.to_bytes(8, "little"), sync=self._sync_ring_id)
@@ -98,7 +99,8 @@ class HostStorage:
         """Execute one SQLite I/O operation. A plain write can block only in the `measured` host model."""
         if io.op == "sync":
             return self._sync(process, io, cause)
-        disk, now_ns = self.disk, self._processes.scheduler.now_ns
+        disk = self.disk
+        now_ns = self._processes.scheduler.now_ns
         event = self._processes.record(cause, io)
         if io.op != "write" or (disk.device.is_unresponsive(now_ns) and self._processes.model is HostModel.MEASURED):
             cost_ns = disk.start_io(io, now_ns)
@@ -112,7 +114,8 @@ class HostStorage:
         return event
 
     def _sync(self, process: str, io: pmxcfs.DiskIo, cause: EventId) -> EventId:
-        disk, began_ns = self.disk, self._processes.now_ns
+        disk = self.disk
+        began_ns = self._processes.now_ns
         event = self._processes.record(self._get_slowness_cause(cause), ev.FsyncStarted(process, io.file))
 
         def done() -> None:
@@ -145,7 +148,8 @@ class HostStorage:
 
     def _complete_wait(self, resume: Callable[[], None], began_ns: int) -> None:
         """End a wait, unless it began during a stall that another fault has prolonged."""
-        device, now_ns = self.disk.device, self._processes.now_ns
+        device = self.disk.device
+        now_ns = self._processes.now_ns
         if device.is_unresponsive(now_ns) and device.silent_since_ns <= began_ns:
             if not device.stuck:  # Otherwise, only a repair ends the wait.
                 self._processes.scheduler.at(device.stalled_until_ns, self._complete_wait, resume, began_ns)
@@ -154,13 +158,15 @@ class HostStorage:
 
     def _get_slowness_cause(self, default: EventId) -> EventId:
         """Return the ID of the event that made the disk slow, or `default` if the disk is healthy."""
-        device, now_ns = self.disk.device, self._processes.now_ns
+        device = self.disk.device
+        now_ns = self._processes.now_ns
         is_slow = device.is_unresponsive(now_ns) or device.is_saturated(now_ns) or device.slowness > 1
         return self._fault_event if is_slow and self._fault_event >= 0 else default
 
     def _describe_delay(self) -> str:
         """Return why the disk delays an operation other than a sync, or "" if the disk is healthy."""
-        device, now_ns = self.disk.device, self._processes.now_ns
+        device = self.disk.device
+        now_ns = self._processes.now_ns
         if device.is_unresponsive(now_ns):
             return "the disk doesn't respond"
         return "the disk's queue is full" if device.is_saturated(now_ns) else ""
@@ -193,7 +199,8 @@ class HostStorage:
 
     def add_load(self, kind: str, duration_ns: int, cause: EventId) -> None:
         """Keep the disk busy for `duration_ns` with other I/O. `kind` is `backup` or `vm-io`."""
-        device, until_ns = self.disk.device, self._processes.now_ns + duration_ns
+        device = self.disk.device
+        until_ns = self._processes.now_ns + duration_ns
         if kind == "backup":
             device.backup_until_ns = until_ns
         else:
@@ -226,7 +233,8 @@ class HostStorage:
     @property
     def has_fault(self) -> bool:
         """Whether the disk has a fault that `repair` would clear. Load from other I/O doesn't count as a fault."""
-        disk, device = self.disk, self.disk.device
+        disk = self.disk
+        device = self.disk.device
         is_unresponsive = device.is_unresponsive(self._processes.now_ns)
         return disk.full or disk.io_error or disk.lies or device.slowness > 1 or is_unresponsive
 

@@ -57,7 +57,8 @@ class _RunningProgram(msgspec.Struct, eq=False):
 
     def set_result(self, result: int, event: EventId) -> None:
         """Store the result of the pending system call, which has ended with the event `event`."""
-        self.result, write = result, self.write
+        self.result = result
+        write = self.write
         assert write is not None
         if write.failure is None or write.failure[0] == write.call:
             write.result = result
@@ -86,7 +87,8 @@ class FuseClients:
 
         `path` can be absolute or relative to /etc/pve. With `replace`, a temporary file is written and then renamed.
         """
-        path, read_file = self._resolve_path(nodeid, path), self.hosts[nodeid].read_file
+        path = self._resolve_path(nodeid, path)
+        read_file = self.hosts[nodeid].read_file
         if replace:
             program = pve_commands.save_file(path, f"{path}.tmp.{self._writes + 1}", content)
         else:
@@ -176,7 +178,8 @@ class FuseClients:
         """Run a program until it makes a system call, sleeps, or exits."""
         host = self.hosts[client.node]
         while client in self._running:
-            result, client.result = client.result, None
+            result = client.result
+            client.result = None
             try:
                 step = next(client.program) if result is None else client.program.send(result)
             except StopIteration as end:
@@ -197,7 +200,8 @@ class FuseClients:
                     host.scheduler.after(step.delay_ns, self._resume, client, self._end_write(client, cause))
                     return
                 case pve_commands.NextWrite():
-                    cause, client.content = self._end_write(client, cause), step.content
+                    cause = self._end_write(client, cause)
+                    client.content = step.content
                 case pve_commands.ErrorMessage() if not client.by_daemon:
                     cause = self._end_write(client, cause)
                     host.record(client.started_by, ev.ToolAnswered(*step))
@@ -223,7 +227,8 @@ class FuseClients:
         if isinstance(call, pve_commands.LockCall):
             self._service_writes -= 1
             return ev.WriteStarted(self._service_writes, call.path, 0)
-        content, client.content = client.content, b""
+        content = client.content
+        client.content = b""
         if client.by_daemon:
             self._service_writes -= 1
             return ev.WriteStarted(self._service_writes, client.path, len(content))
@@ -232,7 +237,9 @@ class FuseClients:
 
     def _end_write(self, client: _RunningProgram, cause: EventId, *, is_aborted: bool = False) -> EventId:
         """Record the end of the program's current write, and return the event's ID, or `cause` if there is no write."""
-        host, write, client.write = self.hosts[client.node], client.write, None
+        host = self.hosts[client.node]
+        write = client.write
+        client.write = None
         if write is None:
             return cause
         if write.failure is not None and not is_aborted:

@@ -124,7 +124,8 @@ class HaDaemons:
         if process is None:
             on_exit(cause)
             return
-        process.on_exit, process.last_event = on_exit, cause
+        process.on_exit = on_exit
+        process.last_event = cause
         if process.manager is not None:  # watchdog-mux keeps running, because its clients depend on it.
             self._start_task(process, process.manager.terminate(job))
 
@@ -161,7 +162,8 @@ class HaDaemons:
         if process.holds_lock:
             self.processes.record(process.last_event, ev.HaLockChanged("released"))
         if process.manager is not None:
-            old, is_crm = process.manager.state, process.daemon == PVE_HA_CRM
+            old = process.manager.state
+            is_crm = process.daemon == PVE_HA_CRM
             body = ev.HaStateChanged("crm", "", old, "stopped") if is_crm else ev.LrmStateChanged(old, "stopped")
             self.processes.record(process.last_event, body)
         if process.on_exit is not None:
@@ -239,7 +241,8 @@ class HaDaemons:
             if process.parent is not None:
                 self._interrupt_sleep(process.parent)
             return
-        deferred_resume, process.deferred_resume = process.deferred_resume, None
+        deferred_resume = process.deferred_resume
+        process.deferred_resume = None
         if deferred_resume is not None:
             deferred_resume()
         else:
@@ -277,7 +280,8 @@ class HaDaemons:
 
     def _sleep_until(self, task: HaTask, time_s: int) -> object:
         """Sleep until a wall-clock time. The clock is polled every second, because it might be changed."""
-        now_s, first_s = task.process.now_s, task.process.first_round_s
+        now_s = task.process.now_s
+        first_s = task.process.first_round_s
         task.process.first_round_s = 0
         task.until_s = min(time_s, now_s + first_s) if first_s else time_s
         return None if task.until_s <= now_s else self._set_alarm(task, 1)
@@ -294,7 +298,8 @@ class HaDaemons:
         if task.until_s > task.process.now_s:
             self._set_alarm(task, 1)
             return
-        task.is_sleeping, task.until_s = False, 0
+        task.is_sleeping = False
+        task.until_s = 0
         self._resume_task(task, None)
 
     # Watchdog

@@ -48,7 +48,10 @@ class HaFileAccess:
         """Whether the last request for the agent lock failed."""
         self.lock_renewed_event = ev.NO_CAUSE
         """The event ID of the agent lock's last renewal."""
-        self._processes, self._clients, self._guests, self._resume = processes, clients, guests, resume
+        self._processes = processes
+        self._clients = clients
+        self._guests = guests
+        self._resume = resume
         self._pending_lookups: list[Callable[[], None]] = []
 
     @property
@@ -120,7 +123,8 @@ class HaFileAccess:
         )
 
     def _run_file_operation(self, task: HaTask, call: syscalls.FileOperationCall) -> Any:
-        read_file, path = self._processes.read_file, call.path
+        read_file = self._processes.read_file
+        path = call.path
         lock = f"{LOCK_DIRECTORY}/{path}"
         match call.operation:
             case "lock":

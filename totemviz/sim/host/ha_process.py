@@ -52,7 +52,9 @@ class HaProcess:
         cause: EventId,
         parent: HaProcess | None = None,
     ) -> None:
-        self.daemon, self.last_event, self.parent = name, cause, parent
+        self.daemon = name
+        self.last_event = cause
+        self.parent = parent
         self.pid: int = processes.next_pid()
         self.name = processes.info.name
         self.manager: HaDaemon | None = None
@@ -120,6 +122,7 @@ class HaTask:
     """
 
     def __init__(self, process: HaProcess, program: syscalls.HaCoroutine[Any]) -> None:
-        self.process, self.program = process, program
+        self.process = process
+        self.program = program
         self.alarm_id = self.until_s = 0
         self.is_sleeping = False

@@ -38,7 +38,8 @@ MEMBER_BYTES = 24
 """The size of each member that an event lists."""
 
 
-_MIN_OMITTED_ZEROS, _KEPT_ZEROS = 1 << 16, 64
+_MIN_OMITTED_ZEROS = 1 << 16
+_KEPT_ZEROS = 64
 
 
 def get_cpg_event_size(event: ClientEvent) -> int:
@@ -142,7 +143,8 @@ class _CpgConnection:
     # Requests
 
     def _connect(self, request: CpgRequest, cause: EventId) -> None:
-        error, daemon = corosync.CpgError.LIBRARY, self._processes.daemon
+        error = corosync.CpgError.LIBRARY
+        daemon = self._processes.daemon
         if daemon is not None:
             error, outputs = daemon.connect(self._processes.now_ns, self._client)
             self._processes.execute_effects(COROSYNC, outputs, cause)
@@ -183,7 +185,8 @@ class _CpgConnection:
 
     def _dispatch(self) -> None:
         """Let corosync process a batch of requests. The batch shrinks as its send queue fills."""
-        daemon, thread = self._processes.daemon, self._processes.threads[COROSYNC]
+        daemon = self._processes.daemon
+        thread = self._processes.threads[COROSYNC]
         self._dispatching = False
         if daemon is None:
             return
@@ -216,7 +219,8 @@ class _CpgConnection:
 
     def _read_event(self) -> None:
         """Pass one event to pmxcfs, as `cpg_dispatch` does, and schedule the next event."""
-        processes, machine = self._processes, self._processes.pmxcfs
+        processes = self._processes
+        machine = self._processes.pmxcfs
         self._reading = False
         body, event = self._events.popleft()
         self._unread_bytes -= get_cpg_event_size(body)
@@ -275,7 +279,8 @@ class LocalIpc:
 
     def _replace_connection(self, client: int) -> _CpgConnection:
         """Replace a client's connection with a new one, and return the old, closed connection."""
-        old, self._connections[client] = self._connections[client], _CpgConnection(self._processes, client)
+        old = self._connections[client]
+        self._connections[client] = _CpgConnection(self._processes, client)
         old.closed = True
         return old
 

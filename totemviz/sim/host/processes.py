@@ -232,7 +232,9 @@ class HostProcesses:
         thread = self.threads[process]
         is_frozen = thread.paused and self.is_frozen
         if thread.blocked and not is_frozen and not any(self.is_alive(name) for name in thread.processes):
-            thread.blocked, thread.paused, thread.wait = False, False, None
+            thread.blocked = False
+            thread.paused = False
+            thread.wait = None
         if is_frozen and process == COROSYNC:  # The event about corosync no longer stands for the HA daemons.
             for other in self.threads.values():
                 if other.paused and other.blocked_event < 0:
@@ -347,7 +349,9 @@ class HostProcesses:
             cause: The ID of the event that the daemon handled.
             last_event: The ID of the latest observation that was recorded from the list, or `cause` if there is none.
         """
-        handlers, listeners, record = self.effect_handlers, self.listeners, self.record
+        handlers = self.effect_handlers
+        listeners = self.listeners
+        record = self.record
         thread = self.threads[process]
         was_blocked = thread.blocked
         remaining = iter(outputs)
@@ -495,13 +499,15 @@ class HostProcesses:
         return True
 
     def _run_deferred_steps(self) -> None:
-        steps, self._deferred_steps = self._deferred_steps, []
+        steps = self._deferred_steps
+        self._deferred_steps = []
         for step in steps:  # If another freeze has extended the first one, each step is postponed again.
             step()
 
     def record_start(self, process: str, pid: int, cause: EventId) -> EventId:
         """Record that corosync or pmxcfs has started, and that it is blocked if its thread is still paused."""
-        event, thread = self.record(cause, ev.ProcessStarted(process, pid)), self.threads[process]
+        event = self.record(cause, ev.ProcessStarted(process, pid))
+        thread = self.threads[process]
         if thread.paused:
             thread.blocked_event = self._record_pause(thread, event, "the whole host is paused")
         return event

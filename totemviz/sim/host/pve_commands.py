@@ -304,7 +304,8 @@ def create_guest(
         return result
     task = process.make_upid("qmcreate" if guest.kind == "qemu" else "vzcreate", guest.vmid)
     yield ClusterLogWrite("pvedaemon", f"starting task {task}")
-    disks, lock = _wait(duration_ns), f"storage-{storage}"
+    disks = _wait(duration_ns)
+    lock = f"storage-{storage}"
     result = yield from (run_with_lock(process.read_file, lock, disks, f"{guest.tool} create") if storage else disks)
     error_text = format_lock_error(lock, result)
     if result >= 0:

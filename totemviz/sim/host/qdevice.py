@@ -29,7 +29,8 @@ from totemviz.totem.effects import Log, LogLevel, RingId
 from totemviz.trace.events import Body, EventId, ProcessStarted, QdeviceVoted, QnetdConnectionsChanged
 from totemviz.units import MS, SECOND
 
-QDEVICE_NAME, QDEVICE_PROCESS = "Qdevice", "corosync-qdevice"
+QDEVICE_NAME = "Qdevice"
+QDEVICE_PROCESS = "corosync-qdevice"
 RETRY_NS = SECOND
 
 # The initial TCP retransmission timeouts for data and for a SYN. They double on each retry.
@@ -59,7 +60,8 @@ class QnetdConnection:
     """
 
     def __init__(self, node: QdeviceDaemon, server: QnetdServer) -> None:
-        self.node, self._server = node, server
+        self.node = node
+        self._server = server
         self._reset_counts = node.reset_count, server.reset_count
         self._unsent: list[tuple[Callable[..., None], Any]] = []
         self.is_closed = False  # Once the node closes the connection, unsent data is discarded.
@@ -89,7 +91,8 @@ class QnetdConnection:
 
     @property
     def _links(self) -> tuple[Link, Link]:
-        links, nodeid = self._server.network.links, self.node.nodeid
+        links = self._server.network.links
+        nodeid = self.node.nodeid
         return links[nodeid, QNETD_ID], links[QNETD_ID, nodeid]
 
     @property
@@ -121,7 +124,10 @@ class QnetdServer:
         record: Callable[[EventId, Body], EventId],
         cause: EventId,
     ) -> None:
-        self.conf, self.network, self.scheduler, self.streams = conf, network, scheduler, streams
+        self.conf = conf
+        self.network = network
+        self.scheduler = scheduler
+        self.streams = streams
         self._record = record
         self._dead_peer_timeout_ns = get_heartbeat_interval_ns(conf) * 3 // 2
         self.reset_count = 0
@@ -129,7 +135,8 @@ class QnetdServer:
 
     def set_power(self, powered: bool, cause: EventId) -> None:
         """Power the host on (True) or off (False). Every call drops all connections without notifying the nodes."""
-        self.powered, self.powered_by = powered, cause
+        self.powered = powered
+        self.powered_by = cause
         self.reset_count += not powered
         self._connections: dict[int, QnetdConnection] = {}
         quorum = self.conf.quorum
@@ -219,11 +226,10 @@ class QdeviceDaemon:
     """
 
     def __init__(self, processes: HostProcesses, server: QnetdServer) -> None:
-        self._processes, self._server = processes, server
-        self._heartbeat_ns, self._poll_ns = (
-            get_heartbeat_interval_ns(server.conf),
-            server.conf.quorum.device_timeout_ms * MS // 2,
-        )
+        self._processes = processes
+        self._server = server
+        self._heartbeat_ns = get_heartbeat_interval_ns(server.conf)
+        self._poll_ns = server.conf.quorum.device_timeout_ms * MS // 2
         self.nodeid = processes.info.nodeid
         self.changed_by = -1
         self._incarnation = 0
@@ -307,7 +313,8 @@ class QdeviceDaemon:
 
     def _set_vote(self, vote: bool | None, cause: EventId) -> None:
         """Store the vote and report it to votequorum. None suspends polling until there is a decision."""
-        self._vote, self._voted_by = vote, cause
+        self._vote = vote
+        self._voted_by = cause
         if vote is not None:
             self._poll()
 
@@ -317,7 +324,8 @@ class QdeviceDaemon:
         self._schedule(self._poll_ns, self._poll_regularly)
 
     def _poll(self) -> None:
-        vote, ring = bool(self._vote), self._ring
+        vote = bool(self._vote)
+        ring = self._ring
 
         def poll(votequorum: Votequorum) -> CpgError:
             # Corosync ignores a poll for an old membership.
@@ -362,7 +370,8 @@ class QdeviceDaemon:
             self._send_membership(cause)
 
     def _send_membership(self, cause: EventId) -> None:
-        daemon, ring = self._processes.daemon, self._ring
+        daemon = self._processes.daemon
+        ring = self._ring
         if daemon is not None and ring is not None:
             self._set_vote(None, cause)
             nodes = frozenset(node.nodeid for node in daemon.conf.nodes)

@@ -21,8 +21,11 @@ from totemviz.corosync.stall_monitors import GATHER_MONITOR_TIMER, SCHEDULER_MON
 from totemviz.totem.effects import TotemTimer
 from totemviz.trace.events import EventId
 
-COROSYNC, PMXCFS = "corosync", "pmxcfs"
-PVE_HA_CRM, PVE_HA_LRM, WATCHDOG_MUX = "pve-ha-crm", "pve-ha-lrm", "watchdog-mux"
+COROSYNC = "corosync"
+PMXCFS = "pmxcfs"
+PVE_HA_CRM = "pve-ha-crm"
+PVE_HA_LRM = "pve-ha-lrm"
+WATCHDOG_MUX = "watchdog-mux"
 HA_DAEMONS = (WATCHDOG_MUX, PVE_HA_CRM, PVE_HA_LRM)
 """The HA daemons, in the order in which systemd starts them."""
 

@@ -34,7 +34,9 @@ class WallClock:
         `now_ns` is the current virtual time, and `event` is the ID of the event that recorded the change.
         """
         self.step_ns = ahead_ns - self.ahead_ns
-        self.ahead_ns, self._set_ns, self.event = ahead_ns, now_ns, event
+        self.ahead_ns = ahead_ns
+        self._set_ns = now_ns
+        self.event = event
 
     def get_age_error_s(self, age_s: int, now_ns: int) -> int:
         """Return by how many seconds the last clock step distorts the age of a timestamp.

@@ -34,7 +34,8 @@ class WatchdogDevice:
     """
 
     def __init__(self, processes: HostProcesses, reset: Callable[[EventId], None]) -> None:
-        self.is_working, self.stays_off = True, False
+        self.is_working = True
+        self.stays_off = False
         self.reset_cause = ev.NO_CAUSE
         self._processes = processes
         self._reset = reset
@@ -51,7 +52,8 @@ class WatchdogDevice:
 
     def handle_open(self) -> None:
         """Cancel a pending reset, because a new watchdog-mux has opened the device and is about to ping it."""
-        self._certain_reset_ns, self.reset_cause = -1, ev.NO_CAUSE
+        self._certain_reset_ns = -1
+        self.reset_cause = ev.NO_CAUSE
 
     def ping(self, cause: EventId) -> None:
         """Restart the countdown. The first ping arms the watchdog. `cause` is the last event of watchdog-mux."""
@@ -78,7 +80,9 @@ class WatchdogDevice:
 
     def power_off(self) -> None:
         """Disarm the watchdog, because the host has lost power."""
-        self._pinged_ns, self._certain_reset_ns, self.reset_cause = -1, -1, ev.NO_CAUSE
+        self._pinged_ns = -1
+        self._certain_reset_ns = -1
+        self.reset_cause = ev.NO_CAUSE
         self._updates_ns.clear()
         self._recorded = self.describe()  # The event about the host already says that the watchdog has stopped.
 
@@ -110,7 +114,8 @@ class WatchdogDevice:
         """Return the current state of the watchdog, and the time of the reset if no more updates come."""
         if not self.is_working:
             return ev.WatchdogChanged("broken")
-        mux, corosync = self._processes.threads.get(WATCHDOG_MUX), self._processes.threads[COROSYNC]
+        mux = self._processes.threads.get(WATCHDOG_MUX)
+        corosync = self._processes.threads[COROSYNC]
         is_paused = mux is not None and mux.paused
         thaw_ns = mux.paused_until_ns if mux is not None and mux.paused and corosync.paused else -1
         if self.is_reset_certain:

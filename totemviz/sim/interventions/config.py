@@ -92,7 +92,9 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
         return ("key", message) if message else None
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        host, clients, is_local = world.hosts[self.node], world.clients, self.file == HOST_PATH
+        host = world.hosts[self.node]
+        clients = world.clients
+        is_local = self.file == HOST_PATH
         cluster_content = None if host.pmxcfs is None else host.pmxcfs.memdb.read(COROSYNC_CONF)
         text = ((host.host_conf.content if is_local else cluster_content) or b"").decode(errors="replace")
         try:

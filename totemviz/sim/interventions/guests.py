@@ -14,7 +14,8 @@ from totemviz.units import MS, Duration
 if TYPE_CHECKING:
     from totemviz.sim.interventions.simulation_api import SimulationApi
 
-VMID_MIN, VMID_MAX = 100, 999_999_999
+VMID_MIN = 100
+VMID_MAX = 999_999_999
 
 _DISK_CREATION_TIME = Duration(200 * MS)
 
@@ -56,7 +57,8 @@ class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_gues
     duration: Duration = _DISK_CREATION_TIME
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        clients, config = world.clients, self.config.encode()
+        clients = world.clients
+        config = self.config.encode()
         process = clients.hosts[self.node].make_client_process()
         guest = pve_commands.GuestRef(self.vmid, self.kind, world.hosts[self.node].info.name)
         program = pve_commands.create_guest(process, guest, config, self.storage, int(self.duration))
@@ -79,7 +81,8 @@ class MigrateGuest(GuestIntervention, frozen=True, kw_only=True, tag="migrate_gu
         return super().validate_fields(conf)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        name, target_name = world.guests.get_service_id(self.resolve_guest(world)), world.hosts[self.target].info.name
+        name = world.guests.get_service_id(self.resolve_guest(world))
+        target_name = world.hosts[self.target].info.name
         # Proxmox VE passes the request for an HA-managed guest to the HA manager.
         if world.guests.is_ha_managed(name, self.node):
             RunHaManager(node=self.node, command=f"crm-command migrate {name} {target_name}").apply(world, event)

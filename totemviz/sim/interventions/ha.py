@@ -59,17 +59,16 @@ class RunHaManager(Intervention, frozen=True, kw_only=True, tag="ha_manager"):
     def apply(self, world: SimulationApi, event: EventId) -> None:
         assert self._command_match is not None
         arguments = self._command_match.groupdict()
-        path, transform = file_formats.CRM_COMMANDS_PATH, _make_line_appender(arguments.get("queued") or "")
+        path = file_formats.CRM_COMMANDS_PATH
+        transform = _make_line_appender(arguments.get("queued") or "")
         required_sid = ""
         if arguments.get("switch"):
             transform = _make_line_appender(f"{arguments['switch']}-node-maintenance {arguments['node']}")
         elif verb := arguments.get("verb"):
             sid = arguments["sid"] if ":" in arguments["sid"] else f"vm:{arguments['sid']}"
             required_sid = sid if verb == "set" else ""
-            path, transform = (
-                file_formats.RESOURCES_PATH,
-                _make_resource_editor(verb, sid, arguments.get("state") or "started"),
-            )
+            path = file_formats.RESOURCES_PATH
+            transform = _make_resource_editor(verb, sid, arguments.get("state") or "started")
         process = world.hosts[self.node].processes.make_client_process()
         program = pve_commands.edit_ha_file(process, path, transform, required_sid)
         world.clients.run(self.node, path, program, event)
@@ -138,7 +137,8 @@ class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shutdown"):
     policy: Literal["", "freeze", "failover", "migrate", "conditional"] = ""
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        host, clients = world.hosts[self.node], world.clients
+        host = world.hosts[self.node]
+        clients = world.clients
 
         def shut_down(_result: int, cause: EventId) -> None:
             host.shut_down("reboot" if self.reboot else "shutdown", cause)

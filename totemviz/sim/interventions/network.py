@@ -80,7 +80,8 @@ class LinkIntervention(Intervention, frozen=True, kw_only=True):
     @property
     def links_text(self) -> str:
         """A phrase that describes the selected links to the user, such as "every link from node 2"."""
-        source, target = _describe_endpoint(self.source), _describe_endpoint(self.target)
+        source = _describe_endpoint(self.source)
+        target = _describe_endpoint(self.target)
         if self.nodes:
             return f"the links to and from {join_with_and(map(_describe_endpoint, self.nodes))}"
         if self.source and self.target:

@@ -57,7 +57,8 @@ def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
     timeout_ms = section.get_int("knet_ping_timeout") or conf.totem.token_ms // pong_count
     interval_ms = section.get_int("knet_ping_interval") or conf.totem.token_ms // (2 * pong_count)
     ticks = max(1, -(-interval_ms * MS // TIMER_RESOLUTION_NS))
-    interval_ns, timeout_ns = ticks * TIMER_RESOLUTION_NS, timeout_ms * MS
+    interval_ns = ticks * TIMER_RESOLUTION_NS
+    timeout_ns = timeout_ms * MS
     setting = "knet_ping_timeout" if section.get_int("knet_ping_timeout") else "totem.token"
     is_too_low = timeout_ns < interval_ns and not section.get_int("knet_ping_interval")
     return PingTimers(interval_ns, timeout_ns, pong_count, setting if is_too_low else "")
@@ -151,8 +152,12 @@ class LinkHeartbeat:
         first_ping_ns: int,
         is_up: bool,
     ) -> None:
-        self._scheduler, self.route, self._timers, self._on_change = scheduler, route, timers, on_change
-        self.is_up, self.low_setting = is_up, ""
+        self._scheduler = scheduler
+        self.route = route
+        self._timers = timers
+        self._on_change = on_change
+        self.is_up = is_up
+        self.low_setting = ""
         self._next_ping_ns = first_ping_ns
         self._last_pong_ns: int | None = None
         self._pongs = 0
@@ -177,17 +182,21 @@ class LinkHeartbeat:
             timers: The ping settings that are now in effect.
             cause: The ID of the event to which a resulting change of the link's state is attributed.
         """
-        route, now_ns = self.route, self._scheduler.now_ns
-        own, peer = route.get_own_status(), route.get_peer_status()
+        route = self.route
+        now_ns = self._scheduler.now_ns
+        own = route.get_own_status()
+        peer = route.get_peer_status()
         conditions = (timers, own, peer, route.is_cut, route.is_lossy, route.is_too_slow(timers))
         if conditions == self._conditions:
             return
-        self._conditions, self._cause = conditions, cause
+        self._conditions = conditions
+        self._cause = cause
         if self._next_check_ns is None:
             self._skip_idle_pings()
         self._timers = timers
         if peer is not CorosyncStatus.PAUSED:
-            waiting_pings, self._waiting_pings = self._waiting_pings, []
+            waiting_pings = self._waiting_pings
+            self._waiting_pings = []
             for sent_ns in waiting_pings if peer is CorosyncStatus.RUNNING else ():
                 self._transmit(route.inbound, self._receive_pong, sent_ns)
         if self._next_check_ns is None:
@@ -204,7 +213,8 @@ class LinkHeartbeat:
 
     def _is_steady(self) -> bool:
         """Return whether no ping can change the state of the link under the current conditions."""
-        route, peer = self.route, self.route.get_peer_status()
+        route = self.route
+        peer = self.route.get_peer_status()
         if not self.is_up:
             is_unreachable = route.is_cut or peer in (CorosyncStatus.EXITED, CorosyncStatus.POWERED_OFF)
             return is_unreachable and self._last_pong_ns is None
@@ -213,7 +223,8 @@ class LinkHeartbeat:
 
     def _skip_idle_pings(self) -> None:
         """Account for the pings that weren't simulated while the heartbeat was idle."""
-        interval_ns, now_ns = self._timers.interval_ns, self._scheduler.now_ns
+        interval_ns = self._timers.interval_ns
+        now_ns = self._scheduler.now_ns
         if self._next_ping_ns < now_ns:
             self._next_ping_ns = now_ns + (self._next_ping_ns - now_ns) % interval_ns
         if self.is_up:
@@ -235,7 +246,10 @@ class LinkHeartbeat:
         timeout_ns = backoff * self._timers.timeout_ns + self._latency_allowance_ns
         if self._was_rejected or (self._last_pong_ns is not None and now_ns - self._last_pong_ns >= timeout_ns):
             self.low_setting = self._timers.low_setting if self._is_working() else ""
-            self._last_pong_ns, self._pongs, self._was_rejected, self._backoff_since_ns = None, 0, False, now_ns
+            self._last_pong_ns = None
+            self._pongs = 0
+            self._was_rejected = False
+            self._backoff_since_ns = now_ns
             self._set_up(is_up=False)
         if not self.is_up and self._is_steady():
             self._next_check_ns = None

@@ -196,7 +196,8 @@ class KnetLinkMonitor:
 
     def _record_change(self, node: int, host: int, link: int, cause: EventId) -> None:
         """Record that a link went up or down (`links.c: _link_updown`)."""
-        record, heartbeat = self._world.record, self._heartbeats[node][host][link]
+        record = self._world.record
+        heartbeat = self._heartbeats[node][host][link]
         if heartbeat.is_up:
             self._lost_links[node].discard((host, link))
             event = record(node, cause, HostLinkChanged(host, link, "up", heartbeat.route.round_trip_ns))
@@ -215,7 +216,8 @@ class KnetLinkMonitor:
 
     def _update_active_link(self, node: int, host: int, changed_link: int, cause: EventId) -> None:
         """Select and log the link that carries the traffic to a host (`host.c: _host_dstcache_update_sync`)."""
-        world, best = self._world, self._select_link(node, host)
+        world = self._world
+        best = self._select_link(node, host)
         world.network.links[node, host].knet_down_event = cause if best is None else -1
         if best is not None and len(self._links) > 1:
             round_trip_ns = self._heartbeats[node][host][best].route.round_trip_ns

@@ -134,9 +134,12 @@ class Network:
     ) -> None:
         self._nodeids = tuple(nodeids)
         self._others = (QNETD_ID,) if has_qdevice else ()
-        self._schedule, self._on_arrival, self._on_drop = schedule, on_arrival, on_drop
+        self._schedule = schedule
+        self._on_arrival = on_arrival
+        self._on_drop = on_drop
         self.links = {pair: msgspec.structs.replace(link) for pair in permutations((*self._nodeids, *self._others), 2)}
-        self._link, self._named_stream = link, streams
+        self._link = link
+        self._named_stream = streams
         self._streams = {pair: streams(f"network/{pair[0]}→{pair[1]}") for pair in self.links}
         self.rules: list[LinkRule] = []
         """The rules that the links of a new node inherit, oldest first."""
@@ -229,7 +232,8 @@ class Network:
                 self._send_copy(source, nodeid, datagram, sent, drop)
 
     def _send_copy(self, source: int, target: int, datagram: bytes, sent: EventId, drop: DropRule | None) -> None:
-        link, copy = self.links[source, target], (source, target, sent, datagram)
+        link = self.links[source, target]
+        copy = (source, target, sent, datagram)
         if drop is not None and drop.target in (0, target):
             self._on_drop(*copy, MANUAL_DROP_REASON, drop.cause)
             return

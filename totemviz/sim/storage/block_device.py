@@ -79,7 +79,10 @@ class BlockDevice:
 
     def repair(self) -> None:
         """Clear all faults and empty the queue. Background load continues."""
-        self.stuck, self.slowness, self.stalled_until_ns, self._busy_until_ns = False, 1, 0, 0
+        self.stuck = False
+        self.slowness = 1
+        self.stalled_until_ns = 0
+        self._busy_until_ns = 0
 
     def power_cut(self) -> None:
         """Empty the queue and end the background load."""

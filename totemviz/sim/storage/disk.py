@@ -148,7 +148,8 @@ class Disk:
 
     def drain_io(self) -> list[DiskIo]:
         """Return the operations that SQLite has issued since the last call, oldest first."""
-        drained, self._undrained = self._undrained, []
+        drained = self._undrained
+        self._undrained = []
         return drained
 
     def start_io(self, io: DiskIo, now_ns: int) -> int | None:
@@ -254,7 +255,9 @@ class Disk:
         self.close()
         self.device.power_cut()
         disk = Disk(self.profile, self._rng, self._durable, self.device, self.journal)
-        disk.full, disk.io_error, disk.lies = self.full, self.io_error, self.lies
+        disk.full = self.full
+        disk.io_error = self.io_error
+        disk.lies = self.lies
         return disk
 
     def close(self) -> None:
@@ -315,7 +318,8 @@ def _is_written_out_of_order(issued: list[DiskIo]) -> bool:
     """
     if len(issued) < 2:
         return False
-    before, last = issued[-2], issued[-1]
+    before = issued[-2]
+    last = issued[-1]
     is_same_file = last.op == before.op == "write" and last.file == before.file
     return is_same_file and last.offset + last.length == before.offset
 
@@ -328,7 +332,8 @@ def _apply_random_subset(operations: list[DiskOperation], files: FileContents, r
     """Apply each operation randomly: 25% are applied in full, 25% are torn, and 50% are lost."""
     undeleted: set[str] = set()  # If a deletion is lost, so are the writes to the file that replaced it.
     for operation in operations:
-        outcome, io = rng.getrandbits(2), operation.io
+        outcome = rng.getrandbits(2)
+        io = operation.io
         if io.file in undeleted:
             continue
         if outcome == 0:
@@ -336,7 +341,8 @@ def _apply_random_subset(operations: list[DiskOperation], files: FileContents, r
         elif io.op == "delete":
             undeleted.add(io.file)
         elif outcome == 1 and io.op == "write":
-            first, end = io.offset // _SECTOR_BYTES + 1, io.offset + io.length
+            first = io.offset // _SECTOR_BYTES + 1
+            end = io.offset + io.length
             boundaries = [io.offset, *range(first * _SECTOR_BYTES, end, _SECTOR_BYTES), end]
             for start, stop in itertools.pairwise(boundaries):
                 if rng.getrandbits(1):

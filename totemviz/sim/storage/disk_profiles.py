@@ -159,7 +159,8 @@ def infer_disk_type(fsync_per_second: int, read_mb_per_second: float | None, see
         return ""
     if read_mb_per_second <= _MAX_USB_2_MB_PER_SECOND:
         return "usb-stick"
-    similar, ssd = find_similar_profile(fsync_per_second), DISK_PROFILES["sata-ssd"]
+    similar = find_similar_profile(fsync_per_second)
+    ssd = DISK_PROFILES["sata-ssd"]
     return ssd.name if similar.transfer_mb_per_second < ssd.transfer_mb_per_second <= read_mb_per_second else ""
 
 

@@ -44,7 +44,8 @@ class FileContent:
 
     def read(self, offset: int, length: int) -> bytes:
         """Return `length` bytes from `offset` on, or fewer if the file ends first."""
-        first, end = bisect_right(self._offsets, offset) - 1, bisect_left(self._offsets, offset + length)
+        first = bisect_right(self._offsets, offset) - 1
+        end = bisect_left(self._offsets, offset + length)
         skipped = offset - self._offsets[first]
         return b"".join(self._pieces[first:end])[skipped : skipped + length]
 
@@ -78,7 +79,8 @@ class FileContent:
         """Make a piece start at `offset`, which must not be past the end of the file, and return its index."""
         index = bisect_left(self._offsets, offset)
         if self._offsets[index] != offset:
-            piece, length = self._pieces[index - 1], offset - self._offsets[index - 1]
+            piece = self._pieces[index - 1]
+            length = offset - self._offsets[index - 1]
             self._pieces[index - 1 : index] = share_bytes(piece[:length]), share_bytes(piece[length:])
             self._offsets.insert(index, offset)
         return index

@@ -64,7 +64,8 @@ def choose_footer_hints(
         suggested_model: The name of the host model to offer for comparison, or "".
         is_comparing: Whether the Timeline view has a second run, which the user needs a key to close.
     """
-    session, page_keys = context.session, _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
+    session = context.session
+    page_keys = _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
     hints = [KeyHint("lesson.next", "lesson", priority=1)] if has_lesson else []
     # A single step changes almost nothing in the Timeline view, so the view's own keys matter more than the step size.
     size_hint = KeyHint("step.size", f"by {step_size}", priority=-1 if page in (Page.TIMELINE, Page.WHY) else 0)

@@ -71,7 +71,8 @@ class BranchController:
 
         The rerun becomes the current branch. If no intervention caused the event, a notice says so.
         """
-        workspace, session = self.workspace, self.workspace.simulation
+        workspace = self.workspace
+        session = self.workspace.simulation
         workspace.pause()
         session.history.update(session.now_ns)
         topic = choose_topic(
@@ -99,11 +100,13 @@ class BranchController:
         In the measured model, the token never waits for a disk, and in the article model, it does. If the run has any
         interventions, a dialog compares the two results.
         """
-        workspace, session = self.workspace, self.workspace.simulation
+        workspace = self.workspace
+        session = self.workspace.simulation
         workspace.pause()
         current = session.world.scenario.host_model
         other = HostModel.MEASURED if current is HostModel.ARTICLE else HostModel.ARTICLE
-        original, has_interventions = session.branch, bool(session.world.applied)
+        original = session.branch
+        has_interventions = bool(session.world.applied)
 
         def on_branched(branch: Branch) -> None:
             workspace.show_notice(f"This is the same run in the {other.value} model. {HOST_MODEL_DESCRIPTIONS[other]}")
@@ -126,7 +129,8 @@ class BranchController:
         self.workspace.show_dialog(MenuDialog("Branches", items, keys, session.branch), self._handle_branch_choice)
 
     def _handle_branch_choice(self, choice: MenuChoice[Branch]) -> None:
-        session, branch = self.workspace.simulation, choice.value
+        session = self.workspace.simulation
+        branch = choice.value
         if choice.key == "enter":
             session.switch_branch(branch)
             self.workspace.show_notice(f"You are on the branch “{self._format_name(branch)}”.")
@@ -148,7 +152,8 @@ class BranchController:
         The user can compare the current branch with another branch, or the node with the ID `nodeid` with another node.
         If `nodeid` is 0, the first node is used.
         """
-        session, nodes = self.workspace.session, self.workspace.nodes
+        session = self.workspace.session
+        nodes = self.workspace.nodes
         items: list[MenuItem[Callable[[], None]]] = []
         if (current := session.branch) is not None:
             items += [
@@ -190,7 +195,8 @@ class BranchController:
         self.workspace.run_job(job, lambda _: self._show_comparison(first, second, names, remark))
 
     def _show_comparison(self, first: Branch, second: Branch, names: tuple[str, str] | None, remark: str) -> None:
-        now_ns, width = self.workspace.session.cursor_time_ns, self.workspace.text_width
+        now_ns = self.workspace.session.cursor_time_ns
+        width = self.workspace.text_width
         comparison = compare_runs(first.cursor, second.cursor, now_ns)
         names = names or (self._format_name(first), self._format_name(second))
         lines = [*wrap_text(remark, width, len(remark)), ""] if remark else []

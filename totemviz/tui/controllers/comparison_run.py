@@ -152,7 +152,8 @@ class ComparisonRunController:
         If the session has no ready-made comparisons, this opens the menu of `choose`.
         """
         self.update()
-        options, session = self._list_options(), self.workspace.session
+        options = self._list_options()
+        session = self.workspace.session
         if isinstance(session, Simulation) and not session.has_disk_fault and len(options) > 1:
             options = [*options[1:], options[0]]  # The host models differ only in how they treat a slow disk.
         keys = [option.key or option.title for option in options]

@@ -86,7 +86,8 @@ def show_recording_description(workspace: Workspace) -> None:
     The session must be a bundled example recording.
     """
     recording = find_recording(workspace.session.example_name)
-    width, describe = min(MAX_TEXT_WIDTH, workspace.text_width), workspace.keymap.describe
+    width = min(MAX_TEXT_WIDTH, workspace.text_width)
+    describe = workspace.keymap.describe
     introduction = (
         f"{recording.look_for} The action starts at {recording.fault_time:%H:%M:%S} (“{recording.fault}”). "
         f"To compare the recording with a simulation, close this dialog and press {describe('compare.next')}."

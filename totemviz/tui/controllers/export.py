@@ -52,7 +52,8 @@ def export_animation(workspace: Workspace, screen: Screen[Any], redraw: Callable
 
     `redraw` must update the widgets of the screen immediately.
     """
-    session, suggested = workspace.session, _suggest_event_range(workspace)
+    session = workspace.session
+    suggested = _suggest_event_range(workspace)
     start_text, end_text = (f"{session.timeline[index].time_ns / SECOND:.6f}s" for index in suggested)
 
     def parse(start: str, end: str, name: str) -> tuple[range, str]:
@@ -86,7 +87,8 @@ def export_animation(workspace: Workspace, screen: Screen[Any], redraw: Callable
 
 def _suggest_event_range(workspace: Workspace) -> tuple[int, int]:
     """Return the IDs of the last intervention (or else the first event) and of the event at the cursor."""
-    timeline, position = workspace.session.timeline, workspace.session.cursor.position
+    timeline = workspace.session.timeline
+    position = workspace.session.cursor.position
     last = position if position > 0 else len(timeline) - 1
     return next((index for index in range(last - 1, 0, -1) if isinstance(timeline[index].body, Intervened)), 0), last
 

@@ -63,7 +63,8 @@ class InterventionController:
         If the cursor is in the past, this creates a new branch. If the first intervention is impossible, the notice
         says why, and nothing is applied. Any other impossible intervention is skipped.
         """
-        workspace, session = self.workspace, self.workspace.session
+        workspace = self.workspace
+        session = self.workspace.session
         if workspace.lesson is not None:
             workspace.lesson.seek_for_intervention()
         workspace.cancel_boot()
@@ -125,7 +126,8 @@ class InterventionController:
 
     def _find_requested_fault(self) -> Intervention | None:
         """Return the next fault of the lesson's solution, unless the task leaves it to the learner to find one."""
-        run, tasks = self.workspace.guiding_lesson, " ".join(self._get_task_texts("fault"))
+        run = self.workspace.guiding_lesson
+        tasks = " ".join(self._get_task_texts("fault"))
         if run is None or not re.search(r"\{key:fault\}|\{fault:", tasks):
             return None
         return next((each for each in run.pending_interventions if not isinstance(each, WriteFile)), None)
@@ -135,7 +137,8 @@ class InterventionController:
 
         `nodeid` is the node to suggest. For 0, it is the node in the lesson's task, or else the first online node.
         """
-        nodes, nodeid = self.workspace.nodes, nodeid or self._find_node_in_task("write")
+        nodes = self.workspace.nodes
+        nodeid = nodeid or self._find_node_in_task("write")
         nodeid = nodeid or next((node.info.nodeid for node in nodes if not node.is_powered_off), 0)
         path, content = self._suggest_write(nodeid or nodes[0].info.nodeid) if nodes else ("", "")
         default_node = next((get_node_letter(node) for node in nodes if nodeid in (0, node.info.nodeid)), "")
@@ -154,7 +157,8 @@ class InterventionController:
         In the sandbox, it gives the watched guest more memory. The lessons create a guest instead, with an unused VMID,
         because pmxcfs rejects duplicates.
         """
-        state, is_lesson = self.workspace.state, self.workspace.guiding_lesson is not None
+        state = self.workspace.state
+        is_lesson = self.workspace.guiding_lesson is not None
         if not is_lesson and (path := find_watched_path(state, nodeid)):
             content = state.files.replicas[nodeid].entries[path].data.decode(errors="replace")
             changed = _MEMORY_LINE.sub(lambda line: f"memory: {int(line[1]) + MEMORY_STEP_MIB}", content, count=1)
@@ -234,7 +238,8 @@ class InterventionController:
         return replace_node_ids(self.workspace.session.find_intervention_error(intervention), self.workspace.nodes)
 
     def _render_ha_status(self, nodeid: int) -> str:
-        session, state = self.workspace.session, self.workspace.state
+        session = self.workspace.session
+        state = self.workspace.state
         if reason := describe_missing_response(state.nodes[nodeid], self.workspace.session.cursor.state.spans):
             return reason
         epoch_ns = state.run.effective_epoch_ns if state.run is not None else 0

@@ -217,7 +217,8 @@ class LessonController:
 
     def advance(self) -> None:
         """Continue to the next step or the next lesson. If a task or a question is open, show a reminder instead."""
-        workspace, run = self.workspace, self.run
+        workspace = self.workspace
+        run = self.run
         if run.offers_dial:
             workspace.show_dial(run)
             return
@@ -266,7 +267,8 @@ class LessonController:
 
         If no task is open, show how to continue instead.
         """
-        workspace, run = self.workspace, self.run
+        workspace = self.workspace
+        run = self.run
         if run.finished or run.is_paused:
             workspace.show_notice(self.get_freeze_reason())
         elif run.reveal_hint():
@@ -280,7 +282,8 @@ class LessonController:
 
         The experiments are kept as a branch.
         """
-        workspace, run = self.workspace, self.run
+        workspace = self.workspace
+        run = self.run
         workspace.pause()
         if run.in_free_play:
             workspace.set_autosave(False)

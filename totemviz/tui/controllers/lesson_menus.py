@@ -38,7 +38,8 @@ def choose_lesson(controller: LessonController, tracks: Sequence[Track]) -> None
 
     A track is a part of the course. `tracks` must not be empty.
     """
-    workspace, progress = controller.workspace, controller.workspace.progress
+    workspace = controller.workspace
+    progress = controller.workspace.progress
     workspace.save_progress()
     progress.reload()
     headings = [f"{track.title} ({track.describe_progress(progress.finished_names)})" for track in tracks]
@@ -66,7 +67,9 @@ def choose_level(workspace: Workspace, start: Callable[[Level], None]) -> None:
 
     The first unsolved level is highlighted. A solved level shows the length of the user's shortest solution.
     """
-    progress, levels, items = workspace.progress, load_all_levels(), []
+    progress = workspace.progress
+    levels = load_all_levels()
+    items = []
     progress.reload()
     for level in levels:
         count = progress.get_fewest_moves(level.name)

@@ -16,7 +16,8 @@ def show_value_origins(workspace: Workspace, nodeid: int) -> None:
 
     Choosing a value moves the cursor to the event that set it, and shows the causes of that event.
     """
-    session, state = workspace.session, workspace.state
+    session = workspace.session
+    state = workspace.state
     workspace.pause()
     workspace.refresh()
     node_origins = [
@@ -54,11 +55,15 @@ def format_link_status(state: ClusterState, now_ns: int) -> list[str]:
     """
     if not state.host_links:
         return ["The recording doesn't show the status of any link at this point."]
-    lines, are_unnoticed, has_marks = [], [], False
+    lines = []
+    are_unnoticed = []
+    has_marks = False
     is_redundant = any(link for _, _, link in state.host_links)
     for (nodeid, host, link), event in sorted(state.host_links.items()):
         assert isinstance(event.body, HostLinkChanged)
-        node, age, is_marked = state.nodes[nodeid], format_duration(now_ns - event.time_ns), False
+        node = state.nodes[nodeid]
+        age = format_duration(now_ns - event.time_ns)
+        is_marked = False
         status = "down" if event.body.change == "down" else "up"
         if node.state in ("", "DOWN"):  # Only a running corosync reports the changes of its links.
             status = f"unknown (was {status} {age} ago)"

@@ -46,7 +46,8 @@ class PaperDifferenceController:
         self.workspace.show_dialog(MenuDialog(heading, items, _KEYS, self._last_quirk), on_choice)
 
     def _open(self, session: Simulation, *, has_quirk: bool) -> None:
-        workspace, scenario = self.workspace, session.scenario
+        workspace = self.workspace
+        scenario = session.scenario
         workspace.open(session, boot=False)
         workspace.show_notice(f"To return to the list, press {workspace.keymap.describe('palette')} and type “paper.”")
         paper, simulation = scenario.description.replace("`", "").strip().split("\n\n")

@@ -71,7 +71,8 @@ class PlaybackController:
 
     def _advance(self, job: Job[bool], on_done: Callable[[bool], None]) -> None:
         """Run a job that moves the cursor. If it is canceled or reaches the event limit, stay where it stopped."""
-        workspace, session = self.workspace, self.workspace.session
+        workspace = self.workspace
+        session = self.workspace.session
 
         def stop(notice: str) -> None:
             session.seek_to_simulated_end()
@@ -160,7 +161,8 @@ class PlaybackController:
         Raises:
             ValueError: The target is invalid, or no event matches it.
         """
-        session, run = self.workspace.session, self.workspace.state.run
+        session = self.workspace.session
+        run = self.workspace.state.run
         if self.workspace.state.is_simulated and (match := re.fullmatch(r"(\d+):([0-5]\d)(\.\d+)?", target)):
             target = f"{60 * int(match[1]) + int(match[2])}{match[3] or ''}s"
         if re.fullmatch(TIME_OF_DAY_PATTERN, target) and run is not None:
@@ -182,7 +184,8 @@ class PlaybackController:
         from totemviz.tui.views.details.events_page import compile_event_filter  # noqa: PLC0415 - not needed for the first frame
 
         session = self.workspace.session
-        backward, query = target.startswith("-"), target.removeprefix("-").strip()
+        backward = target.startswith("-")
+        query = target.removeprefix("-").strip()
         if (matches := compile_event_filter(query, self.workspace.session)) is None:
             raise ValueError("Enter a time, an event number, or words to search for.")
         if (event_id := session.cursor.find_event(matches, backward=backward)) is None:

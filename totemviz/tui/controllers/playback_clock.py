@@ -56,7 +56,8 @@ class PlaybackClock:
 
         The session moves only when you call `advance_frame`.
         """
-        self.playing, self.backward = True, backward
+        self.playing = True
+        self.backward = backward
         self.time_ns = time_ns
         self._last_s = self._now_s()
         self.is_lagging = False

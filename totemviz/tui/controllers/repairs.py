@@ -33,7 +33,9 @@ class RepairController:
     """
 
     def __init__(self, workspace: Workspace, run: LessonRun, watch: Callable[[Session, int], None]) -> None:
-        self.workspace, self.run, self._watch = workspace, run, watch
+        self.workspace = workspace
+        self.run = run
+        self._watch = watch
         self._end_ns = run.session.cursor_time_ns
         self._trials: dict[_Choice, _Trial] = {}
         self._record("unchanged", run.session)
@@ -68,7 +70,8 @@ class RepairController:
     def _describe(self, choice: _Choice) -> str:
         if choice not in self._trials:
             return "Not tried yet"
-        damage, original = self._trials[choice].damage, self._trials["unchanged"].damage
+        damage = self._trials[choice].damage
+        original = self._trials["unchanged"].damage
         measure = 0 if original.downtime_ns else 1
         length = min(BAR_WIDTH, round(BAR_WIDTH * damage[measure] / max(1, original[measure])))
         verdict = "✓ helps" if damage.is_less_than(original) else "✗ no help"

@@ -269,6 +269,7 @@ def _describe_autosave(autosave: AutosaveSummary) -> MenuItem[AutosaveSummary]:
 
 def format_relative_date(time_s: float) -> str:
     """Format a Unix time as "Today 18:35", "Yesterday 21:04", or "Mon 14 Dec 21:04"."""
-    now, time = datetime.now().astimezone(), datetime.fromtimestamp(time_s).astimezone()
+    now = datetime.now().astimezone()
+    time = datetime.fromtimestamp(time_s).astimezone()
     days = {now.date(): "Today", now.date() - timedelta(days=1): "Yesterday"}
     return f"{days.get(time.date()) or time.strftime('%a %d %b')} {time:%H:%M}"

@@ -41,7 +41,8 @@ class SaveAndShareController:
         If the simulation includes the user's own files, ask for confirmation first. A recording can't be shared,
         so a notice says to share its files.
         """
-        workspace, session = self.workspace, self.workspace.session
+        workspace = self.workspace
+        session = self.workspace.session
         if isinstance(session, Simulation):
             workspace.pause()
             workspace.refresh()
@@ -58,12 +59,11 @@ class SaveAndShareController:
             workspace.show_notice("To share a recording, share the files that you opened.")
 
     def _share(self, scenario: Scenario) -> None:
-        text, instructions = (
-            encode_share_string(scenario),
-            "To open this run, use `totemviz run STRING` with this string:",
-        )
+        text = encode_share_string(scenario)
+        instructions = "To open this run, use `totemviz run STRING` with this string:"
         if page := self.workspace.settings.page:
-            text, instructions = f"{page}{SHARE_URL_FRAGMENT}{text}", "This link opens the run as you see it now:"
+            text = f"{page}{SHARE_URL_FRAGMENT}{text}"
+            instructions = "This link opens the run as you see it now:"
         self.workspace.copy_to_clipboard(text)
         if len(text) <= MAX_SHOWN_CHARS:
             label = (

@@ -53,7 +53,9 @@ class Canvas:
     """
 
     def __init__(self, width: int, height: int, *, flat: bool = False) -> None:
-        self.width, self.height, self.flat = width, height, flat
+        self.width = width
+        self.height = height
+        self.flat = flat
         self.hotspots: list[Hotspot] = []
         self._characters = _create_grid(" ", width, height)
         self._foregrounds: list[list[Paint]] = _create_grid(Tone.TEXT, width, height)
@@ -121,20 +123,29 @@ class Canvas:
     def fill(self, region: Region, background: Paint) -> None:
         """Erase the text in a region, and give its cells a background color."""
         x, top, width, height = region
-        start, stop = max(0, x), min(self.width, x + width)
+        start = max(0, x)
+        stop = min(self.width, x + width)
         count = stop - start
         if count <= 0:
             return
-        columns, rows = slice(start, stop), slice(max(0, top), max(0, top + height))
-        blanks, colors, backgrounds, bold = [" "] * count, [Tone.TEXT] * count, [background] * count, [False] * count
+        columns = slice(start, stop)
+        rows = slice(max(0, top), max(0, top + height))
+        blanks = [" "] * count
+        colors = [Tone.TEXT] * count
+        backgrounds = [background] * count
+        bold = [False] * count
         for y in range(self.height)[rows]:
-            self._characters[y][columns], self._foregrounds[y][columns] = blanks, colors
-            self._backgrounds[y][columns], self._bold[y][columns] = backgrounds, bold
+            self._characters[y][columns] = blanks
+            self._foregrounds[y][columns] = colors
+            self._backgrounds[y][columns] = backgrounds
+            self._bold[y][columns] = bold
 
     def paste(self, picture: Canvas, x: int, y: int) -> None:
         """Copy another canvas and its hotspots to this one, with its top left corner at (`x`, `y`)."""
-        start, stop = max(0, x), min(self.width, x + picture.width)
-        own, other = slice(start, stop), slice(start - x, stop - x)
+        start = max(0, x)
+        stop = min(self.width, x + picture.width)
+        own = slice(start, stop)
+        other = slice(start - x, stop - x)
         for row in range(max(0, y), min(self.height, y + picture.height)) if start < stop else ():
             self._characters[row][own] = picture._characters[row - y][other]
             self._foregrounds[row][own] = picture._foregrounds[row - y][other]
@@ -144,7 +155,8 @@ class Canvas:
 
     def shade(self, x: int, y: int, width: int, height: int, background: Paint) -> None:
         """Give the `width` × `height` cells that start at (`x`, `y`) a background color, and keep their text."""
-        start, stop = max(0, x), min(self.width, x + width)
+        start = max(0, x)
+        stop = min(self.width, x + width)
         backgrounds = [background] * (stop - start)
         for row in self._backgrounds[max(0, y) : max(0, y + height)] if backgrounds else ():
             row[start:stop] = backgrounds
@@ -178,7 +190,9 @@ class Canvas:
 
     def render_row(self, y: int, palette: Palette) -> list[Segment]:
         """Return row `y` as Rich segments, with the colors of `palette`."""
-        segments, start, characters = [], 0, self._characters[y]
+        segments = []
+        start = 0
+        characters = self._characters[y]
         for paints, run in groupby(zip(self._foregrounds[y], self._backgrounds[y], self._bold[y], strict=True)):
             end = start + len(list(run))
             segments.append(Segment("".join(characters[start:end]), palette.style(*paints)))

@@ -114,7 +114,9 @@ class LessonPanel(Container):
 
     def __init__(self) -> None:
         super().__init__()
-        self._heading, self._body, self._prompt = LessonHeading(), ParagraphList(), ParagraphList()
+        self._heading = LessonHeading()
+        self._body = ParagraphList()
+        self._prompt = ParagraphList()
         self._scroller = VerticalScroll(self._body, id="lesson-body", can_focus=False)
         self.time_input = Input(placeholder="For example, 5 s or 20 ms", id="time", compact=True)
 

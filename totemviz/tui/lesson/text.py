@@ -85,7 +85,8 @@ def _split(paragraph: Paragraph) -> Iterator[Paragraph]:
     mark = paragraph.mark
     for block in re.split(r"\n\s*\n", paragraph.text.strip()):
         for index, part in enumerate(re.split(r"\n(?=- )", block)):
-            text, bullet = " ".join(part.removeprefix("- ").split()), "•" if part.startswith("- ") else ""
+            text = " ".join(part.removeprefix("- ").split())
+            bullet = "•" if part.startswith("- ") else ""
             yield paragraph._replace(text=text, mark=bullet or mark, has_gap=paragraph.has_gap and index == 0)
             mark = " " if mark else ""
 

@@ -95,7 +95,8 @@ class PuzzlePrompt(_PuzzleWidget):
     """The prompt and its buttons. On a short screen, the buttons of a turn have to speak for themselves."""
 
     def draw_lines(self, width: int) -> Iterator[Content]:
-        text, is_tall = self.text, self.screen.has_class("-tall")
+        text = self.text
+        is_tall = self.screen.has_class("-tall")
         if text.prompt and (is_tall or not text.targets):
             yield from _wrap(render_inline_markup(text.prompt), width)
             yield from [Content()] if is_tall else []

@@ -105,10 +105,14 @@ class PuzzleScreen(Screen[None]):
 
     def __init__(self, game: Game, workspace: Workspace) -> None:
         super().__init__()
-        self.game, self.text = game, PuzzleText("")
+        self.game = game
+        self.text = PuzzleText("")
         self._workspace = workspace
-        self._header, self._headline, self._cluster = Header(workspace.keymap), PuzzleHeadline(), ClusterView()
-        self._panel, self.footer = PuzzlePanel(), KeyFooter(workspace.keymap)
+        self._header = Header(workspace.keymap)
+        self._headline = PuzzleHeadline()
+        self._cluster = ClusterView()
+        self._panel = PuzzlePanel()
+        self.footer = KeyFooter(workspace.keymap)
         self._captions = PuzzleCaptions()
         self._next_level = self._find_next_level()
         self._playback: Timer | None = None
@@ -148,11 +152,13 @@ class PuzzleScreen(Screen[None]):
         return [command_id for command_id, is_useful in has_effect.items() if is_useful]
 
     def _find_next_level(self) -> Level | None:
-        number, names = self.game.level.number, PUZZLE_TRACK.lessons
+        number = self.game.level.number
+        names = PUZZLE_TRACK.lessons
         return find_level(names[number]) if 0 < number < len(names) else None
 
     def _redraw(self) -> None:
-        game, session = self.game, self.game.review.session
+        game = self.game
+        session = self.game.review.session
         next_title = self._next_level.title if self._next_level else ""
         self.text = self._headline.text = build_puzzle_text(
             game, self._workspace.keymap, is_playing=self._playback is not None, next_title=next_title
@@ -164,7 +170,8 @@ class PuzzleScreen(Screen[None]):
         variant = " (safe delivery)" if game.level.rule == SAFE_DELIVERY else " (rule on)"
         addition = "" if game.review.attack is game.attack else variant
         self._header.lesson_title = f"{track}{self.heading}{addition}"
-        self._header.palette, self._header.render_context = self.palette, context
+        self._header.palette = self.palette
+        self._header.render_context = context
         cluster = self._cluster
         chosen = game.chosen if self.text.targets else None
         cluster.palette = self.palette
@@ -176,7 +183,8 @@ class PuzzleScreen(Screen[None]):
 
     def _list_marked_packets(self) -> tuple[MarkedPacket, ...]:
         """Return the packets to choose from, or else those that the learner has tampered with."""
-        game, review = self.game, self.game.review
+        game = self.game
+        review = self.game.review
         position = review.session.cursor.position
         attack = review.attack
         fates = {
@@ -225,7 +233,8 @@ class PuzzleScreen(Screen[None]):
 
     def _find_key_action(self, key: str) -> Callable[[], None] | None:
         """Return what a key does if it is one of this screen's own keys, and has a meaning now."""
-        game, actions = self.game, dict[str, Callable[[], None]]()
+        game = self.game
+        actions = dict[str, Callable[[], None]]()
         if self.text.targets:
             for index, target in enumerate(game.targets):
                 actions[str(index + 1)] = partial(game.select, index)
@@ -241,7 +250,8 @@ class PuzzleScreen(Screen[None]):
         if command_id not in self.COMMAND_IDS:
             return False
         self._finish_playback()
-        game, review = self.game, self.game.review
+        game = self.game
+        review = self.game.review
         match command_id:
             case "lesson.next":
                 self._proceed()
@@ -303,7 +313,9 @@ class PuzzleScreen(Screen[None]):
     def _advance(self, decide: Callable[[], None]) -> None:
         """Let the game continue, record a win, and step through the moments that the learner hasn't seen."""
         game = self.game
-        phase, review, seen_count = game.phase, game.review, len(game.review.attack.story.moments)
+        phase = game.phase
+        review = game.review
+        seen_count = len(game.review.attack.story.moments)
         decide()
         if game.phase is Phase.WON and game.level.number and not game.shared_moves:
             self._save_progress()
@@ -356,7 +368,8 @@ class PuzzleScreen(Screen[None]):
         self.app.push_screen(TextDialog("Why the protocol needs its rules", lines), lambda _: self._leave())
 
     def _share(self) -> None:
-        game, page = self.game, self._workspace.settings.page
+        game = self.game
+        page = self._workspace.settings.page
         if not game.attack.is_won:
             self.notify("Solve the level first. Then you can share your solution.")
             return

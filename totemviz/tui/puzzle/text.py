@@ -28,7 +28,9 @@ VERB_KEYS = {
 }
 """The key and the caption of each verb. Two verbs can share a key if one is for packets and the other for nodes."""
 
-SHARE_KEY, SANDBOX_KEY, RESTART_KEY = "s", "f", "r"
+SHARE_KEY = "s"
+SANDBOX_KEY = "f"
+RESTART_KEY = "r"
 
 _INFINITIVES = {Verb.WRITE: "write on", Verb.CUT_POWER: "turn off"}
 """The words that follow "Choose a node to," where they differ from the caption of the verb."""
@@ -122,10 +124,14 @@ def describe_target(target: Target) -> str:
 
 class _TextBuilder:
     def __init__(self, game: Game, keymap: Keymap, next_title: str) -> None:
-        self._game, self._level, self._keymap, self._next_title = game, game.level, keymap, next_title
+        self._game = game
+        self._level = game.level
+        self._keymap = keymap
+        self._next_title = next_title
 
     def build(self, *, is_playing: bool) -> PuzzleText:
-        game, moment = self._game, self._game.review.moment
+        game = self._game
+        moment = self._game.review.moment
         if is_playing and moment is not None:
             prompt = f"The same moves, with {self._level.rule_name}:" if game.outcomes else "The cluster reacts."
             return PuzzleText(moment.text, rows=self._list_status(), prompt=prompt, actions=(Button("space", "skip"),))
@@ -163,7 +169,8 @@ class _TextBuilder:
 
     def _list_status(self, *, is_won: bool = False) -> tuple[Row, ...]:
         """Return the rows with the goal, the moves so far, and the latest hint."""
-        game, level = self._game, self._level
+        game = self._game
+        level = self._level
         moves = game.attack.moves
         dots = " ".join("●" * (MAX_MOVES - len(moves)) + "○" * len(moves))
         made = (
@@ -176,7 +183,8 @@ class _TextBuilder:
         return tuple(rows)
 
     def _build_setup(self) -> PuzzleText:
-        level, shared = self._level, self._game.shared_moves
+        level = self._level
+        shared = self._game.shared_moves
         headline = (
             "Every rule is on." if level.rule == SAFE_DELIVERY else f"This cluster runs without {level.rule_name}."
         )
@@ -228,7 +236,8 @@ class _TextBuilder:
         return f"So far, it has been applied only on {join_with_and(holders)}."
 
     def _build_failure(self) -> PuzzleText:
-        game, defense = self._game, self._game.defense
+        game = self._game
+        defense = self._game.defense
         assert game.attack.verdict is not None
         goal, *others = self._list_status()
         actions = [self._enter("try again"), self._button("undo", "undo")]
@@ -245,14 +254,17 @@ class _TextBuilder:
         return PuzzleText(headline, game.attack.verdict.text, "safe", (goal, *others), actions=tuple(actions))
 
     def _build_win(self) -> PuzzleText:
-        game, level = self._game, self._level
+        game = self._game
+        level = self._level
         assert game.attack.verdict is not None
         count = len(game.attack.moves)
         prompt = f"**Solved in {format_count(count, 'move')}.** "
         prompt += "That is the minimum." if count <= level.fewest_moves else f"It can be done in {level.fewest_moves}."
-        replay, question = "replay with the rule on", f"Can the same attack beat {level.rule_name}?"
+        replay = "replay with the rule on"
+        question = f"Can the same attack beat {level.rule_name}?"
         if level.rule == SAFE_DELIVERY:
-            replay, question = "replay with safe delivery", "Would safe delivery, which corosync lacks, prevent this?"
+            replay = "replay with safe delivery"
+            question = "Would safe delivery, which corosync lacks, prevent this?"
         actions = (self._enter(replay), Button(SHARE_KEY, "share"))
         rows = self._list_status(is_won=True)
         return PuzzleText(
@@ -276,7 +288,8 @@ class _TextBuilder:
             )
 
     def _describe_run(self, review: Review) -> PuzzleText:
-        attack, name = review.attack, self._level.rule_name
+        attack = review.attack
+        name = self._level.rule_name
         assert attack.verdict is not None
         if attack is self._game.attack:
             return PuzzleText(attack.verdict.text, f"This is the end of your attack without {name}.", "damage")

@@ -42,7 +42,8 @@ class KeyButton(Static):
 
     def __init__(self, key: str, caption: str) -> None:
         super().__init__(Content.assemble((format_key(key), "bold $foreground"), f" {caption}"))
-        self.key, self.caption = key, caption
+        self.key = key
+        self.caption = caption
 
     def on_click(self) -> None:
         self.app.simulate_key(self.key)
@@ -65,7 +66,8 @@ class Dialog(ModalScreen[ScreenResultType]):
 
     def __init__(self, heading: str, buttons: Mapping[str, str]) -> None:
         super().__init__()
-        self._heading, self._buttons = heading, buttons
+        self._heading = heading
+        self._buttons = buttons
 
     def compose(self) -> ComposeResult:
         with Vertical(classes="box"):
@@ -133,7 +135,8 @@ class PromptDialog(Dialog[T | None]):
     ) -> None:
         super().__init__(heading, {"enter": verb, **({"tab": "next"} if len(fields) > 1 else {}), "escape": "cancel"})
         self.accepts_multiline = accepts_multiline
-        self._fields, self._parse = fields, parse
+        self._fields = fields
+        self._parse = parse
 
     def compose_content(self) -> ComposeResult:
         for index, field in enumerate(self._fields):
@@ -226,7 +229,9 @@ class MenuDialog(Dialog[MenuChoice[T] | None]):
         is_stacked: bool = False,
     ) -> None:
         super().__init__(heading, {**keys, "escape": "cancel"})
-        self._items, self._keys, self._initial = items, keys, initial
+        self._items = items
+        self._keys = keys
+        self._initial = initial
         self._is_stacked = is_stacked
 
     def compose_content(self) -> ComposeResult:

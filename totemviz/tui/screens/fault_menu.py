@@ -89,11 +89,15 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
             heading,
             {"enter": "choose", **({"right": "next node"} if self._has_node_choice else {}), "escape": "cancel"},
         )
-        self._groups, self._cluster_nodes, self._check, self._task_text = groups, nodes, check, task_text
+        self._groups = groups
+        self._cluster_nodes = nodes
+        self._check = check
+        self._task_text = task_text
         self._labels = {node.info.nodeid: get_node_letter(node) for node in nodes}
         self._chosen_nodeid = nodeid if nodeid in self._labels else nodes[0].info.nodeid
         self._named_nodeid: int | None = None
-        self._requested, self._search = requested, search
+        self._requested = requested
+        self._search = search
         self._items: list[MenuItem[FaultMenuEntry]] = []
         self._list = OptionList(compact=True)
         self._list.can_focus = False
@@ -140,7 +144,8 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         self._filter_items(terms)
         named = next((names[word] for word in reversed(words) if word in names), None)
         if named is None or named != self._named_nodeid:  # Otherwise, typing would undo a later choice.
-            self.nodeid, self._named_nodeid = named or self._chosen_nodeid, named
+            self.nodeid = named or self._chosen_nodeid
+            self._named_nodeid = named
         self._fill_list(self._find_matching_label(terms))
 
     def _filter_items(self, terms: list[str]) -> None:

@@ -127,7 +127,8 @@ class HelpDialog(Dialog[None]):
 
     def _draw(self) -> None:
         width = min(MAX_WIDTH, self.size.width) - 7
-        keys, texts = self._filter(self._key_sections), self._filter(self._text_sections)
+        keys = self._filter(self._key_sections)
+        texts = self._filter(self._text_sections)
         if self._search or width < 2 * KEY_COLUMN_WIDTH:
             sections = [*reversed(texts), *keys] if self._search else [*keys, *texts]
             lines = [line for section in sections for line in _draw_section(section, width)]

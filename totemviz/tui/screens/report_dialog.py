@@ -54,7 +54,8 @@ class ReportDialog(Dialog[None]):
         self.query_one("#report", Static).update(self._wrap(self.size.width))
 
     def _wrap(self, screen_width: int) -> Content:
-        lines, width = [], TextDialog.get_text_width(screen_width)
+        lines = []
+        width = TextDialog.get_text_width(screen_width)
         for line_type, text in render_lines_with_roles(self._report, width):
             is_long_quote = line_type is ReportLineType.EVIDENCE and len(text) > width
             parts = textwrap.wrap(text, width, subsequent_indent=_EVIDENCE_INDENT) if is_long_quote else [text]

@@ -184,9 +184,11 @@ class SimulatorScreen(WorkspaceScreen):
 
         Between the last node and the first, no node is selected, except on the Node and Files pages.
         """
-        nodeids, current = [0, *sorted(self.workspace.state.nodes)], self.selected_node
+        nodeids = [0, *sorted(self.workspace.state.nodes)]
+        current = self.selected_node
         if self.page in (Page.NODE, Page.FILES) and len(nodeids) > 1:  # These pages always show a node.
-            nodeids, current = nodeids[1:], choose_displayed_node(current, self.workspace.state)
+            nodeids = nodeids[1:]
+            current = choose_displayed_node(current, self.workspace.state)
         self.selected_node = nodeids[((nodeids.index(current) if current in nodeids else 0) + step) % len(nodeids)]
 
     def action_move(self, rows: int) -> None:
@@ -362,7 +364,8 @@ class SimulatorScreen(WorkspaceScreen):
         A lesson has priority if it is waiting for Enter, or if it is showing the Timeline view. Otherwise, a view with
         rows activates its current row. In the Cluster view, Enter returns to a lesson that the user has left.
         """
-        view, run = self.views.visible_content, self.workspace.lesson
+        view = self.views.visible_content
+        run = self.workspace.lesson
         is_guided = run is not None and not run.in_free_play
         # Activating the Timeline view would leave the page that the step is about.
         is_continuing = is_guided and (

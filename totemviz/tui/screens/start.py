@@ -40,7 +40,8 @@ RETURN_COMMAND = Command("back", "Continue", "", description="Return to where yo
 MENU_CHROME_WIDTH = 6
 """The columns that the gap before the descriptions, the padding, and the scrollbar need."""
 
-FRAME_INTERVAL_S, BOOT_SLICE_S = 0.7, 0.03
+FRAME_INTERVAL_S = 0.7
+BOOT_SLICE_S = 0.03
 MAX_FRAMES = 40
 FIRST_WRITE_NS = 50 * MS
 """The simulated time that is allowed for the write that precedes the animation."""
@@ -101,7 +102,9 @@ class StartScreen(Screen[None]):
         super().__init__()
         self.entries = [*entries, RETURN_COMMAND] if can_return else entries
         self._can_return = can_return
-        self._picture, self._caption, self.menu = ClusterView(), Static(id="caption"), OptionList(compact=True)
+        self._picture = ClusterView()
+        self._caption = Static(id="caption")
+        self.menu = OptionList(compact=True)
         self._footer = KeyFooter(keymap)
         self._footer.hints = (KeyHint("down"), KeyHint("lesson.next", "open"))
         self._session: Simulation | None = None

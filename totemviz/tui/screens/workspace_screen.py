@@ -94,9 +94,12 @@ class WorkspaceScreen(Screen[None]):
         self.playback = PlaybackController(self.workspace)
         self.header = Header(self.workspace.keymap)
         self.footer = KeyFooter(self.workspace.keymap)
-        self.narration, self.views, self.scrubber = NarrationBar(), ViewSwitcher(), Scrubber()
+        self.narration = NarrationBar()
+        self.views = ViewSwitcher()
+        self.scrubber = Scrubber()
         self.lesson_panel: LessonPanel | None = None
-        self._banner, self._tabs = Static(id="banner"), PageTabs()
+        self._banner = Static(id="banner")
+        self._tabs = PageTabs()
         self._filter = Input(placeholder="Filter by words or node letters", id="filter", compact=True)
         self.subjects = SubjectChooser()
         self._throttle = throttle
@@ -171,7 +174,8 @@ class WorkspaceScreen(Screen[None]):
     def reset_view(self) -> None:
         self._clear_filter()
         self.subjects = SubjectChooser()
-        self.selected_node, self.step_size = 0, StepSize.STAGE
+        self.selected_node = 0
+        self.step_size = StepSize.STAGE
         self._lesson_step = self._lesson_step_size = None
         self._page_before_why = self._page_before_comparison = Page.TIMELINE
         self.page = PAGES_BY_NAME.get(self.workspace.session.panel, Page.CLUSTER)
@@ -218,7 +222,8 @@ class WorkspaceScreen(Screen[None]):
 
     def redraw_now(self) -> None:
         """Update all visible widgets from the workspace immediately, without waiting for the terminal."""
-        workspace, clock = self.workspace, self.workspace.clock
+        workspace = self.workspace
+        clock = self.workspace.clock
         context = RenderContext(
             workspace.session,
             workspace.session.cursor_time_ns,
@@ -238,7 +243,8 @@ class WorkspaceScreen(Screen[None]):
         self.render_context = replace(context, only_stage_changed=has_stepped)
 
     def watch_render_context(self, context: RenderContext) -> None:
-        workspace, revealed = self.workspace, self.revealed
+        workspace = self.workspace
+        revealed = self.revealed
         notice = workspace.notice or workspace.session.warning
         run = workspace.guiding_lesson
         self.header.lesson_title = run.lesson.title if run is not None else ""
@@ -251,7 +257,9 @@ class WorkspaceScreen(Screen[None]):
             self._banner.display = context.hides_cause
         if context.hides_cause:
             self._banner.update(Content(notice or HIDDEN_CAUSE_TEXT), layout=False)
-        self.narration.palette, self.narration.revealed, self.narration.notice = self.palette, revealed, notice
+        self.narration.palette = self.palette
+        self.narration.revealed = revealed
+        self.narration.notice = notice
         self.narration.headline = workspace.headline
         self.narration.render_context = context if context.state.run and not context.hides_cause else None
         self.set_class(len(context.state.nodes) + FRAME_HEIGHT > self.size.height, "-many-nodes")

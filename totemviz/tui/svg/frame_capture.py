@@ -75,7 +75,8 @@ def choose_keyframes(timeline: Timeline, events: range, max_frames: int = MAX_FR
 
 def _list_steps(timeline: Timeline, events: range, size: StepSize, max_frames: int) -> list[Keyframe]:
     """Return the start of the range and each step before its end, or nothing if there are too many steps."""
-    session, keyframes = Session(timeline), list[Keyframe]()
+    session = Session(timeline)
+    keyframes = list[Keyframe]()
     session.cursor.move_to(events.start)
     while len(keyframes) < max_frames - 1:
         keyframes.append(Keyframe(session.cursor.position, session.cursor_time_ns, STEP_DURATION_S))
@@ -87,7 +88,8 @@ def _list_steps(timeline: Timeline, events: range, size: StepSize, max_frames: i
 
 
 def _list_even_times(timeline: Timeline, events: range, max_frames: int) -> list[Keyframe]:
-    start_ns, end_ns = timeline[events.start].time_ns, timeline[events[-1]].time_ns
+    start_ns = timeline[events.start].time_ns
+    end_ns = timeline[events[-1]].time_ns
     times_ns = (start_ns + (end_ns - start_ns) * index // (max_frames - 1) for index in range(1, max_frames - 1))
     later = (Keyframe(timeline.position_at(time_ns), time_ns, TIME_LAPSE_DURATION_S) for time_ns in times_ns)
     return [Keyframe(events.start, start_ns, STEP_DURATION_S), *later]
@@ -112,7 +114,8 @@ def capture_keyframes_job(
     Returns:
         One frame for each keyframe.
     """
-    origin, frames = (session.cursor.position, session.cursor_time_ns), list[Frame]()
+    origin = (session.cursor.position, session.cursor_time_ns)
+    frames = list[Frame]()
 
     def show(position: int, time_ns: int) -> None:
         session.seek(position, time_ns)

@@ -11,7 +11,8 @@ import unicodedata
 from functools import cache
 from typing import NamedTuple
 
-CELL_WIDTH_PX, CELL_HEIGHT_PX = 9, 18
+CELL_WIDTH_PX = 9
+CELL_HEIGHT_PX = 18
 
 _BRAILLE_DOTS = ((0, 0), (0, 1), (0, 2), (1, 0), (1, 1), (1, 2), (0, 3), (1, 3))
 """The column and row of the dot for each bit of a Braille code point."""
@@ -43,7 +44,8 @@ def build_rectangle_path(x: float, y: float, width: float, height: float, paint:
     The position and size are in cells, relative to the top left corner of a cell. `paint` has the SVG attributes, with
     `{color}` as a placeholder.
     """
-    width_px, height_px = width * CELL_WIDTH_PX, height * CELL_HEIGHT_PX
+    width_px = width * CELL_WIDTH_PX
+    height_px = height * CELL_HEIGHT_PX
     return GlyphPath(paint, x * CELL_WIDTH_PX, y * CELL_HEIGHT_PX, f"h{width_px:g}v{height_px:g}h-{width_px:g}z")
 
 

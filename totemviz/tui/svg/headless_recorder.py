@@ -94,7 +94,8 @@ class ScreenRecorder:
 
         A short range gets one frame per step, and a long range becomes a time lapse. The cursor is restored afterward.
         """
-        screen, session = self.app.simulator, self.app.workspace.session
+        screen = self.app.simulator
+        session = self.app.workspace.session
         keyframes = choose_keyframes(session.timeline, events, max_frames)
         self.frames += run_job(capture_keyframes_job(screen, session, keyframes, screen.redraw_now))
 

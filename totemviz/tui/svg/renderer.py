@@ -35,7 +35,8 @@ from totemviz.tui.svg.glyph_paths import (
 )
 
 FONT_FAMILY = "DejaVu Sans Mono,Menlo,Consolas,Liberation Mono,monospace"
-FONT_SIZE_PX, BASELINE_PX = 15, 14
+FONT_SIZE_PX = 15
+BASELINE_PX = 14
 
 _WORD = r"[!-~¡-ſ]+"
 _RUN = re.compile(rf"(?P<words>{_WORD}(?: {_WORD})*)|(?P<graphic>[─-▟⠀-⣿])(?P=graphic)*|\S")
@@ -156,7 +157,8 @@ def _draw_runs(runs: list[_Run], page: str) -> Iterator[_Shape]:
             yield _place_path(_Layer.BACKGROUND, rectangle, adjacent[0].column, row, background)
     for run in runs:
         for match in _RUN.finditer(run.text):
-            text, column = match[0], run.column + cell_len(run.text[: match.start()])
+            text = match[0]
+            column = run.column + cell_len(run.text[: match.start()])
             if (paths := build_glyph_paths(text[0], len(text))) is not None:
                 yield from (_place_path(_Layer.GRAPHICS, path, column, run.row, run.color) for path in paths)
                 continue
@@ -168,8 +170,10 @@ def _draw_runs(runs: list[_Run], page: str) -> Iterator[_Shape]:
 
 
 def _draw_outline(region: Region) -> _Shape:
-    left, top = region.x * CELL_WIDTH_PX - 2, region.y * CELL_HEIGHT_PX
-    width, height = region.width * CELL_WIDTH_PX + 4, region.height * CELL_HEIGHT_PX
+    left = region.x * CELL_WIDTH_PX - 2
+    top = region.y * CELL_HEIGHT_PX
+    width = region.width * CELL_WIDTH_PX + 4
+    height = region.height * CELL_HEIGHT_PX
     paint = 'stroke="currentColor" stroke-width="2" stroke-linejoin="round"'
     return _Shape(_Layer.OUTLINES, paint, f"M{left} {top}h{width}v{height}h-{width}z")
 

@@ -70,7 +70,8 @@ class FrameThrottle:
 
     def handle_ack(self) -> None:
         """Record that the terminal has acknowledged a frame, and run any exit or redraw that was waiting for that."""
-        self._terminal_replies, self._requested_at_s = True, 0.0
+        self._terminal_replies = True
+        self._requested_at_s = 0.0
         if self._pending_exit is not None:
             self._pending_exit()
         elif self._deferred_redraw is not None:

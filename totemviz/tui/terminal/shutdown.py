@@ -48,7 +48,8 @@ class ShutdownGuard:
     """
 
     def __init__(self, app: App[Any], workspace: Workspace) -> None:
-        self._app, self._workspace = app, workspace
+        self._app = app
+        self._workspace = workspace
         self._has_terminal = sys.stdin is not None and sys.stdin.isatty()
         self._last_warning_s = 0.0
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -121,7 +122,8 @@ async def run_with_shutdown_guard(app: App[Any], workspace: Workspace) -> ExitRe
         await app.run_async()
     finally:
         guard.stop()
-    code, autosaver = app.return_code or 0, workspace.autosaver
+    code = app.return_code or 0
+    autosaver = workspace.autosaver
     if autosaver is None or not autosaver.has_unsaved_changes:
         resume_hint = (
             "Your session is saved. To continue it, run `totemviz --resume`." if workspace.has_autosaved else ""

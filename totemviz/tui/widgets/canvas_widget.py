@@ -85,7 +85,8 @@ class CanvasWidget(Widget):
     @property
     def canvas(self) -> Canvas:
         """The picture on the screen, which is drawn first if it is out of date."""
-        previous, (width, height) = self._canvas, self.size
+        previous = self._canvas
+        (width, height) = self.size
         is_resized = (previous.width, previous.height) != (width, height)
         if is_resized or not self._is_canvas_current:
             self._is_canvas_current = True

@@ -87,7 +87,8 @@ class KeyFooter(Widget):
         hints = self._choose_hints(room, MAX_KEYS - len(pinned), gap)
         left = [part for hint in hints for part in self._draw_hint(hint, gap)]
         room -= sum(text.cell_length for text, _ in left)
-        line, self._click_targets = Content(), []
+        line = Content()
+        self._click_targets = []
         for text, command_id in (*left, (Content(" " * room), ""), *right):
             self._click_targets.append((range(line.cell_length, line.cell_length + text.cell_length), command_id))
             line += text

@@ -158,7 +158,8 @@ class Header(CanvasWidget):
     def _put_views(self, canvas: Canvas, left: int, *, is_wide: bool) -> int:
         """Draw a button for each view, and return the column after the last one."""
         for view in VIEWS:
-            command, is_current = f"view.{view}", view == self.page.view
+            command = f"view.{view}"
+            is_current = view == self.page.view
             name = f"{view.title()} " if is_wide or is_current else ""
             label = [(f" {self._keymap[command].key_label} ", Tone.HEAD), (name, Tone.DIM)]
             left = _put_button(canvas, left, label, is_selected=is_current, command=command)

@@ -80,7 +80,8 @@ class TickIndex(IncrementalIndex):
         self._stopped_guests: set[str] = set()
 
     def _add_event(self, event: Event) -> None:
-        mark, body = get_tick_glyph(event), event.body
+        mark = get_tick_glyph(event)
+        body = event.body
         if isinstance(body, ev.GuestStopped):
             self._stopped_guests.add(body.guest)
         elif isinstance(body, ev.GuestStarted) and body.guest in self._stopped_guests:

@@ -102,4 +102,5 @@ class ViewSwitcher(ContentSwitcher):
             view.selected_node = context.selected_node
             view.phase = phase
         if isinstance(view, CanvasWidget):
-            view.palette, view.render_context = palette, context
+            view.palette = palette
+            view.render_context = context

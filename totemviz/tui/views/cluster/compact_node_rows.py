@@ -44,7 +44,10 @@ from totemviz.tui.views.cluster.scene import (
     TokenMotion,
 )
 
-_LOOP_LEFT, _BUS_X, _LOOP_RIGHT, _NAME_X = 0, 2, 5, 8
+_LOOP_LEFT = 0
+_BUS_X = 2
+_LOOP_RIGHT = 5
+_NAME_X = 8
 _MAX_NAME_WIDTH = 14
 _CARD_WIDTHS = ((150, 44), (110, 36), (76, 23))
 """The width of the card beside the rows, by the minimum width of the screen."""
@@ -101,7 +104,9 @@ def _draw_focus_card(
     canvas: Canvas, scene: ClusterScene, node: NodeScene, x: int, plan: CardGeometry, is_selected: bool
 ) -> None:
     draw_card(canvas, scene, node, x, plan, is_selected)
-    ring, y, right = scene.find_ring(node.nodeid), plan.rows[LayoutRow.RING], x + plan.width
+    ring = scene.find_ring(node.nodeid)
+    y = plan.rows[LayoutRow.RING]
+    right = x + plan.width
     if ring.status is RingStatus.NONE or not scene.shows_ring:
         return
     path = [PathCell(column, y, "▶" if column in (x - 1, right + 1) else "─") for column in range(x - 1, right + 2)]
@@ -136,7 +141,10 @@ class _RowPainter:
     """Draws the rows into the columns before `right`. The row of the node `focus` is highlighted."""
 
     def __init__(self, canvas: Canvas, scene: ClusterScene, right: int, focus: int) -> None:
-        self._canvas, self._scene, self._right, self._focus = canvas, scene, right, focus
+        self._canvas = canvas
+        self._scene = scene
+        self._right = right
+        self._focus = focus
         self._has_problem = {nodeid: node.has_problem for nodeid, node in scene.nodes.items()}
         self._shows_host_names = right >= 70
         self._name_width = min(_MAX_NAME_WIDTH, max(len(self._format_name(node)) for node in scene.nodes.values()))
@@ -209,7 +217,8 @@ class _RowPainter:
         return lines
 
     def _draw_row(self, nodeids: list[int], y: int) -> None:
-        canvas, node = self._canvas, self._scene.nodes[nodeids[0]]
+        canvas = self._canvas
+        node = self._scene.nodes[nodeids[0]]
         region = Region(_NAME_X - 1, y, self._right - _NAME_X + 1, 1)
         canvas.hotspots.append(Hotspot(region, nodeid=node.nodeid))
         problem_count = sum(self._has_problem[nodeid] for nodeid in nodeids)
@@ -231,7 +240,8 @@ class _RowPainter:
             self._draw_cell(node, column, y)
 
     def _draw_cell(self, node: NodeScene, column: _PlacedColumn, y: int) -> None:
-        canvas, label = self._canvas, column.labels[node.nodeid]
+        canvas = self._canvas
+        label = column.labels[node.nodeid]
         if label.solid:
             canvas.put_chip(column.x - 1, y, label.fit(column.width - 1), label.tone)
         else:
@@ -240,7 +250,9 @@ class _RowPainter:
         canvas.hotspots.append(label.create_hotspot(Region(column.x, y, column.width, 1)))
 
     def _draw_loop(self, ring: RingScene, lines: list[list[int]], top: int) -> None:
-        canvas, token, bottom = self._canvas, ring.token, top + len(lines)
+        canvas = self._canvas
+        token = ring.token
+        bottom = top + len(lines)
         path = list_loop_cells(_LOOP_LEFT, top - 1, _LOOP_RIGHT, bottom)
         index = None
         if token and token.motion is TokenMotion.CIRCLING:

@@ -56,17 +56,21 @@ def _draw_lane(canvas: Canvas, scene: ClusterScene, layout: CardLayout, packet: 
 def _draw_token(canvas: Canvas, scene: ClusterScene, layout: CardLayout, packet: MarkedPacket) -> None:
     if not packet.number and not packet.fate:
         return
-    source_x, rows = layout.columns[packet.source], layout.plan.rows
+    source_x = layout.columns[packet.source]
+    rows = layout.plan.rows
     text = _label(scene, packet, layout.plan.width + 4)
     if layout.columns[packet.target] > source_x:
-        x, y = source_x + layout.plan.width - len(text) // 2 - 2, rows[LayoutRow.RING]
+        x = source_x + layout.plan.width - len(text) // 2 - 2
+        y = rows[LayoutRow.RING]
     else:
-        x, y = source_x + layout.plan.width - len(text) - 7, rows[LayoutRow.RETURN]
+        x = source_x + layout.plan.width - len(text) - 7
+        y = rows[LayoutRow.RETURN]
     _draw_chip(canvas, packet, text, x, y, Tone.TOKEN)
 
 
 def _label(scene: ClusterScene, packet: MarkedPacket, width: int) -> str:
-    content, recipient = packet.content or "the token", scene.nodes[packet.target].short_name
+    content = packet.content or "the token"
+    recipient = scene.nodes[packet.target].short_name
     if packet.fate:
         return choose_fitting_wording(width - 2, f"you {packet.fate} {content}", f"you {packet.fate} it", packet.fate)
     content = packet.content or "◆ token"

@@ -120,7 +120,8 @@ class NarrationBar(CanvasWidget):
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         indent = 3 if width >= _MIN_INDENTED_WIDTH else 1
-        room, sentences = width - indent - 1, self.sentences
+        room = width - indent - 1
+        sentences = self.sentences
         lines = fit_sentences(sentences, room, height)
         if self.notice and not " ".join(line for line, _ in lines).endswith(self.notice):
             # The user is waiting for the notice, so it takes the place of a first sentence that leaves no space for it.

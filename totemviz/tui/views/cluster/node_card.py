@@ -40,7 +40,9 @@ def draw_card(
 
 
 def _draw_title(card: Card, is_selected: bool) -> None:
-    canvas, node, y = card.canvas, card.node, card.y
+    canvas = card.canvas
+    node = card.node
+    y = card.y
     right = card.right
     status = node.status.fit(card.width - min(len(node.short_name), 6) - 4) if node.status else ""
     name = choose_fitting_wording(card.width - 2 - (len(status) + 2 if status else 0), node.short_name)

@@ -106,10 +106,16 @@ class Card:
         has_neighbors: bool,
     ) -> None:
         self.has_neighbors = has_neighbors
-        self.canvas, self.scene, self.node, self.frame, self.rows = canvas, scene, node, frame, rows
+        self.canvas = canvas
+        self.scene = scene
+        self.node = node
+        self.frame = frame
+        self.rows = rows
         inset = 1 if canvas.flat else 0
-        self.x, self.width = frame.x + inset, frame.width - 2 * inset
-        self.y, self.height = frame.y, 1
+        self.x = frame.x + inset
+        self.width = frame.width - 2 * inset
+        self.y = frame.y
+        self.height = 1
 
     @property
     def right(self) -> int:
@@ -157,7 +163,9 @@ class Card:
 
     def put_line(self, label: Label, state: Label, term: str = "", *, line: int = 0, indent: int = 0) -> None:
         """Draw `label` in a line of a layer whose status is `state`. `term` is the glossary entry for the tooltip."""
-        x, y, width = self.x + indent, self.y + line, self.width - indent
+        x = self.x + indent
+        y = self.y + line
+        width = self.width - indent
         self.canvas.fill(Region(x, y, width, 1), self.choose_background(state))
         self.canvas.put(x + 1, y, label.fit(width - 2), label.tone, bold=label.tone is Tone.PROBLEM)
         if term:

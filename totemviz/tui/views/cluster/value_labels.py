@@ -59,7 +59,9 @@ class ValueLabels:
     """Creates the labels for the watched line `watched`. `verdict` says whether the nodes have the same files."""
 
     def __init__(self, state: ClusterState, watched: WatchedLine | None, verdict: Verdict) -> None:
-        self._state, self._watched, self._verdict = state, watched, verdict
+        self._state = state
+        self._watched = watched
+        self._verdict = verdict
         self._values = {nodeid: read_watched_value(state, nodeid, watched) for nodeid in state.nodes if watched}
         self._tones = choose_sender_tones(state)
         self._lost = find_displayed_loss(state)
@@ -101,7 +103,8 @@ class ValueLabels:
         return next((write.failed for write in writes if self._watched and self._watched.matches(write.path)), False)
 
     def _has_same_value(self, nodeid: int, other: int) -> bool:
-        ours, theirs = self._values[nodeid], self._values[other]
+        ours = self._values[nodeid]
+        theirs = self._values[other]
         return (ours.presence, ours.text) == (theirs.presence, theirs.text)
 
     def _label_difference(self, nodeid: int) -> Label:

@@ -144,7 +144,9 @@ class EventListPage(ScrollingPage):
         return [[(f" {part}", Tone.HEAD)] for part in wrap_text(text, width - 2, FULL_TEXT_ROWS)]
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
-        canvas, timeline, index = Canvas(width, height), context.timeline, self.index
+        canvas = Canvas(width, height)
+        timeline = context.timeline
+        index = self.index
         if not (is_indexed := index.sync(timeline)):
             call_after_delay(self, INDEXING_DELAY_S, self.request_redraw)
         if context.position != self._position:

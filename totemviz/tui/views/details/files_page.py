@@ -18,8 +18,12 @@ from totemviz.tui.drawing.palette import CURSOR_BACKGROUND, Tone
 from totemviz.tui.drawing.text import Line, wrap_text
 from totemviz.tui.views.details.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
 
-MIN_TREE_WIDTH, MAX_TREE_WIDTH = 36, 64
-SAME, DIFFERS, ONLY_LOCAL, ONLY_ON_PEER = " ", "≠", "+", "−"
+MIN_TREE_WIDTH = 36
+MAX_TREE_WIDTH = 64
+SAME = " "
+DIFFERS = "≠"
+ONLY_LOCAL = "+"
+ONLY_ON_PEER = "−"
 MARK_TONES = {SAME: Tone.FAINT, DIFFERS: Tone.PROBLEM, ONLY_LOCAL: Tone.SUCCESS, ONLY_ON_PEER: Tone.PROBLEM}
 MAX_COMPARED_LINES = 400
 """The limit for a diff, whose running time can grow with the square of the number of lines."""
@@ -62,7 +66,8 @@ class FilesPage(ScrollingPage):
         self._rows = range(0)
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
-        canvas, state = Canvas(width, height), context.state
+        canvas = Canvas(width, height)
+        state = context.state
         nodeid = context.selected_node or state.token.node or min(state.nodes, default=0)
         tree = state.files.get_tree(nodeid)
         if tree is None:
@@ -105,14 +110,16 @@ class FilesPage(ScrollingPage):
 
     def _choose_peer(self, context: RenderContext, nodeid: int) -> int:
         """Return the ID of the peer with the newest tree, or 0 if none is known. Prefer peers whose trees differ."""
-        state, own_tree = context.state, context.state.files.get_tree(nodeid)
+        state = context.state
+        own_tree = context.state.files.get_tree(nodeid)
         peers = (peer for peer in sorted(state.files.replicas) if peer != nodeid)
         return max(
             peers, key=lambda peer: (state.files.get_tree(peer) != own_tree, state.nodes[peer].version), default=0
         )
 
     def _draw_content(self, tree: FileTree, peer_tree: FileTree | None, rows: int) -> list[Line]:
-        local, remote = tree.get(self.selected_path), (peer_tree or {}).get(self.selected_path)
+        local = tree.get(self.selected_path)
+        remote = (peer_tree or {}).get(self.selected_path)
         entry = local if local is not None else remote
         if entry is not None and entry.is_directory:
             paths = tree if local is not None else peer_tree or ()
@@ -193,10 +200,12 @@ def _draw_diff(local: TreeEntry | None, remote: TreeEntry | None) -> list[Line]:
     if local is not None and remote is not None:
         sides = f"{ONLY_ON_PEER} other node (v{remote.version}), {ONLY_LOCAL} this node (v{local.version})"
         lines.append([(sides, Tone.DIM)])
-    old, new = _decode_lines(remote), _decode_lines(local)
+    old = _decode_lines(remote)
+    new = _decode_lines(local)
     if max(len(old), len(new)) > MAX_COMPARED_LINES:
         lines.append([(f"Only the first {MAX_COMPARED_LINES} lines are compared.", Tone.DIM)])
-        old, new = old[:MAX_COMPARED_LINES], new[:MAX_COMPARED_LINES]
+        old = old[:MAX_COMPARED_LINES]
+        new = new[:MAX_COMPARED_LINES]
     groups = [*difflib.SequenceMatcher(None, old, new).get_grouped_opcodes(DIFF_CONTEXT_LINES)]
     for group in groups or [[("equal", 0, len(old), 0, len(new))]]:
         if first := group[0][3]:

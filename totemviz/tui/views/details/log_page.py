@@ -36,7 +36,8 @@ class LogPage(EventListPage):
     def watch_render_context(self) -> None:
         context = self.render_context
         if context is not None and (context.selected_node, context.hides_cause) != (self._node, self._since_ns > 0):
-            self._node, self._since_ns = context.selected_node, 0
+            self._node = context.selected_node
+            self._since_ns = 0
             if context.hides_cause:
                 from totemviz.lessons.outage_variants import STARTUP_NS  # noqa: PLC0415 - already loaded during a lesson
 

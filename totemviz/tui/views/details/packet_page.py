@@ -77,7 +77,8 @@ def dissect_packet(data: bytes) -> Iterator[PacketField]:
     Raises:
         WireError: The packet is malformed.
     """
-    message, offset = wire.decode(data), 0
+    message = wire.decode(data)
+    offset = 0
     for field in (*HEADER_FIELDS.split(), *BODY_FIELDS[wire.TYPE_NAMES[data[3]]].split(), *_iter_list_fields(message)):
         name, _, code = field.rpartition(":")
         raw = data[offset : offset + struct.calcsize(f"<{code}")]

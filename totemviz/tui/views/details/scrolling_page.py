@@ -41,7 +41,8 @@ class ScrollingPage(CanvasWidget, ScrollView, Navigable, can_focus=False):
             preferred_top: The index of the row that should be at the top.
         """
         if (subject, visible_rows) != self._subject:
-            self._subject, self._top = (subject, visible_rows), preferred_top
+            self._subject = (subject, visible_rows)
+            self._top = preferred_top
         top = self._top = max(0, min(self._top, row_count - visible_rows))
         self.virtual_size = Size(0, row_count + self.size.height - visible_rows)
         self.scroll_y = self.scroll_target_y = top
@@ -74,7 +75,8 @@ class TextPage(ScrollingPage):
         return []
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
-        canvas, end = Canvas(width, height), width - SCROLLBAR_WIDTH
+        canvas = Canvas(width, height)
+        end = width - SCROLLBAR_WIDTH
         lines = self.list_lines(context, end)
         marked = self.find_marked_rows(lines)
         preferred_top = marked[0] - height // 2 if marked and marked[0] >= height else 0

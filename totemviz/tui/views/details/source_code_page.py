@@ -203,7 +203,8 @@ def find_event_sources(event: Event, cause: Event | None = None) -> tuple[Source
 
     There is usually one. The result is empty if the search finds none.
     """
-    candidates, name = _find_candidates(event), _identify_function(event.body, cause.body if cause else None)
+    candidates = _find_candidates(event)
+    name = _identify_function(event.body, cause.body if cause else None)
     return tuple(function for function in candidates if name and function.name.endswith(name)) or candidates
 
 

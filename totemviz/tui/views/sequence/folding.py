@@ -55,7 +55,8 @@ def _fold_run(run: list[Row]) -> Iterator[Row]:
 def _is_one_ring(tokens: list[Row]) -> bool:
     """Return whether the hops of tokens form exactly one cycle. After a split, each ring has its own laps."""
     successors = {row.event.node: row.targets[0] for row in tokens}
-    node, visited = tokens[0].event.node, set()
+    node = tokens[0].event.node
+    visited = set()
     while node in successors and node not in visited:
         visited.add(node)
         node = successors[node]

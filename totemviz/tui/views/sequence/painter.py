@@ -42,8 +42,10 @@ class SequencePainter:
     """
 
     def __init__(self, canvas: Canvas, context: RenderContext) -> None:
-        self._canvas, self._context = canvas, context
-        gaps, left = max(1, len(context.nodes) - 1), TIME_WIDTH + 2
+        self._canvas = canvas
+        self._context = context
+        gaps = max(1, len(context.nodes) - 1)
+        left = TIME_WIDTH + 2
         room = canvas.width - left - 2
         # The notes get a margin of their own, unless the arrows need the space for their labels.
         spacing = max((room - NOTE_WIDTH) // gaps, min(GOOD_SPACING, room // gaps) if gaps <= 2 else 0)
@@ -76,8 +78,10 @@ class SequencePainter:
 
     def _draw_heading(self) -> None:
         for node in self._context.nodes:
-            nodeid, letter = node.info.nodeid, get_node_letter(node)
-            x, is_selected = self._columns[nodeid], nodeid == self._context.selected_node
+            nodeid = node.info.nodeid
+            letter = get_node_letter(node)
+            x = self._columns[nodeid]
+            is_selected = nodeid == self._context.selected_node
             names = [f"{letter} {node.info.name}"] if node.info.name != letter else []
             name = choose_label([*names, letter], self._spacing - 3)
             text = f" {name} " if name else letter[1 - self._spacing :]  # Host names differ at the end.
@@ -88,7 +92,8 @@ class SequencePainter:
 
     def _draw_time(self, row: Row, y: int, previous_ns: int, *, is_current: bool) -> None:
         """Draw the time since the previous row, or the clock time in the first row and in the current one."""
-        state, time_ns = self._context.state, row.event.time_ns
+        state = self._context.state
+        time_ns = row.event.time_ns
         if is_current or previous_ns < 0:
             has_date = state.run is not None and state.run.epoch_ns
             text = format_wall_time(state, time_ns) if has_date else format_virtual_time(time_ns)
@@ -109,7 +114,8 @@ class SequencePainter:
                 glyph = "▒" if lifeline.is_blocked else "┃"
                 tone = Tone.PROBLEM if lifeline.is_stalled or lifeline.lacks_message else Tone.DIM
             elif lifeline.state in FORMING_GLYPHS:
-                glyph, tone = FORMING_GLYPHS[lifeline.state], Tone.MEMBERSHIP
+                glyph = FORMING_GLYPHS[lifeline.state]
+                tone = Tone.MEMBERSHIP
             else:
                 self._canvas.put(x, y, "│", Tone.LINE)
                 continue
@@ -119,7 +125,8 @@ class SequencePainter:
                 self._canvas.shade(x - margin, y, 1 + 2 * margin, 1, Blend(Tone.PAGE, tone, TINT))
 
     def _draw_fold(self, row: Row, y: int) -> None:
-        left, right = min(self._columns.values()), max(self._columns.values())
+        left = min(self._columns.values())
+        right = max(self._columns.values())
         text = _shorten(f" ┈┈ {row.text} ┈┈ ", self._canvas.width - left - 1)
         self._canvas.put(max(left + 1, (left + right - cell_len(text)) // 2), y, text, Tone.FAINT)
 
@@ -155,14 +162,16 @@ class SequencePainter:
         return left - width if left - width >= TIME_WIDTH else max(TIME_WIDTH, self._canvas.width - width)
 
     def _draw_packet(self, row: Row, y: int) -> None:
-        canvas, source = self._canvas, self._columns.get(row.event.node)
+        canvas = self._canvas
+        source = self._columns.get(row.event.node)
         targets = {nodeid: self._columns[nodeid] for nodeid in row.targets if nodeid in self._columns}
         if source is None:
             return
         is_token = row.kind in (RowKind.TOKEN, RowKind.COMMIT_TOKEN)
         is_quiet = row.note is None and all(emphasis is not Emphasis.SUBJECT for _, emphasis in row.labels)
         color = Blend(Tone.PAGE, row.tone, 0.55) if is_quiet else row.tone
-        left, right = min((source, *targets.values())), max((source, *targets.values()))
+        left = min((source, *targets.values()))
+        right = max((source, *targets.values()))
         canvas.put(left + 1, y, LINE_GLYPHS.get(row.kind, "─") * (right - left - 1), self._fade(row.event.id, color))
         marks = {source}
         for nodeid, x in targets.items():
@@ -195,7 +204,8 @@ class SequencePainter:
 
         Return the columns that the tip occupies.
         """
-        outcome, x = row.outcomes.get(nodeid), self._columns[nodeid] - direction
+        outcome = row.outcomes.get(nodeid)
+        x = self._columns[nodeid] - direction
         if outcome is not None and not has_arrived(outcome):
             self._put_marker(x, y, "✕", Tone.PROBLEM, outcome.id)
             if outcome.id > self._context.position or self._spacing <= 3:
@@ -227,8 +237,11 @@ class SequencePainter:
     def _draw_note(self, row: Row, y: int, arrow: range, labels: range, marks: set[int]) -> None:
         """Draw a row's note in the margin, or else beside or on its `arrow`, where it covers no labels or `marks`."""
         assert row.note is not None
-        text, tone = f" {row.note[0]} ", row.note[1]
-        width, start, stop = cell_len(text), min(arrow.start, labels.start), max(arrow.stop, labels.stop)
+        text = f" {row.note[0]} "
+        tone = row.note[1]
+        width = cell_len(text)
+        start = min(arrow.start, labels.start)
+        stop = max(arrow.stop, labels.stop)
         places = [x for x in (max(self._note_x - 1, stop), stop, start - width) if x >= TIME_WIDTH]
         places += [x for x in (labels.start - width, arrow.stop - width - 4) if x > arrow.start + 1]
         places.append(self._avoid_marks(labels.start, width, {*labels, *marks}).start)

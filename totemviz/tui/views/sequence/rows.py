@@ -299,7 +299,8 @@ class RowBuilder:
         # The retransmit timer can expire while a token is held, and then sends it for the first time.
         if token == self._sent_tokens.get(event.node, token if has_timed_out else None):
             row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, token))
-            row.note, row.is_resent = (f"{name} resends the token.", Tone.DIM), True
+            row.note = (f"{name} resends the token.", Tone.DIM)
+            row.is_resent = True
             row.is_routine = not has_timed_out or self._resent_token_seqs.get(event.node) == token.token_seq
             if has_timed_out:
                 self._resent_token_seqs[event.node] = token.token_seq
@@ -320,10 +321,8 @@ class RowBuilder:
 
     def _note_discard(self, nodeid: int) -> None:
         """If a node has just discarded its copy of a message that a node had missed, note that for its next hop."""
-        readings, message = (
-            self._state.nodes[nodeid].aru_readings,
-            find_message_at_stake(self._state, self._state.nodes),
-        )
+        readings = self._state.nodes[nodeid].aru_readings
+        message = find_message_at_stake(self._state, self._state.nodes)
         if readings and message and readings.discarded_before < message.seq <= readings.discarded:
             first = readings.discarded_before + 1 if readings.discarded_before >= 0 else message.seq
             seqs = format_seqs(range(first, readings.discarded + 1))
@@ -519,17 +518,21 @@ def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
         case totem.MembershipInstalled(ring_id=ring_id, joined=(), left=()) if event.inferred:  # It might be older.
             return f"in membership {ring_id}", Tone.HEAD
         case totem.MembershipInstalled(ring_id=ring_id, members=members):
-            text, tone = f"new membership {ring_id}", Tone.HEAD
+            text = f"new membership {ring_id}"
+            tone = Tone.HEAD
             if members[1:]:  # Only the packets of a shared ring show when it forms.
                 return text, tone
         case corosync.QuorumChanged(quorate=quorate):
             text, tone = ("quorate", Tone.SUCCESS) if quorate else ("no quorum", Tone.PROBLEM)
         case ev.NodeFenced():
-            text, tone = "fenced", Tone.PROBLEM
+            text = "fenced"
+            tone = Tone.PROBLEM
         case ev.NodePoweredOff():
-            text, tone = "offline", Tone.PROBLEM
+            text = "offline"
+            tone = Tone.PROBLEM
         case ev.NodeBooted():
-            text, tone = "boots", Tone.TEXT
+            text = "boots"
+            tone = Tone.TEXT
         case ev.HostLinkChanged(host=host, link=link, change="up" | "down" as change) if state.is_from_logs:
             text = f"link {link} to {format_node(state, host)} {change}"
             tone = Tone.TEXT if change == "up" else Tone.PROBLEM

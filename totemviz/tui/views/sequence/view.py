@@ -65,7 +65,8 @@ class SequenceDiagramView(CanvasWidget, Navigable):
         if is_far not in self._builders or self._builders[is_far][0] != key:
             start = context.session.cursor.fork(context.timeline, first * chunk - 1)
             self._builders[is_far] = key, RowBuilder(start.state)
-        builder, end = self._builders[is_far][1], (number + 1 + CHUNKS_AFTER) * chunk
+        builder = self._builders[is_far][1]
+        end = (number + 1 + CHUNKS_AFTER) * chunk
         builder.add_events(context.timeline[builder.end : end], context.event_filter)
         rows = builder.rows[: bisect_left(builder.rows, end, key=lambda row: row.event.id)]
         if self.detail is not Detail.ALL_PACKETS:
@@ -82,7 +83,8 @@ class SequenceDiagramView(CanvasWidget, Navigable):
         return rows, rows.index(current_row), end
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
-        canvas, visible = Canvas(width, height), max(1, height - 1)
+        canvas = Canvas(width, height)
+        visible = max(1, height - 1)
         rows, current, end = self._fold_rows(context, is_far=False)
         if len(rows) < visible and context.position >= (CHUNKS_BEFORE + 1) * CHUNK_EVENTS:
             rows, current, end = self._fold_rows(context, is_far=True)

@@ -17,7 +17,9 @@ from totemviz.tui.views.cluster.revealable_layers import Layer
 from totemviz.tui.views.cluster.scene import ClusterScene
 
 _NAMES = "commit token", "old ring", "aru"
-_NAME_WIDTH, _CELL_WIDTH, _MIN_VERDICT_WIDTH = 14, 7, 14
+_NAME_WIDTH = 14
+_CELL_WIDTH = 7
+_MIN_VERDICT_WIDTH = 14
 
 
 def _find_table(scene: ClusterScene) -> CommitTable | None:

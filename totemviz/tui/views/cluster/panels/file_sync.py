@@ -34,7 +34,8 @@ def _describe_versions(state: ClusterState, sync: FileSync) -> list[str]:
 def _describe_leader(state: ClusterState, sync: FileSync) -> list[str]:
     if not sync.leader:
         return [""]
-    name, best = format_node(state, sync.leader), sync.versions.get(sync.leader)
+    name = format_node(state, sync.leader)
+    best = sync.versions.get(sync.leader)
     rivals = [tree for nodeid, tree in sync.versions.items() if nodeid != sync.leader]
     if best is None or best.version < 0 or len(sync.versions) < len(sync.participants):
         return [f"{name} is the leader."]

@@ -108,7 +108,10 @@ def _draw_bar(card: Card, y: int, columns: range, label: str, *, is_acting: bool
 
 
 def _draw_copy(card: Card, columns: range, seq: int, status: CopyStatus | None, is_subject: bool) -> None:
-    canvas, x, y, width = card.canvas, columns.start, card.y + 2, len(columns)
+    canvas = card.canvas
+    x = columns.start
+    y = card.y + 2
+    width = len(columns)
     if status is CopyStatus.KEPT and (is_subject or canvas.flat):
         text = choose_label([f"[{seq}]"] if canvas.flat else [], width) or str(seq)
         canvas.put(x, y, text.center(width), Tone.INK, Tone.DATA, bold=True)

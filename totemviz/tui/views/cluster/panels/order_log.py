@@ -35,9 +35,11 @@ from totemviz.tui.views.cluster.scene import ClusterScene
 from totemviz.tui.views.cluster.value_labels import find_displayed_loss
 
 _TITLE = "Order"
-_MAX_CONTENT_WIDTH, _MIN_CELL_WIDTH = 15, 13
+_MAX_CONTENT_WIDTH = 15
+_MIN_CELL_WIDTH = 13
 _MAX_CHANGES = 6
-_SKIP, _SKIP_TO_NEW_MEMBERSHIP = "⋯ ", "⋯ new membership "
+_SKIP = "⋯ "
+_SKIP_TO_NEW_MEMBERSHIP = "⋯ new membership "
 _SKIP_TO_OTHER_PARTITION = "⋯ other partition "
 """Memberships without a common node have no common order, so the later column might have come first."""
 
@@ -96,7 +98,11 @@ def _has_wrong_heading(items: list[Item]) -> bool:
 
 class _BlockPainter:
     def __init__(self, canvas: Canvas, scene: ClusterScene, block: OrderBlock, region: Region) -> None:
-        self._canvas, self._scene, self._state, self._block, self._region = canvas, scene, scene.state, block, region
+        self._canvas = canvas
+        self._scene = scene
+        self._state = scene.state
+        self._block = block
+        self._region = region
         self._line_count = region.height - 1
         self._table = OrderTable(scene.state, block)
         self._wordings: dict[Message, tuple[str, ...]] = {}
@@ -105,7 +111,9 @@ class _BlockPainter:
         self._lost_place = lost and (lost.membership, scene.state.writes[lost.write].changes[lost.change].seq)
 
     def draw(self) -> None:
-        canvas, region, nodeids = self._canvas, self._region, self._block.nodeids
+        canvas = self._canvas
+        region = self._region
+        nodeids = self._block.nodeids
         canvas.shade(*region, Tone.CARD)
         canvas.put(region.x + 1, region.y, _TITLE, Tone.DIM)
         canvas.explain(region.x, region.y, region.width, "total order")
@@ -163,7 +171,8 @@ class _BlockPainter:
 
     def _label_message(self, message: Message) -> tuple[str, ...]:
         if message not in self._wordings:
-            wordings, watched = label_message(self._state, message.contents), self._scene.watched
+            wordings = label_message(self._state, message.contents)
+            watched = self._scene.watched
             # The cards already name the watched file.
             unnamed = tuple(text for text in wordings if not (watched and text.endswith(f" {watched.file_name}")))
             is_rejected = (message.membership.ring_id, message.seq) in self._rejected_packets
@@ -203,7 +212,8 @@ class _BlockPainter:
     def _label_skip(self, item: Item, following: Item) -> str:
         """Return the mark for what lies between two columns. The sequence numbers restart in each membership."""
         if isinstance(item, Message) and isinstance(following, Message) and item.membership != following.membership:
-            before, after = {*item.membership.members}, {*following.membership.members}
+            before = {*item.membership.members}
+            after = {*following.membership.members}
             is_disjoint = before and after and before.isdisjoint(after)
             return _SKIP_TO_OTHER_PARTITION if is_disjoint else _SKIP_TO_NEW_MEMBERSHIP
         return "" if self._table.is_consecutive(item, following) else _SKIP
@@ -222,7 +232,8 @@ class _BlockPainter:
         return choose_fitting_wording(width, *wordings, names, f"{len(item.members)} nodes") if names else "?"
 
     def _draw_heading(self, column: _Column) -> None:
-        canvas, y = self._canvas, self._region.y
+        canvas = self._canvas
+        y = self._region.y
         canvas.put(column.x - len(column.skip), y, column.skip, Tone.FAINT if column.skip == _SKIP else Tone.MEMBERSHIP)
         if isinstance(column.item, Message):
             self._explain_message(column.item, Region(column.x, y, column.width, 1 + self._line_count))
@@ -234,7 +245,9 @@ class _BlockPainter:
         canvas.explain(column.x, y, column.width, term)
 
     def _draw_cell(self, cell: Item | Absence, column: _Column, y: int, nodeid: int) -> None:
-        canvas, x, width = self._canvas, column.x, column.width
+        canvas = self._canvas
+        x = column.x
+        width = column.width
         if isinstance(cell, Message):
             self._draw_message(cell, column, y)
         elif isinstance(cell, Configuration):
@@ -259,7 +272,8 @@ class _BlockPainter:
         return any(watched is None or watched.matches(write.file) for write in writes)
 
     def _draw_message(self, message: Message, column: _Column, y: int) -> None:
-        canvas, tone = self._canvas, self._scene.get_sender_tone(message.sender)
+        canvas = self._canvas
+        tone = self._scene.get_sender_tone(message.sender)
         sender_width = min(self._measure_sender(message), column.width // 2)
         sender = fit_text(f" {format_node(self._state, message.sender)}", sender_width)
         width = column.width - sender_width

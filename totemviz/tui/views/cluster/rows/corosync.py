@@ -36,13 +36,15 @@ def place_stage_markers(scene: ClusterScene, node: NodeScene, x: int, width: int
     if (Layer.MEMBERSHIP if node.is_forming else Layer.STAGES) not in scene.layers:
         return [StageMarker(x + width // 2, "", None)]
     names = [state.lower() for state in FORMING_STATES] if node.is_forming else STAGE_NAMES
-    gaps, spare = len(names) - 1, width - 2 - sum(map(len, names))
+    gaps = len(names) - 1
+    spare = width - 2 - sum(map(len, names))
     if spare < gaps:
         return [
             StageMarker(x + (2 * index + 1) * width // (2 * len(names)), name, None) for index, name in enumerate(names)
         ]
     gap = min(6, spare // gaps)
-    label_x, stops = x + 1 + (spare - gap * gaps) // 2, []
+    label_x = x + 1 + (spare - gap * gaps) // 2
+    stops = []
     for name in names:
         stops.append(StageMarker(label_x + len(name) // 2, name, label_x))
         label_x += len(name) + gap
@@ -82,7 +84,8 @@ def _draw_queue(card: Card) -> None:
 
 
 def _draw_stage_names(card: Card) -> None:
-    node, frame = card.node, card.frame
+    node = card.node
+    frame = card.frame
     if not node.stop or node.corosync.state.kind == "holds_token":
         return
     tone = Tone.MEMBERSHIP if node.is_forming else Tone.TOKEN

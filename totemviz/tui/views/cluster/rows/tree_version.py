@@ -31,7 +31,8 @@ def _describe(scene: ClusterScene, sync: FileSync, nodeid: int) -> tuple[str, st
 
 
 def _draw(card: Card) -> None:
-    canvas, nodeid = card.canvas, card.node.nodeid
+    canvas = card.canvas
+    nodeid = card.node.nodeid
     card.fill(card.node.pmxcfs.state)
     if (sync := _find_sync(card.scene, nodeid)) is None:
         current = card.scene.state.nodes[nodeid].version

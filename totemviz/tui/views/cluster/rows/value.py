@@ -40,7 +40,9 @@ def _draw_outline(card: Card, box: Region, strokes: str) -> None:
 
 
 def _draw_line_of_file(card: Card, box: Region) -> None:
-    canvas, value, y = card.canvas, card.node.value, box.y + box.height // 2
+    canvas = card.canvas
+    value = card.node.value
+    y = box.y + box.height // 2
     sender_tone = card.node.writer.tone
     # Without shades, a solid box is the only way to stand out, so it is reserved for a wrong value.
     is_solid = value.tone is Tone.PROBLEM or (value.solid and not canvas.flat)

@@ -11,10 +11,13 @@ _NAME = "sent"
 
 def _draw(card: Card) -> None:
     """Draw one square per message of the node's last visit, followed by those of the visit that is in progress."""
-    state, canvas, nodeid = card.scene.state, card.canvas, card.node.nodeid
+    state = card.scene.state
+    canvas = card.canvas
+    nodeid = card.node.nodeid
     if state.nodes[nodeid].state != "OPERATIONAL":
         return
-    visit, previous = state.visit, state.nodes[nodeid].sent_last_visit
+    visit = state.visit
+    previous = state.nodes[nodeid].sent_last_visit
     current = visit.sent_count if visit and visit.node == nodeid and visit.multicast and not visit.passed else 0
     number = f"{previous}+{current}" if previous and current else str(previous + current)
     left = canvas.put(card.x + 1, card.y, _NAME, Tone.DIM) + 1
