@@ -11,16 +11,16 @@ import pytest
 from jinja2 import UndefinedError
 
 from tests.paths import ROOT
-from tests.report.reading import open_logs
+from tests.session.explain.reading import open_logs
+from totemviz.events.events import BODY_BY_KIND, Event, ProcessKilled
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lint import warning as lint_warning
-from totemviz.narration import templates as narration_templates
-from totemviz.narration.event_text import describe_event
-from totemviz.report.explain import build_explain_report
+from totemviz.model.narration import templates as narration_templates
+from totemviz.model.narration.event_text import describe_event
+from totemviz.model.state.cluster import ClusterState
+from totemviz.session.explain.report import build_explain_report
 from totemviz.sim.interventions import INTERVENTION_TYPES, WriteFile, descriptions
-from totemviz.state.cluster import ClusterState
 from totemviz.templating import TemplateEngine
-from totemviz.trace.events import BODY_BY_KIND, Event, ProcessKilled
 
 PACKAGE = ROOT / "totemviz"
 ATTACKS = ["{{ 7 * 7 }}", "{{ cluster.__class__ }}", "{% include 'x' %}", "{node.__class__}", "{#", r"\g<0>"]
@@ -32,7 +32,10 @@ def read_toml(name: str) -> dict:
 
 def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
     templates = [
-        *((BODY_BY_KIND[kind], table["template"]) for kind, table in read_toml("narration/event_text.toml").items()),
+        *(
+            (BODY_BY_KIND[kind], table["template"])
+            for kind, table in read_toml("model/narration/event_text.toml").items()
+        ),
         *(
             (INTERVENTION_TYPES[action], source)
             for action, table in read_toml("sim/interventions/descriptions.toml").items()
@@ -73,7 +76,7 @@ def test_line_breaks_are_joined_in_the_source_but_not_in_values():
 
 @pytest.mark.slow
 def test_jinja2_is_imported_only_when_a_template_is_rendered():
-    code = "import sys, totemviz.sim.world, totemviz.report.explain; sys.exit('jinja2' in sys.modules)"
+    code = "import sys, totemviz.sim.world, totemviz.session.explain.report; sys.exit('jinja2' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)
 
 

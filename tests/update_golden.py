@@ -14,10 +14,10 @@ from tests.paths import ROOT
 UPDATE = ["-m", "pytest", "-m", "golden", "--snapshot-update"]
 GENERATORS = {
     "stories": ([*UPDATE, "-n", "auto", "tests/stories"], None),
-    "screens": ([*UPDATE, "tests/tui"], None),
-    "golden": ([*UPDATE, "--ignore", "tests/stories", "--ignore", "tests/tui"], None),
+    "screens": ([*UPDATE, "tests/tui", "tests/views"], None),
+    "golden": ([*UPDATE, "--ignore", "tests/stories", "--ignore", "tests/tui", "--ignore", "tests/views"], None),
     "pictures": (["-m", "tests.manual.pictures"], None),
-    "states": (["-m", "tests.totem.diagram", "assets/docs/images/membership-states.svg"], None),
+    "states": (["-m", "tests.protocols.totem.diagram", "assets/docs/images/membership-states.svg"], None),
     "ha": (["-m", "tests.ha.states"], "assets/docs/reference/ha-states.md"),
     "paper": (["-m", "totemviz.web.paper_differences"], "assets/docs/accuracy/totem-paper.md"),
     "manual": (["-m", "tests.manual.reference"], None),

@@ -6,13 +6,13 @@ private, and can change in any version.
 
 TYPE_CHECKING = False  # Importing `typing` would slow down the start of the program.
 if TYPE_CHECKING:
-    from totemviz.analysis.measurements import WriteTimes
-    from totemviz.analysis.outcome import ChainStep, Outcome
     from totemviz.api.picture import Picture
     from totemviz.api.recording import Event, Recording, load
     from totemviz.api.repeated_runs import OutcomeGroup, Outcomes, repeat
     from totemviz.api.run import Run, simulate
     from totemviz.errors import UserError
+    from totemviz.model.analysis.measurements import WriteTimes
+    from totemviz.model.analysis.outcome import ChainStep, Outcome
 
 __version__ = "2.0.0"
 
@@ -38,7 +38,7 @@ def __getattr__(name: str) -> object:
     if name in __all__:
         from importlib import import_module  # noqa: PLC0415
 
-        for module_name in ("api.run", "analysis.outcome", "api.recording", "api.picture", "api.repeated_runs"):
+        for module_name in ("api.run", "model.analysis.outcome", "api.recording", "api.picture", "api.repeated_runs"):
             if hasattr(module := import_module(f"totemviz.{module_name}"), name):
                 return getattr(module, name)
     raise AttributeError(f"module 'totemviz' has no attribute {name!r}")

@@ -19,7 +19,7 @@ from totemviz.lessons.recordings import find_recording
 from totemviz.session.serialize import restore_session
 from totemviz.sim.scenario import load_scenario
 
-CONF = TESTS / "corosync" / "data" / "proxmox-5-nodes.conf"
+CONF = TESTS / "protocols/corosync/data/proxmox-5-nodes.conf"
 
 
 @pytest.fixture(scope="module")

@@ -10,12 +10,12 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.analysis.histories import index_world, run_demo, start_demo
-from totemviz.tui.drawing.palette import create_palette
-from totemviz.tui.drawing.theme import DARK
-from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene
-from totemviz.tui.views.timeline.scene_renderer import draw_timeline
+from tests.model.analysis.histories import index_world, run_demo, start_demo
 from totemviz.units import SECOND
+from totemviz.views.drawing.palette import create_palette
+from totemviz.views.drawing.theme import DARK
+from totemviz.views.timeline.scene import DisplayedRun, TimelineScene
+from totemviz.views.timeline.scene_renderer import draw_timeline
 
 MAX_REDRAW_RATIO = 1.2
 MAX_INDEXING_SHARE = 0.08

@@ -14,11 +14,11 @@ from typing import Any
 import pytest
 
 from tests.recording.recordings import DATA
+from totemviz.events.timeline import NullTimeline, Timeline
 from totemviz.recording.capture_loader import load_recording
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, Scenario, StartSpec, build_cluster_conf
 from totemviz.sim.world import World
-from totemviz.trace.timeline import NullTimeline, Timeline
 from totemviz.units import Duration
 
 HOPS = 3000

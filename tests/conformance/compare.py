@@ -34,11 +34,11 @@ from tests.conformance.node_traffic import (
 )
 from tests.conformance.process_replay import ProcessReplay
 from tests.conformance.reachability import Reachability, infer_knet_reachability, infer_udp_reachability
-from totemviz.totem.config import TotemConfig, Transport
-from totemviz.totem.effects import RingId
-from totemviz.totem.wire import Mcast, Token
-from totemviz.trace.events import DatagramReceived, DatagramSent, RunStarted
-from totemviz.trace.timeline import Timeline
+from totemviz.events.events import DatagramReceived, DatagramSent, RunStarted
+from totemviz.events.timeline import Timeline
+from totemviz.protocols.totem.config import TotemConfig, Transport
+from totemviz.protocols.totem.effects import RingId
+from totemviz.protocols.totem.wire import Mcast, Token
 from totemviz.units import MS
 
 _Pair: TypeAlias = tuple[SentDatagram | None, SentDatagram | None]

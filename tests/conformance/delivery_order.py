@@ -16,8 +16,10 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.totem import wire
-from totemviz.totem.effects import (
+from totemviz.events.events import UNKNOWN, DatagramReceived, DatagramSent, ProcessStarted
+from totemviz.events.timeline import Timeline
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import (
     ConfigurationChange,
     DeliverPacket,
     MembershipInstalled,
@@ -25,8 +27,6 @@ from totemviz.totem.effects import (
     StateEntered,
     TokenPassed,
 )
-from totemviz.trace.events import UNKNOWN, DatagramReceived, DatagramSent, ProcessStarted
-from totemviz.trace.timeline import Timeline
 
 RingOutput: TypeAlias = ConfigurationChange | DeliverPacket
 

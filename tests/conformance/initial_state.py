@@ -10,13 +10,13 @@ from itertools import product, takewhile
 import msgspec
 
 from tests.conformance.node_traffic import MAX_RESPONSE_NS, NodeTraffic, ProcessLifetime, SentDatagram
-from totemviz.totem.config import TotemConfig
-from totemviz.totem.effects import RingId
-from totemviz.totem.seq import U32_MASK
-from totemviz.totem.sort_queue import StoredMessage
-from totemviz.totem.state_machine import TotemStateMachine
-from totemviz.totem.states import MembershipState
-from totemviz.totem.wire import Mcast, Token, decode
+from totemviz.protocols.totem.config import TotemConfig
+from totemviz.protocols.totem.effects import RingId
+from totemviz.protocols.totem.seq import U32_MASK
+from totemviz.protocols.totem.sort_queue import StoredMessage
+from totemviz.protocols.totem.state_machine import TotemStateMachine
+from totemviz.protocols.totem.states import MembershipState
+from totemviz.protocols.totem.wire import Mcast, Token, decode
 from totemviz.units import MS
 
 STARTUP_BUSY_NS = 100 * MS

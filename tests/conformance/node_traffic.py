@@ -10,11 +10,11 @@ from typing import Any, TypeAlias
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.totem.config import RING_SEQ_STEP, Transport
-from totemviz.totem.effects import MembershipInstalled, RingId
-from totemviz.totem.wire import ORDINARY, CommitToken, Join, Mcast, MergeDetect, Token, TotemMessage, decode
-from totemviz.trace.events import DatagramReceived, DatagramSent
-from totemviz.trace.timeline import Timeline
+from totemviz.events.events import DatagramReceived, DatagramSent
+from totemviz.events.timeline import Timeline
+from totemviz.protocols.totem.config import RING_SEQ_STEP, Transport
+from totemviz.protocols.totem.effects import MembershipInstalled, RingId
+from totemviz.protocols.totem.wire import ORDINARY, CommitToken, Join, Mcast, MergeDetect, Token, TotemMessage, decode
 from totemviz.units import MS
 
 EXCLUDED_FIELDS = ("target", "backlog")

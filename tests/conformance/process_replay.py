@@ -19,15 +19,14 @@ from tests.conformance.node_traffic import (
 )
 from tests.conformance.reachability import Reachability
 from tests.conformance.ring_driver import RingDriver
-from totemviz.recording.observers.traffic import FOREVER_NS
-from totemviz.totem import token as token_visit
-from totemviz.totem.config import TotemConfig
-from totemviz.totem.effects import TotemTimer
-from totemviz.totem.seq import U32_MASK
-from totemviz.totem.state_machine import TotemStateMachine
-from totemviz.totem.states import MembershipState
-from totemviz.totem.totempg import QueuedPacket
-from totemviz.totem.wire import (
+from totemviz.protocols.totem import token as token_visit
+from totemviz.protocols.totem.config import TotemConfig
+from totemviz.protocols.totem.effects import TotemTimer
+from totemviz.protocols.totem.seq import U32_MASK
+from totemviz.protocols.totem.state_machine import TotemStateMachine
+from totemviz.protocols.totem.states import MembershipState
+from totemviz.protocols.totem.totempg import QueuedPacket
+from totemviz.protocols.totem.wire import (
     HOLD_CANCEL,
     ORDINARY,
     CommitToken,
@@ -38,6 +37,7 @@ from totemviz.totem.wire import (
     Token,
     decode,
 )
+from totemviz.recording.observers.traffic import FOREVER_NS
 from totemviz.units import MS
 
 UNSEEN_RING_NS = 3000 * MS

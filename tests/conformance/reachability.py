@@ -11,14 +11,14 @@ from unittest.mock import patch
 import msgspec
 
 from tests.conformance.node_traffic import MAX_RESPONSE_NS, NodeTraffic, get_ring_seq
+from totemviz.events.events import HostLinkChanged
+from totemviz.events.timeline import Timeline
+from totemviz.protocols.totem.config import RING_SEQ_STEP, TotemConfig
 from totemviz.recording.capture_loader import load_recording
 from totemviz.recording.observers import links
 from totemviz.recording.observers.event_builder import EventBuilder
 from totemviz.recording.observers.traffic import FOREVER_NS
 from totemviz.recording.packets.crypto import Keyring
-from totemviz.totem.config import RING_SEQ_STEP, TotemConfig
-from totemviz.trace.events import HostLinkChanged
-from totemviz.trace.timeline import Timeline
 from totemviz.units import MS
 
 

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 
-from totemviz.corosync.conf import CorosyncConf, parse
-from totemviz.corosync.daemon import CorosyncDaemon
-from totemviz.corosync.votequorum_qdevice import QdeviceState
-from totemviz.totem.config import TotemConfig
-from totemviz.totem.effects import ConfigurationChange, DeliverPacket, Output, RingId, TokenSent, TotemTimer
-from totemviz.totem.state_machine import TotemStateMachine
-from totemviz.totem.totempg import PacketError, Reassembler
+from totemviz.protocols.corosync.conf import CorosyncConf, parse
+from totemviz.protocols.corosync.daemon import CorosyncDaemon
+from totemviz.protocols.corosync.votequorum_qdevice import QdeviceState
+from totemviz.protocols.totem.config import TotemConfig
+from totemviz.protocols.totem.effects import ConfigurationChange, DeliverPacket, Output, RingId, TokenSent, TotemTimer
+from totemviz.protocols.totem.state_machine import TotemStateMachine
+from totemviz.protocols.totem.totempg import PacketError, Reassembler
 
 MAX_SYNC_TOKENS = 16
 """Number of token visits that a service gets between two messages to finish its synchronization."""

@@ -25,9 +25,8 @@ from tests.conformance.node_traffic import (
     SentDatagram,
 )
 from tests.conformance.reachability import Reachability
-from totemviz.recording.observers.traffic import FOREVER_NS
-from totemviz.totem.config import SOCKET_BUFFER_PACKETS, TotemConfig, Transport
-from totemviz.totem.effects import (
+from totemviz.protocols.totem.config import SOCKET_BUFFER_PACKETS, TotemConfig, Transport
+from totemviz.protocols.totem.effects import (
     CancelTimer,
     DeliverPacket,
     MembershipInstalled,
@@ -37,20 +36,12 @@ from totemviz.totem.effects import (
     SetTimer,
     TotemTimer,
 )
-from totemviz.totem.seq import U32_MASK
-from totemviz.totem.state_machine import TotemStateMachine
-from totemviz.totem.states import MembershipState
-from totemviz.totem.totempg import QueuedPacket
-from totemviz.totem.wire import (
-    COMMIT_TOKEN,
-    HOLD_CANCEL,
-    ORF_TOKEN,
-    Join,
-    Mcast,
-    Token,
-    TotemMessage,
-    decode,
-)
+from totemviz.protocols.totem.seq import U32_MASK
+from totemviz.protocols.totem.state_machine import TotemStateMachine
+from totemviz.protocols.totem.states import MembershipState
+from totemviz.protocols.totem.totempg import QueuedPacket
+from totemviz.protocols.totem.wire import COMMIT_TOKEN, HOLD_CANCEL, ORF_TOKEN, Join, Mcast, Token, TotemMessage, decode
+from totemviz.recording.observers.traffic import FOREVER_NS
 from totemviz.units import MS
 
 LOOPBACK_NS = 20_000

@@ -18,10 +18,12 @@ import msgspec
 
 from tests.conformance.delivery_order import DaemonHistory, collect_daemon_histories
 from tests.conformance.recorded_daemon import MAX_SYNC_TOKENS, RecordedDaemon, build_conf
-from totemviz.corosync.cmap_config_version import CONFIG_VERSION
-from totemviz.corosync.conf import ConfError, CorosyncConf
-from totemviz.corosync.vote_table import NodeFlag
-from totemviz.corosync.wire import (
+from totemviz.events.events import RunStarted
+from totemviz.events.timeline import Timeline
+from totemviz.protocols.corosync.cmap_config_version import CONFIG_VERSION
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
+from totemviz.protocols.corosync.vote_table import NodeFlag
+from totemviz.protocols.corosync.wire import (
     CmapMcast,
     CpgMcast,
     CryptoReconfig,
@@ -40,11 +42,9 @@ from totemviz.corosync.wire import (
     VotequorumReconfigure,
     decode_message,
 )
-from totemviz.totem.effects import ConfigurationChange, DeliverPacket, Output, RingId, TokenSent
-from totemviz.totem.seq import U32_MASK
-from totemviz.totem.totempg import PacketError, Reassembler
-from totemviz.trace.events import RunStarted
-from totemviz.trace.timeline import Timeline
+from totemviz.protocols.totem.effects import ConfigurationChange, DeliverPacket, Output, RingId, TokenSent
+from totemviz.protocols.totem.seq import U32_MASK
+from totemviz.protocols.totem.totempg import PacketError, Reassembler
 
 LEAVE_REASON_REQUESTED = 2
 """The reason code of a procleave that the client requested."""

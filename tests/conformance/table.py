@@ -16,7 +16,7 @@ from tests.conformance.reachability import load_complete_capture
 from tests.conformance.services import ServiceResult, shadow_services
 from tests.paths import ROOT
 from tests.recording.recordings import DATA, LAB
-from totemviz.corosync.conf import load
+from totemviz.protocols.corosync.conf import load
 from totemviz.recording.packets.crypto import Keyring
 
 TABLE = ROOT / "assets/docs/accuracy/conformance.md"

@@ -18,15 +18,15 @@ from tests.conformance.table import RECORDINGS, TABLE, format_row, list_all_capt
 from tests.conformance.table import shadow_capture as both_shadowed
 from tests.recording.capture_files import read_frames, write_capture_tail, write_frames, write_node_capture
 from tests.recording.recordings import DATA
-from totemviz.corosync.cpg import CpgService
+from totemviz.events.timeline import Timeline
+from totemviz.protocols.corosync.cpg import CpgService
+from totemviz.protocols.totem import membership, recovery, token
+from totemviz.protocols.totem.config import TotemConfig, Transport
 from totemviz.recording.capture_loader import load_recording
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, NetworkSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
-from totemviz.totem import membership, recovery, token
-from totemviz.totem.config import TotemConfig, Transport
-from totemviz.trace.timeline import Timeline
 from totemviz.units import Duration
 
 S = 1_000_000_000

@@ -14,12 +14,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from totemviz.ha import file_formats, syscalls
-from totemviz.ha.crm import ClusterResourceManager
-from totemviz.ha.daemon_base import HaDaemon
-from totemviz.ha.lrm import LocalResourceManager
-from totemviz.ha.syscalls import ClusterSnapshot, GuestStatus, HaCoroutine, SyscallError
-from totemviz.logcatalog.matcher import match_line
+from totemviz.events.logcatalog.matcher import match_line
+from totemviz.protocols.ha import file_formats, syscalls
+from totemviz.protocols.ha.crm import ClusterResourceManager
+from totemviz.protocols.ha.daemon_base import HaDaemon
+from totemviz.protocols.ha.lrm import LocalResourceManager
+from totemviz.protocols.ha.syscalls import ClusterSnapshot, GuestStatus, HaCoroutine, SyscallError
 
 LOOP_S = 20
 LOOPS_PER_ROUND = 5

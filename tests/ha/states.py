@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from totemviz.ha.crm import ClusterResourceManager
-from totemviz.ha.lrm import LocalResourceManager
-from totemviz.ha.service_transitions import SERVICE_STATES
-from totemviz.ha.states import NODE_STATES
+from totemviz.protocols.ha.crm import ClusterResourceManager
+from totemviz.protocols.ha.lrm import LocalResourceManager
+from totemviz.protocols.ha.service_transitions import SERVICE_STATES
+from totemviz.protocols.ha.states import NODE_STATES
 
 INTRODUCTION = """# The states of Proxmox VE's high availability
 

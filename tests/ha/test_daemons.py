@@ -10,10 +10,10 @@ from itertools import count
 import pytest
 
 from tests.ha.harness import CALL_HANDLERS, HaHarness, HarnessProcess
-from totemviz.ha import syscalls
-from totemviz.ha.crm import ClusterResourceManager
-from totemviz.ha.lrm import LocalResourceManager
-from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S, WatchdogMux
+from totemviz.protocols.ha import syscalls
+from totemviz.protocols.ha.crm import ClusterResourceManager
+from totemviz.protocols.ha.lrm import LocalResourceManager
+from totemviz.protocols.ha.watchdog_mux import DEVICE_TIMEOUT_S, WatchdogMux
 
 BOOT_S = 1_000
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds
-from totemviz.analysis.diff import compare_runs
-from totemviz.debugger.cursor import Cursor
-from totemviz.narration.event_text import describe_event
+from totemviz.events import events as ev
+from totemviz.model.analysis.diff import compare_runs
+from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.narration.event_text import describe_event
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, ScenarioError, build_cluster_conf, parse_scenario, validate_scenario
-from totemviz.trace import events as ev
 
 GUEST_ON_EACH_NODE = HaSpec((1, 2, 3))
 

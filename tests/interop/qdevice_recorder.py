@@ -26,7 +26,7 @@ from typing import NamedTuple
 
 from tests.interop.namespaces import QNETD_HOST_NUMBER, UNSHARE_COMMAND
 from tests.interop.quorum_probe import BRIDGE_SETUP, QDEVICE_STARTUP, DaemonHost
-from totemviz.corosync.conf_parser import format_tree, parse_tree
+from totemviz.protocols.corosync.conf_parser import format_tree, parse_tree
 from totemviz.sim.scenario import generate_proxmox_conf
 
 RECORDING_FILE = Path(__file__).with_name("qdevice_recording.txt")

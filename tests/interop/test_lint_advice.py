@@ -14,13 +14,13 @@ import pytest
 from tests.interop.namespaces import QNETD_HOST_NUMBER, run_in_namespaces
 from tests.lint.lint_cases import DATA, WARNING_CASES, make_conf_text
 from tests.paths import TESTS
-from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
-from totemviz.corosync.conf_parser import ConfSection, format_tree
 from totemviz.lint.fault_tolerance import simulate_failures
 from totemviz.lint.fixes import apply_edits
 from totemviz.lint.quorum_rules import calculate_votes
 from totemviz.lint.report import lint_conf
 from totemviz.lint.warning import LintWarning
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
+from totemviz.protocols.corosync.conf_parser import ConfSection, format_tree
 
 VOTES = [1], [1, 1], [1, 2], [1, 1, 1], [1, 1, 1, 1], [2, 1, 1, 1, 1]
 TOTEM = (

@@ -12,7 +12,7 @@ import pytest
 from tests.interop.namespaces import run_in_namespaces
 from tests.interop.qdevice_recorder import CONF_OVERRIDES
 from tests.sim.runs import run_cluster
-from totemviz.corosync.conf_parser import format_tree, parse_tree
+from totemviz.protocols.corosync.conf_parser import format_tree, parse_tree
 from totemviz.sim.interventions import CutPower, ReloadConf
 from totemviz.sim.scenario import ClusterSpec, generate_proxmox_conf
 from totemviz.units import SECOND

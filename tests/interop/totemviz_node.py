@@ -1,4 +1,4 @@
-"""A node that runs the state machines of `totemviz.totem` and `totemviz.corosync` on a real network."""
+"""A node that runs the state machines of Totem and corosync on a real network."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from pathlib import Path
 
 from tests.interop.cpg_member import GROUP, CpgMember
 from tests.interop.knet_link import KnetLink
-from totemviz.corosync import effects as cs
-from totemviz.corosync.conf import load
-from totemviz.corosync.daemon import CorosyncDaemon
-from totemviz.totem import effects as tt
-from totemviz.totem.state_machine import TotemStateMachine
+from totemviz.protocols.corosync import effects as cs
+from totemviz.protocols.corosync.conf import load
+from totemviz.protocols.corosync.daemon import CorosyncDaemon
+from totemviz.protocols.totem import effects as tt
+from totemviz.protocols.totem.state_machine import TotemStateMachine
 
 PORT = 5405
 CLIENT = 1

@@ -49,7 +49,7 @@ from tests.invariants import (
 )
 from tests.invariants.base import Invariant, Violation
 from tests.invariants.facts import Facts
-from totemviz.trace.events import Event
+from totemviz.events.events import Event
 
 __all__ = ["CHECKERS", "Checker", "Invariant", "Violation", "check", "filter_unexpected"]
 

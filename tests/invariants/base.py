@@ -8,7 +8,7 @@ from typing import Any, ClassVar, TypeAlias
 import msgspec
 
 from tests.invariants.facts import Facts
-from totemviz.trace.events import Event
+from totemviz.events.events import Event
 
 
 class Violation(msgspec.Struct, frozen=True):

@@ -14,12 +14,12 @@ from typing import ClassVar
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
 from tests.invariants.replica import DCDB, parse_dcdb_header
-from totemviz.corosync.effects import CpgDelivered
-from totemviz.pmxcfs.effects import ChangeCommitted, DfsmModeChanged
-from totemviz.pmxcfs.tree_index import MalformedIndexError, decode_index
-from totemviz.pmxcfs.wire import DfsmMessageType
-from totemviz.totem.effects import Log
-from totemviz.trace.events import Event
+from totemviz.events.events import Event
+from totemviz.protocols.corosync.effects import CpgDelivered
+from totemviz.protocols.pmxcfs.effects import ChangeCommitted, DfsmModeChanged
+from totemviz.protocols.pmxcfs.tree_index import MalformedIndexError, decode_index
+from totemviz.protocols.pmxcfs.wire import DfsmMessageType
+from totemviz.protocols.totem.effects import Log
 
 _EPOCH = struct.Struct("<IIII")  # Counter, time, node ID, and PID. They follow the base header.
 _BASE_BYTES = 16

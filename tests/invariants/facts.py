@@ -14,9 +14,11 @@ from typing import Any
 import msgspec
 
 from tests.invariants.traffic import Traffic
-from totemviz.corosync.effects import DaemonExited, SyncCompleted
-from totemviz.totem.config import TotemConfig
-from totemviz.totem.effects import (
+from totemviz.events import events as ev
+from totemviz.events.events import Event
+from totemviz.protocols.corosync.effects import DaemonExited, SyncCompleted
+from totemviz.protocols.totem.config import TotemConfig
+from totemviz.protocols.totem.effects import (
     ConfigurationChange,
     MessageOrdered,
     PacketDelivered,
@@ -24,10 +26,8 @@ from totemviz.totem.effects import (
     StateEntered,
     TokenReceived,
 )
-from totemviz.totem.seq import U32_MASK
-from totemviz.totem.wire import ENCAPSULATED, CommitToken, Mcast, WireError, decode
-from totemviz.trace import events as ev
-from totemviz.trace.events import Event
+from totemviz.protocols.totem.seq import U32_MASK
+from totemviz.protocols.totem.wire import ENCAPSULATED, CommitToken, Mcast, WireError, decode
 from totemviz.units import MS
 
 COROSYNC = "corosync"

@@ -7,9 +7,9 @@ from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
-from totemviz.totem.effects import MessagesMulticast, RetransmitChecked, RingId, TokenPassed
-from totemviz.totem.seq import U32_MASK
-from totemviz.trace.events import Event
+from totemviz.events.events import Event
+from totemviz.protocols.totem.effects import MessagesMulticast, RetransmitChecked, RingId, TokenPassed
+from totemviz.protocols.totem.seq import U32_MASK
 
 
 class _SendCounter(Invariant):

@@ -6,8 +6,14 @@ from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts, read_hold_cancel_ring, read_token_seq
-from totemviz.totem.effects import MessageSubmitted, RetransmitChecked, StateEntered, TokenPassed, TokenReleased
-from totemviz.trace.events import DatagramReceived, DatagramSent, Event, ProcessStarted
+from totemviz.events.events import DatagramReceived, DatagramSent, Event, ProcessStarted
+from totemviz.protocols.totem.effects import (
+    MessageSubmitted,
+    RetransmitChecked,
+    StateEntered,
+    TokenPassed,
+    TokenReleased,
+)
 from totemviz.units import MS
 
 SLACK_NS = 1 * MS

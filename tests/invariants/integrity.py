@@ -7,16 +7,16 @@ from zlib import crc32
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
-from totemviz.totem.effects import (
+from totemviz.events.events import DatagramSent, Event
+from totemviz.protocols.totem.effects import (
     ConfigurationChange,
     MessageOrdered,
     MessageSubmitted,
     PacketDelivered,
     RingId,
 )
-from totemviz.totem.seq import U32_MASK, seq_lt
-from totemviz.totem.wire import MCAST
-from totemviz.trace.events import DatagramSent, Event
+from totemviz.protocols.totem.seq import U32_MASK, seq_lt
+from totemviz.protocols.totem.wire import MCAST
 
 _MCAST_HEADER = 45
 

@@ -17,9 +17,9 @@ import msgspec
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import COROSYNC, Facts
-from totemviz.corosync.effects import DaemonExited
-from totemviz.totem.effects import ConfigurationChange, StateEntered
-from totemviz.trace.events import Event, ProcessKilled
+from totemviz.events.events import Event, ProcessKilled
+from totemviz.protocols.corosync.effects import DaemonExited
+from totemviz.protocols.totem.effects import ConfigurationChange, StateEntered
 from totemviz.units import MS
 
 EPSILON_NS = 250 * MS

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
-from totemviz.totem.effects import ConfigurationChange, RingId, StateEntered
-from totemviz.totem.wire import CommitToken, WireError, decode
-from totemviz.trace.events import DatagramSent, Event
+from totemviz.events.events import DatagramSent, Event
+from totemviz.protocols.totem.effects import ConfigurationChange, RingId, StateEntered
+from totemviz.protocols.totem.wire import CommitToken, WireError, decode
 
 
 class CommitAgreement(Invariant):

@@ -7,9 +7,15 @@ from typing import TypeAlias
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
-from totemviz.corosync.effects import SyncCompleted
-from totemviz.totem.effects import ConfigurationChange, MessageOrdered, MessageSubmitted, PacketDelivered, RingId
-from totemviz.trace.events import Event, ProcessStarted
+from totemviz.events.events import Event, ProcessStarted
+from totemviz.protocols.corosync.effects import SyncCompleted
+from totemviz.protocols.totem.effects import (
+    ConfigurationChange,
+    MessageOrdered,
+    MessageSubmitted,
+    PacketDelivered,
+    RingId,
+)
 
 Label: TypeAlias = tuple[object, ...]
 """Identifies something that a node delivers: a packet or a configuration."""

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
-from totemviz.corosync.effects import CpgDelivered
-from totemviz.corosync.wire import CPG, CpgMcast, CpgPartialMcast
-from totemviz.totem.effects import PacketDelivered, RingId
-from totemviz.trace.events import Event
+from totemviz.events.events import Event
+from totemviz.protocols.corosync.effects import CpgDelivered
+from totemviz.protocols.corosync.wire import CPG, CpgMcast, CpgPartialMcast
+from totemviz.protocols.totem.effects import PacketDelivered, RingId
 
 
 class Reassembly(Invariant):

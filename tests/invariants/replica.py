@@ -1,7 +1,7 @@
 """Invariants of the replicated tree: what is applied, in which mode, and with which result.
 
-Properties that a timeline doesn't show, such as digests, the database, and permissions, are tested in `tests/pmxcfs`
-and `tests/sim`.
+Properties that a timeline doesn't show, such as digests, the database, and permissions, are tested in
+`tests/protocols/pmxcfs` and `tests/sim`.
 """
 
 from __future__ import annotations
@@ -12,8 +12,9 @@ from typing import ClassVar
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
-from totemviz.corosync.effects import CpgDelivered
-from totemviz.pmxcfs.effects import (
+from totemviz.events.events import ClockSet, Event, ProcessKilled, ProcessStarted
+from totemviz.protocols.corosync.effects import CpgDelivered
+from totemviz.protocols.pmxcfs.effects import (
     ChangeApplied,
     ChangeCommitted,
     ChangeQueued,
@@ -22,11 +23,10 @@ from totemviz.pmxcfs.effects import (
     PmxcfsExited,
     TreeLoaded,
 )
-from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S, is_lock_path
-from totemviz.pmxcfs.wire import DCDB_GROUP, DfsmMessageType
-from totemviz.totem.effects import Log
-from totemviz.trace.events import ClockSet, Event, ProcessKilled, ProcessStarted
+from totemviz.protocols.pmxcfs.linux_errno import Errno
+from totemviz.protocols.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S, is_lock_path
+from totemviz.protocols.pmxcfs.wire import DCDB_GROUP, DfsmMessageType
+from totemviz.protocols.totem.effects import Log
 from totemviz.units import SECOND
 
 PMXCFS = "pmxcfs"

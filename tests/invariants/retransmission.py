@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
 from tests.invariants.token import RTR_MAX
-from totemviz.totem.effects import RetransmitChecked, RingId, TokenPassed, TokenReceived
-from totemviz.totem.seq import U32_MASK, seq_lte
-from totemviz.trace.events import Event
+from totemviz.events.events import Event
+from totemviz.protocols.totem.effects import RetransmitChecked, RingId, TokenPassed, TokenReceived
+from totemviz.protocols.totem.seq import U32_MASK, seq_lte
 
 
 class MissDelay(Invariant):

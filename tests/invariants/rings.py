@@ -6,10 +6,10 @@ from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
-from totemviz.corosync.wire import PREFIX_SERVICES
-from totemviz.totem.effects import ConfigurationChange, RingId, StateEntered
-from totemviz.totem.totempg import PacketError, decode_packet
-from totemviz.trace.events import DatagramSent, Event, Intervened, NodeFenced
+from totemviz.events.events import DatagramSent, Event, Intervened, NodeFenced
+from totemviz.protocols.corosync.wire import PREFIX_SERVICES
+from totemviz.protocols.totem.effects import ConfigurationChange, RingId, StateEntered
+from totemviz.protocols.totem.totempg import PacketError, decode_packet
 
 _MCAST_HEADER = 45
 _CPG_MCAST = (2 << 16 | 3).to_bytes(4, "little")

@@ -6,13 +6,13 @@ from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
-from totemviz.corosync.effects import ConfchgReason, CpgConfchg, DaemonExited, QuorumChanged
-from totemviz.corosync.vote_table import NodeFlag, compute_majority
-from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER
-from totemviz.corosync.wire import VOTEQUORUM, NodeInfoMessage, ServiceMessage, VotequorumReconfigure
-from totemviz.pmxcfs.effects import PmxcfsExited
-from totemviz.totem.effects import PacketDelivered
-from totemviz.trace.events import Event, ProcessKilled, ProcessStarted, TimerExpired
+from totemviz.events.events import Event, ProcessKilled, ProcessStarted, TimerExpired
+from totemviz.protocols.corosync.effects import ConfchgReason, CpgConfchg, DaemonExited, QuorumChanged
+from totemviz.protocols.corosync.vote_table import NodeFlag, compute_majority
+from totemviz.protocols.corosync.votequorum import LAST_MAN_STANDING_TIMER
+from totemviz.protocols.corosync.wire import VOTEQUORUM, NodeInfoMessage, ServiceMessage, VotequorumReconfigure
+from totemviz.protocols.pmxcfs.effects import PmxcfsExited
+from totemviz.protocols.totem.effects import PacketDelivered
 
 _LEFT = frozenset({ConfchgReason.LEAVE, ConfchgReason.NODEDOWN, ConfchgReason.PROCDOWN})
 _JOINED = frozenset({ConfchgReason.JOIN, ConfchgReason.NODEUP})

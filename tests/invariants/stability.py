@@ -6,9 +6,9 @@ from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
-from totemviz.totem.effects import ConfigurationChange, RingId, TokenIgnored, TokenPassed, TokenReceived
-from totemviz.totem.seq import U32_MASK, seq_lt
-from totemviz.trace.events import Event
+from totemviz.events.events import Event
+from totemviz.protocols.totem.effects import ConfigurationChange, RingId, TokenIgnored, TokenPassed, TokenReceived
+from totemviz.protocols.totem.seq import U32_MASK, seq_lt
 
 
 class AruSoundness(Invariant):

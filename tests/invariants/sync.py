@@ -7,11 +7,11 @@ from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
-from totemviz.corosync.effects import CpgConfchg, DaemonExited, SyncCompleted
-from totemviz.corosync.log_messages import SERVICE_DESCRIPTIONS
-from totemviz.corosync.wire import CPG, PREFIX_SYNC, JoinList, ProcJoin, ProcLeave, SyncBarrier, decode_sync
-from totemviz.totem.effects import ConfigurationChange, Log, PacketDelivered, RingId
-from totemviz.trace.events import Event, ProcessKilled
+from totemviz.events.events import Event, ProcessKilled
+from totemviz.protocols.corosync.effects import CpgConfchg, DaemonExited, SyncCompleted
+from totemviz.protocols.corosync.log_messages import SERVICE_DESCRIPTIONS
+from totemviz.protocols.corosync.wire import CPG, PREFIX_SYNC, JoinList, ProcJoin, ProcLeave, SyncBarrier, decode_sync
+from totemviz.protocols.totem.effects import ConfigurationChange, Log, PacketDelivered, RingId
 
 COMMITTING = "Committing synchronization for "
 _ID_BY_NAME = {name: number for number, name in enumerate(SERVICE_DESCRIPTIONS.values())}

@@ -7,8 +7,8 @@ from typing import TypeAlias
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
-from totemviz.totem.effects import ConfigurationChange, PacketDelivered, RingId
-from totemviz.trace.events import Event, ProcessStarted
+from totemviz.events.events import Event, ProcessStarted
+from totemviz.protocols.totem.effects import ConfigurationChange, PacketDelivered, RingId
 
 RingTransition: TypeAlias = tuple[RingId | None, RingId]
 """A pair of old and new ring IDs. The old ID is None for a node that has just started."""

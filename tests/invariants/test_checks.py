@@ -14,9 +14,11 @@ import pytest
 from tests.commands import run_test_command
 from tests.invariants import Checker, Violation, check, filter_unexpected
 from tests.invariants.__main__ import check_scenario
-from tests.totem.cluster import MS, RingCluster
-from totemviz.corosync.effects import SyncCompleted
-from totemviz.totem.effects import (
+from tests.protocols.totem.cluster import MS, RingCluster
+from totemviz.events.events import DatagramSent, Event, Intervened
+from totemviz.events.timeline import Timeline
+from totemviz.protocols.corosync.effects import SyncCompleted
+from totemviz.protocols.totem.effects import (
     ConfigurationChange,
     Log,
     LogLevel,
@@ -30,9 +32,7 @@ from totemviz.totem.effects import (
     TokenPassed,
     TokenReceived,
 )
-from totemviz.totem.wire import CommitToken, Mcast, decode
-from totemviz.trace.events import DatagramSent, Event, Intervened
-from totemviz.trace.timeline import Timeline
+from totemviz.protocols.totem.wire import CommitToken, Mcast, decode
 
 NO_OP = Log(LogLevel.DEBUG, "TOTEM", "")
 CPG_MCAST = (2 << 16 | 3).to_bytes(4, "little")

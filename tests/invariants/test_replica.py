@@ -10,9 +10,11 @@ import pytest
 from tests.invariants import check, filter_unexpected
 from tests.invariants.replica import parse_dcdb_header
 from tests.sim.runs import run_cluster, seconds
-from totemviz.corosync.effects import CpgDelivered
-from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, DfsmModeChanged, FuseReply
-from totemviz.pmxcfs.wire import DfsmMessageType
+from totemviz.events.events import Event
+from totemviz.protocols.corosync.effects import CpgDelivered
+from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted, DfsmModeChanged, FuseReply
+from totemviz.protocols.pmxcfs.wire import DfsmMessageType
+from totemviz.protocols.totem.effects import Log
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import (
     CreateGuest,
@@ -23,8 +25,6 @@ from totemviz.sim.interventions import (
     StartNode,
     WriteFile,
 )
-from totemviz.totem.effects import Log
-from totemviz.trace.events import Event
 
 NUMBERS = (103, 113, 114, 117, 118, 119, 123, 124, 126, 135)
 

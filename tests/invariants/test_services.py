@@ -10,7 +10,10 @@ import pytest
 
 from tests.invariants import check
 from tests.sim.runs import run_cluster, seconds
-from totemviz.corosync.effects import ConfchgReason, CpgConfchg, CpgDelivered, QuorumChanged
+from totemviz.events.events import DatagramSent, Event
+from totemviz.protocols.corosync.effects import ConfchgReason, CpgConfchg, CpgDelivered, QuorumChanged
+from totemviz.protocols.totem.config import Quirks
+from totemviz.protocols.totem.effects import Log, PacketDelivered
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import (
     CutLinks,
@@ -19,9 +22,6 @@ from totemviz.sim.interventions import (
     SetExpectedVotes,
     StartNode,
 )
-from totemviz.totem.config import Quirks
-from totemviz.totem.effects import Log, PacketDelivered
-from totemviz.trace.events import DatagramSent, Event
 from totemviz.units import Duration
 
 NUMBERS = (35, 36, 37, 38, 39, 41)

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
-from totemviz.totem.effects import (
+from totemviz.events.events import DatagramReceived, DatagramSent, Event, TimerExpired
+from totemviz.protocols.totem.effects import (
     MessageOrdered,
     MessagesMulticast,
     PacketDelivered,
@@ -17,8 +18,7 @@ from totemviz.totem.effects import (
     TokenPassed,
     TokenReceived,
 )
-from totemviz.totem.seq import U32_MASK, seq_lt, seq_lte
-from totemviz.trace.events import DatagramReceived, DatagramSent, Event, TimerExpired
+from totemviz.protocols.totem.seq import U32_MASK, seq_lt, seq_lte
 
 RTR_MAX = 30
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from totemviz.corosync.wire import PREFIX_SERVICES, ServiceMessage, decode
-from totemviz.totem.effects import RingId
-from totemviz.totem.totempg import PacketError, Reassembler
-from totemviz.totem.wire import Mcast
+from totemviz.protocols.corosync.wire import PREFIX_SERVICES, ServiceMessage, decode
+from totemviz.protocols.totem.effects import RingId
+from totemviz.protocols.totem.totempg import PacketError, Reassembler
+from totemviz.protocols.totem.wire import Mcast
 
 MAX_RINGS = 64
 MAX_PACKETS_PER_RING = 4096

@@ -8,7 +8,7 @@ from functools import cache
 from totemviz.lessons.catalog import load_all_lessons
 from totemviz.lessons.quiz import Question
 from totemviz.lessons.tracks import COURSE_ORDER
-from totemviz.narration.glossary import GLOSSARY
+from totemviz.model.narration.glossary import GLOSSARY
 
 EVERYDAY_WORDS = {
     "applied",

@@ -10,20 +10,20 @@ import msgspec
 import pytest
 
 from tests.commands import run_totemviz
-from tests.report.reading import open_logs
+from tests.session.explain.reading import open_logs
 from tests.tiers import mark_all_but
-from totemviz.debugger.cursor import Cursor
-from totemviz.export.logfiles import write_logs
+from totemviz.events.events import GuestStopped
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import HA_MASTER, list_challenges
 from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.outage_variants import STARTUP_NS
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.task_solver import complete_phase
-from totemviz.narration.headline import render_headline
-from totemviz.report.explain import build_explain_report
+from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.narration.headline import render_headline
+from totemviz.session.explain.report import build_explain_report
+from totemviz.session.export.logfiles import write_logs
 from totemviz.sim.interventions import RenameFile, RunHaManager, StartNode
-from totemviz.trace.events import GuestStopped
 from totemviz.units import SECOND
 
 DIAGNOSE = find_lesson("diagnose")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.lessons.course_terms import find_bold_terms, find_terms, list_course_texts
-from totemviz.narration.glossary import GLOSSARY
+from totemviz.model.narration.glossary import GLOSSARY
 
 
 @pytest.mark.slow

@@ -12,17 +12,17 @@ from msgspec.structs import replace
 
 from tests.commands import run_totemviz
 from tests.paths import ROOT
-from totemviz.corosync.conf import parse
+from totemviz.events.status import State
 from totemviz.fileio.filetypes import FileType
 from totemviz.lessons.dials import experiment as experiment_module
 from totemviz.lessons.dials.dial import find_dial, list_dial_names
 from totemviz.lessons.dials.disks import Verdict, judge_disk, parse_pveperf
 from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.lessons.dials.text import choose_note
+from totemviz.protocols.corosync.conf import parse
 from totemviz.recording.input_files import InputOpener
 from totemviz.sim.scenario import build_cluster_conf, generate_proxmox_conf
 from totemviz.sim.storage.disk_profiles import get_profile
-from totemviz.trace.status import State
 from totemviz.units import SECOND
 
 GUIDE = (ROOT / "assets/docs/guides/write-a-dial.md").read_text(encoding="utf-8")

@@ -12,16 +12,16 @@ import pytest
 from tests.commands import run_totemviz
 from tests.paths import ROOT
 from tests.tiers import mark_all_but
-from totemviz.debugger.cursor import StepUnit
+from totemviz.events.events import WatchdogExpired
 from totemviz.lessons.catalog import find_lesson, load_all_lessons
 from totemviz.lessons.learner_actions import StepBackAction, StepForwardAction, UndoAction, WaitAction
 from totemviz.lessons.playthrough_validator import validate_lesson
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import load_lesson, parse_lesson
 from totemviz.lessons.task_solver import choose_answers, complete_phase, perform_actions_job
+from totemviz.model.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
 from totemviz.sim.interventions import DropToken, RestoreLinks, StallDisk, WriteFile
-from totemviz.trace.events import WatchdogExpired
 from totemviz.tui.lesson.placeholders import validate_ui_references
 from totemviz.units import SECOND, Duration
 

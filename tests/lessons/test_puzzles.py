@@ -16,7 +16,6 @@ from tests.commands import run_totemviz
 from tests.lessons.solutions import CUT_A_AT_OK, CUT_B_AT_OK, CUT_C_AT_OK, LEVELS, SOLUTIONS, tamper, when_quiet
 from tests.paths import ROOT
 from tests.tiers import mark_all_but
-from totemviz.debugger.cursor import Cursor
 from totemviz.lessons.catalog import find_level
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.lessons.progress import ProgressStore
@@ -29,8 +28,9 @@ from totemviz.lessons.puzzles.moves import Cue, CueKind, Move, Verb
 from totemviz.lessons.puzzles.sharing import decode_solution, encode_solution, split_solution
 from totemviz.lessons.puzzles.solver import check_level
 from totemviz.lessons.puzzles.story import MomentKind
+from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.state.guarantees import Guarantee, Status, check_guarantees
 from totemviz.sim import interventions as do
-from totemviz.state.guarantees import Guarantee, Status, check_guarantees
 from totemviz.units import SECOND, Duration
 
 GUIDE = (ROOT / "assets/docs/guides/write-a-level.md").read_text(encoding="utf-8")

@@ -11,9 +11,9 @@ from totemviz.lessons.challenges import Challenge, list_challenges
 from totemviz.lessons.outage_variants import STARTUP_NS
 from totemviz.lessons.repairs import Repair, measure_damage, simulate_repair_job
 from totemviz.lessons.runner import LessonRun
+from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.session.jobs import run_job
 from totemviz.sim.interventions import FailSwitch
-from totemviz.totem.effects import MembershipInstalled
 
 DIAGNOSE = find_lesson("diagnose")
 REPAIRABLE = {

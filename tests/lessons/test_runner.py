@@ -10,7 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.events import events as ev
+from totemviz.events.timeline import Timeline
 from totemviz.lessons.catalog import find_lesson, load_all_lessons
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.learner_actions import UndoAction
@@ -18,12 +19,11 @@ from totemviz.lessons.quiz import Question, QuizChoice, parse_typed_duration
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import AnticipatedMistake, Lesson, LessonStep, TaskCheck, parse_lesson
 from totemviz.lessons.step_explanation import format_step_explanation
+from totemviz.protocols.corosync.effects import QuorumChanged
+from totemviz.protocols.totem.effects import MembershipInstalled
+from totemviz.protocols.totem.wire import RingId
 from totemviz.session.session import Session
 from totemviz.sim.interventions import CutLinks
-from totemviz.totem.effects import MembershipInstalled
-from totemviz.totem.wire import RingId
-from totemviz.trace import events as ev
-from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND, Duration
 
 from .test_schema import VALID_LESSON

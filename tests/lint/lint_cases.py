@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.paths import TESTS
 
-DATA = TESTS / "corosync" / "data"
+DATA = TESTS / "protocols/corosync/data"
 
 
 def make_conf_text(votes: list[int], totem: str = "", quorum: str = "", links: int = 2) -> str:

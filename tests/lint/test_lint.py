@@ -8,11 +8,11 @@ from random import Random
 import pytest
 
 from tests.lint.lint_cases import DATA, WARNING_CASES, make_conf_text
-from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
 from totemviz.lint import fault_tolerance
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.lint.quorum_rules import calculate_votes
 from totemviz.lint.report import build_lint_report, lint_conf, list_timeouts
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
 from totemviz.report.renderers import render_text
 from totemviz.sim.interventions import CutPower
 from totemviz.sim.scenario import Scenario, StartSpec

@@ -17,20 +17,20 @@ from unittest.mock import patch
 
 from tests.manual.figures.catalog import FIGURES, IMAGES, record_steps, render_figure_files
 from totemviz.api.scenario_builder import READY_TIME, ClusterOptions, build_scenario
-from totemviz.debugger.conditions import compile_condition
-from totemviz.debugger.step_sizes import StepSize
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.experiment import Experiment
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import Lesson
+from totemviz.model.debugger.conditions import compile_condition
+from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.session.jobs import run_job
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import build_node_infos
-from totemviz.tui.svg.headless_recorder import ScreenRecorder, record_app
+from totemviz.tui.headless.recorder import ScreenRecorder, record_app
 from totemviz.units import SECOND
 from totemviz.web.manual import NARROW_SUFFIX
 

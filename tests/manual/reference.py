@@ -11,14 +11,14 @@ import click
 from tests.manual.api_reference import render_api
 from tests.paths import ROOT
 from totemviz.cli import cli
-from totemviz.debugger import conditions
+from totemviz.events.events import BODY_BY_KIND
+from totemviz.events.state_table import load_table
 from totemviz.lessons.catalog import find_lesson, load_all_levels
 from totemviz.lessons.tracks import PUZZLE_TRACK, TRACKS
-from totemviz.narration.glossary import GLOSSARY
+from totemviz.model.debugger import conditions
+from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.recording.rules import Rule
 from totemviz.sim import scenario_docs
-from totemviz.state.state_table import load_table
-from totemviz.trace.events import BODY_BY_KIND
 from totemviz.tui.commands.table import COMMANDS, CommandGroup
 
 DOCS = ROOT / "assets" / "docs"

@@ -11,7 +11,7 @@ from tests.manual.figures.drawing import WIDE
 from tests.manual.figures.story import VM_100, A, Story
 from tests.manual.reference import DOCS
 from totemviz.session.serialize import load_scenario_from_share_string, restore_session
-from totemviz.tui.views.cluster.panels.kept_copies import COPIES
+from totemviz.views.cluster.panels.kept_copies import COPIES
 from totemviz.web.figures import FIGURE, list_share_strings
 
 

@@ -9,7 +9,7 @@ from tests.manual.pictures import PICTURES, render_files
 from totemviz.web.manual import NARROW_SUFFIX
 
 STATE_DIAGRAM = "membership-states.svg"
-"""The only picture that isn't a screen recording. `tests/totem/test_diagram.py` checks it."""
+"""The only picture that isn't a screen recording. `tests/protocols/totem/test_diagram.py` checks it."""
 
 
 def test_every_image_has_a_generator() -> None:

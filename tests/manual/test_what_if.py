@@ -20,7 +20,7 @@ from tests.paths import TESTS
 TEXT = (DOCS / "guides/what-if.md").read_text(encoding="utf-8")
 BLOCKS = [block for block in MarkdownIt().parse(TEXT) if block.type == "fence"]
 OUTPUTS = {block.content.strip(): following.content for block, following in pairwise(BLOCKS) if block.info == "sh"}
-CONF = TESTS / "corosync" / "data" / "proxmox-5-nodes.conf"
+CONF = TESTS / "protocols/corosync/data/proxmox-5-nodes.conf"
 
 
 def get_block(language: str) -> str:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from totemviz.events.events import WORLD
+from totemviz.events.status import Part, State
+from totemviz.model.state.spans import Span, SpanLog
+from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.sim.host.host import Host
 from totemviz.sim.world import World
-from totemviz.state.spans import Span, SpanLog
-from totemviz.totem.states import OPERATIONAL
-from totemviz.trace.events import WORLD
-from totemviz.trace.status import Part, State
 from totemviz.units import SECOND
 
 TIMER_TOLERANCE_NS = 2 * SECOND

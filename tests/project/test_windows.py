@@ -9,7 +9,7 @@ from unittest.mock import patch
 from tests.paths import ROOT
 from totemviz.cli.tui_launch import require_terminal
 from totemviz.sanitize import SanitizingStream
-from totemviz.tui.controllers.session_opener import _parse_inputs
+from totemviz.tui.files.session_opener import _parse_inputs
 from totemviz.web.dependencies import run_build_tool
 
 

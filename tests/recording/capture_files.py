@@ -14,9 +14,9 @@ import dpkt
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from tests.recording.recordings import KNET
+from totemviz.events.events import DatagramReceived, DatagramSent, RunStarted
+from totemviz.events.timeline import Timeline
 from totemviz.recording.packets.crypto import CIPHER_KEY_SIZES
-from totemviz.trace.events import DatagramReceived, DatagramSent, RunStarted
-from totemviz.trace.timeline import Timeline
 
 PORT = 5405
 EPOCH_S = 1_700_000_000

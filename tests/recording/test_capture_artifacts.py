@@ -15,11 +15,11 @@ import pytest
 
 from tests.recording.capture_files import Frame, read_frames, write_frames
 from tests.recording.recordings import COLDBOOT, DATA, KNET
+from totemviz.events.timeline import CompressedTimeline, Timeline, TimelineError
 from totemviz.fileio.input_streams import InputWarning
+from totemviz.protocols.totem.effects import TokenIgnored
+from totemviz.protocols.totem.wire import Join
 from totemviz.recording.capture_loader import CaptureSummary, Recording, load_recording
-from totemviz.totem.effects import TokenIgnored
-from totemviz.totem.wire import Join
-from totemviz.trace.timeline import CompressedTimeline, Timeline, TimelineError
 
 ETHERNET_HEADER_SIZE = 14
 
@@ -190,9 +190,9 @@ def test_token_runs_give_the_same_events_as_single_datagrams(monkeypatch: pytest
 
 def test_compressed_timeline_behaves_like_the_original(monkeypatch: pytest.MonkeyPatch) -> None:
     original = load_recording([COLDBOOT[0]]).timeline
-    monkeypatch.setattr("totemviz.trace.timeline.MAX_BLOCK_BYTES_IN_MEMORY", 5000)
-    monkeypatch.setattr("totemviz.trace.timeline._EVENTS_PER_BLOCK", 64)
-    monkeypatch.setattr("totemviz.trace.timeline._MAX_CACHED_BLOCKS", 3)
+    monkeypatch.setattr("totemviz.events.timeline.MAX_BLOCK_BYTES_IN_MEMORY", 5000)
+    monkeypatch.setattr("totemviz.events.timeline._EVENTS_PER_BLOCK", 64)
+    monkeypatch.setattr("totemviz.events.timeline._MAX_CACHED_BLOCKS", 3)
     compressed = CompressedTimeline()
     for event in original:
         compressed.append(event.time_ns, event.node, event.cause, event.body, event.inferred)

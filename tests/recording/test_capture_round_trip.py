@@ -15,12 +15,12 @@ import pytest
 from tests.recording.timelines import collect_spans
 from tests.recording.wire_tap import WireTap, write_packets
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.export.pcapng import iter_packet_blocks, write_capture
+from totemviz.events.status import Part, State
+from totemviz.model.state.spans import Span
 from totemviz.recording.capture_loader import load_recording
+from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
 from totemviz.recording.rules import Rule
 from totemviz.sim.world import World
-from totemviz.state.spans import Span
-from totemviz.trace.status import Part, State
 from totemviz.units import SECOND
 
 TOLERANCE_NS = 2 * SECOND

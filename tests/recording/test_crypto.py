@@ -15,12 +15,12 @@ import zstandard
 from tests.recording.capture_files import KEY, read_frames, write_encrypted_capture, write_frames
 from tests.recording.recordings import COLDBOOT, DATA, KNET, LAB
 from totemviz.errors import UserError
-from totemviz.export.pcapng import write_capture
+from totemviz.protocols.totem import wire
 from totemviz.recording.capture_loader import Recording, load_recording
 from totemviz.recording.packets import knet
 from totemviz.recording.packets.crypto import CIPHER_KEY_SIZES, Keyring
 from totemviz.recording.packets.decrypted_export import iter_decrypted_packets
-from totemviz.totem import wire
+from totemviz.recording.packets.pcapng import write_capture
 
 # Pairs of (datagram, decrypted knet packet) from real nodes (corosync 3.1.7, libknet 1.25) that used KEY.
 VECTORS = {

@@ -15,11 +15,11 @@ from tests.paths import ROOT
 from tests.recording.capture_files import KEY, build_udp_packet, read_frames, write_encrypted_capture, write_frames
 from tests.recording.recordings import DATA, KNET
 from tests.recording.timelines import collect_spans
-from totemviz.corosync.conf import load
 from totemviz.errors import UserError
+from totemviz.events.status import Part, State
+from totemviz.protocols.corosync.conf import load
 from totemviz.recording.capture_loader import Recording, load_recording
 from totemviz.recording.packets.crypto import Keyring
-from totemviz.trace.status import Part, State
 from totemviz.units import SECOND
 
 RECORDINGS = ROOT / "lessons" / "recordings"

@@ -21,14 +21,12 @@ from tests.recording.capture_files import (
 from tests.recording.recordings import COLDBOOT, DATA, KNET
 from tests.recording.timelines import check_timeline, find_membership_events, list_memberships
 from tests.sim.runs import run_cluster, seconds
-from totemviz.corosync.conf import load
-from totemviz.recording.capture_loader import Recording, load_recording
-from totemviz.recording.packets.pcap import CaptureError
-from totemviz.sim import interventions as do
-from totemviz.sim.scenario import ClusterSpec
-from totemviz.totem import wire
-from totemviz.totem.config import Transport
-from totemviz.totem.effects import (
+from totemviz.events.events import UNKNOWN, DatagramReceived, DatagramSent, HostLinkChanged, ProcessStarted, RunStarted
+from totemviz.events.timeline import Timeline
+from totemviz.protocols.corosync.conf import load
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.config import Transport
+from totemviz.protocols.totem.effects import (
     MessagesMulticast,
     RetransmitChecked,
     RingId,
@@ -38,16 +36,11 @@ from totemviz.totem.effects import (
     TokenReceived,
     TokenReleased,
 )
-from totemviz.totem.wire import HoldCancel, Join, Mcast, MergeDetect, Token
-from totemviz.trace.events import (
-    UNKNOWN,
-    DatagramReceived,
-    DatagramSent,
-    HostLinkChanged,
-    ProcessStarted,
-    RunStarted,
-)
-from totemviz.trace.timeline import Timeline
+from totemviz.protocols.totem.wire import HoldCancel, Join, Mcast, MergeDetect, Token
+from totemviz.recording.capture_loader import Recording, load_recording
+from totemviz.recording.packets.pcap import CaptureError
+from totemviz.sim import interventions as do
+from totemviz.sim.scenario import ClusterSpec
 
 KILL = DATA / "kill-pve1.pcap.gz"
 MS = 1_000_000
@@ -214,7 +207,7 @@ def test_recording_is_consistent_and_deterministic(paths: list[Path]) -> None:
 
 
 def test_names_and_timeouts_come_from_corosync_conf() -> None:
-    conf = load(TESTS / "corosync" / "data" / "proxmox-5-nodes.conf")
+    conf = load(TESTS / "protocols/corosync/data/proxmox-5-nodes.conf")
     started = load_recording([KNET], conf=conf).timeline[0]
     assert not started.inferred
     assert started.body.timeouts_ms["token"] == 4950

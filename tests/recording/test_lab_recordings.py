@@ -16,13 +16,13 @@ from tests.recording.timelines import check_timeline, find_membership_events, li
 from tests.replica_export.databases import read_recorded_rows, read_rows
 from tests.replica_export.replica import export_database
 from tests.tiers import mark_all_but
+from totemviz.events.events import SourceEnded
+from totemviz.events.timeline import Timeline
 from totemviz.lessons.recordings import list_recordings
+from totemviz.protocols.totem.effects import MembershipInstalled, TokenPassed, TokenReceived
 from totemviz.recording.capture_loader import Recording, load_recording
 from totemviz.recording.input_files import InputOpener
 from totemviz.recording.packets.crypto import Keyring
-from totemviz.totem.effects import MembershipInstalled, TokenPassed, TokenReceived
-from totemviz.trace.events import SourceEnded
-from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND
 
 DIRECTORIES = sorted(log.parent for log in LAB.glob("*/corosync-pve1.log.gz"))

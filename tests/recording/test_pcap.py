@@ -13,8 +13,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.recording.capture_files import build_udp_packet, write_frames
-from totemviz.export.pcapng import encode_packet_block, write_capture
 from totemviz.recording.packets.pcap import Capture, CapturedDatagram, CaptureError
+from totemviz.recording.packets.pcapng import encode_packet_block, write_capture
 
 MAC = b"\x02\0\0\0\0\1"
 PACKET = build_udp_packet(1, 2, b"hello")

@@ -2,13 +2,13 @@
 
 import pytest
 
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.events import events as ev
+from totemviz.events.status import Part, State, Status
+from totemviz.events.timeline import Timeline
+from totemviz.protocols.corosync.effects import QuorumChanged
+from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.rules import Rule
 from totemviz.recording.statuses import StatusWriter
-from totemviz.totem.effects import MembershipInstalled, RingId
-from totemviz.trace import events as ev
-from totemviz.trace.status import Part, State, Status
-from totemviz.trace.timeline import Timeline
 
 RING = RingId(1, 8)
 NO_QUORUM = QuorumChanged(False, 1, 3, 2, RING, (1,))

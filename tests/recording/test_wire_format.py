@@ -8,11 +8,11 @@ import pytest
 
 from tests.conformance.table import list_all_captures
 from tests.recording.recordings import DATA
+from totemviz.protocols.totem.totempg import decode_packet
+from totemviz.protocols.totem.wire import ENCAPSULATED, TYPE_NAMES, Mcast, decode
 from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.packets import knet
 from totemviz.recording.packets.pcap import Capture
-from totemviz.totem.totempg import decode_packet
-from totemviz.totem.wire import ENCAPSULATED, TYPE_NAMES, Mcast, decode
 
 
 def read_messages(path: Path) -> list[bytes]:

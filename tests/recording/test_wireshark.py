@@ -17,11 +17,11 @@ import pytest
 from tests.commands import run_totemviz
 from tests.recording.capture_files import KEY, write_encrypted_capture
 from tests.recording.recordings import COLDBOOT, DATA
+from totemviz.events.multicast_dissector import PVE_PATH_PREFIX, dissect_multicast
+from totemviz.protocols.totem import wire
 from totemviz.recording.packets import knet
 from totemviz.recording.packets.decrypted_export import DISSECTOR_PATH
 from totemviz.recording.packets.pcap import Capture, CapturedDatagram, merge_captures
-from totemviz.totem import wire
-from totemviz.trace.multicast_dissector import PVE_PATH_PREFIX, dissect_multicast
 
 pytestmark = pytest.mark.needs("tshark")
 

@@ -5,21 +5,17 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
-from totemviz.recording.capture_loader import Recording
-from totemviz.state.spans import Span, SpanLog
-from totemviz.totem import wire
-from totemviz.totem.effects import (
+from totemviz.events.events import DatagramReceived, DatagramSent, Event
+from totemviz.model.state.spans import Span, SpanLog
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import (
     MembershipInstalled,
     MessagesMulticast,
     RetransmitChecked,
     TokenPassed,
     TokenReceived,
 )
-from totemviz.trace.events import (
-    DatagramReceived,
-    DatagramSent,
-    Event,
-)
+from totemviz.recording.capture_loader import Recording
 
 
 def collect_spans(events: Iterable[Event]) -> list[Span]:

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
-from totemviz.export.pcapng import encode_packet_block, write_capture
 from totemviz.recording.packets import knet
+from totemviz.recording.packets.pcapng import encode_packet_block, write_capture
 from totemviz.sim.host.host import Host
 from totemviz.sim.net.heartbeat import LinkHeartbeat
 from totemviz.sim.net.links import Link, Network

@@ -18,24 +18,30 @@ import apsw
 
 from tests.conformance.delivery_order import DaemonHistory, collect_daemon_histories
 from tests.conformance.services import ServiceResult, ServicesShadow, iter_sent_messages
-from totemviz.corosync.conf import CorosyncConf, parse
-from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError, QuorumChanged
-from totemviz.corosync.wire import CpgMcast
 from totemviz.errors import UserError
-from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, LocalCorosyncConfFile
-from totemviz.pmxcfs.coroutines import Blocking
-from totemviz.pmxcfs.cpg_client import CpgHandle
-from totemviz.pmxcfs.database import Database
-from totemviz.pmxcfs.dcdb import DOMAIN, Dcdb
-from totemviz.pmxcfs.dfsm import Dfsm
-from totemviz.pmxcfs.dfsm_modes import DfsmMode
-from totemviz.pmxcfs.memdb import Memdb, OperationResult
-from totemviz.pmxcfs.process_context import PmxcfsQuirks, ProcessContext, ProcessCrash, ProcessId
-from totemviz.pmxcfs.tree_index import decode_index
-from totemviz.pmxcfs.wire import DCDB_GROUP, DCDB_PROTOCOL_VERSION, DfsmMessageType, StateMessage, decode_message
-from totemviz.totem.config import Rules
-from totemviz.totem.effects import Output
-from totemviz.trace.timeline import Timeline
+from totemviz.events.timeline import Timeline
+from totemviz.protocols.corosync.conf import CorosyncConf, parse
+from totemviz.protocols.corosync.effects import CpgConfchg, CpgDelivered, CpgError, QuorumChanged
+from totemviz.protocols.corosync.wire import CpgMcast
+from totemviz.protocols.pmxcfs.corosync_conf import COROSYNC_CONF, LocalCorosyncConfFile
+from totemviz.protocols.pmxcfs.coroutines import Blocking
+from totemviz.protocols.pmxcfs.cpg_client import CpgHandle
+from totemviz.protocols.pmxcfs.database import Database
+from totemviz.protocols.pmxcfs.dcdb import DOMAIN, Dcdb
+from totemviz.protocols.pmxcfs.dfsm import Dfsm
+from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
+from totemviz.protocols.pmxcfs.memdb import Memdb, OperationResult
+from totemviz.protocols.pmxcfs.process_context import PmxcfsQuirks, ProcessContext, ProcessCrash, ProcessId
+from totemviz.protocols.pmxcfs.tree_index import decode_index
+from totemviz.protocols.pmxcfs.wire import (
+    DCDB_GROUP,
+    DCDB_PROTOCOL_VERSION,
+    DfsmMessageType,
+    StateMessage,
+    decode_message,
+)
+from totemviz.protocols.totem.config import Rules
+from totemviz.protocols.totem.effects import Output
 
 GROUP = DCDB_GROUP.encode() + b"\0"
 

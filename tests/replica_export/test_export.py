@@ -11,10 +11,10 @@ from tests.recording.recordings import DATA
 from tests.replica_export.databases import CAPTURE, CONF, read_recorded_rows, read_rows, run_export_tool
 from tests.replica_export.replica import export_database
 from tests.sim.runs import run_cluster, seconds
-from totemviz.corosync.conf import dump
+from totemviz.protocols.corosync.conf import dump
 from totemviz.recording.capture_loader import load_recording
+from totemviz.sim.host.initial_database import CONFIG_DB
 from totemviz.sim.interventions import CutPower, KillPermanently, StartNode, WriteFile
-from totemviz.sim.storage.initial_database import CONFIG_DB
 
 
 def test_a_partitioned_node_ends_with_the_real_database(tmp_path: Path) -> None:

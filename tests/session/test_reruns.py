@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from tests.tui.sessions import simulate
-from totemviz.analysis.why import Change
+from totemviz.events.status import State
+from totemviz.model.analysis.why import Change
 from totemviz.session import reruns
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
-from totemviz.trace.status import State
 from totemviz.units import SECOND
 
 pytestmark = pytest.mark.slow

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from tests.debugger.states import state
-from tests.tui.cluster.situations import at, simulate
-from totemviz.analysis.packet_causes import find_last_event
+from tests.model.debugger.states import state
+from tests.views.cluster.situations import at, simulate
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.debugger.cursor import StepUnit
+from totemviz.model.analysis.packet_causes import find_last_event
+from totemviz.model.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
 from totemviz.session.serialize import (
     encode_share_string,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sqlite3
 from pathlib import Path
 
-from totemviz.pmxcfs.tree_entry import ROOT_INODE, TreeEntry
+from totemviz.protocols.pmxcfs.tree_entry import ROOT_INODE, TreeEntry
 from totemviz.sim.world import World
 
 Row = tuple[int, int, int, int, int, int, str, bytes | None]

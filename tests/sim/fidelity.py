@@ -21,14 +21,10 @@ from tests.paths import ROOT
 from tests.sim.qdevice_cases import format_table as device_table
 from tests.sim.recorded_logs import get_comparable_lines, get_recorded_lines
 from tests.sim.runs import find_events, make_lab_cluster, run_cluster, run_lab_cluster, seconds
-from totemviz.pmxcfs.effects import ChangeQueued
-from totemviz.sim import interventions as do
-from totemviz.sim.host.host import COROSYNC_DELAY_NS
-from totemviz.sim.host.threads import HostModel
-from totemviz.sim.scenario import HaSpec, NetworkSpec, Scenario, build_cluster_conf
-from totemviz.sim.world import World
-from totemviz.totem.config import Transport
-from totemviz.totem.effects import (
+from totemviz.events import events as ev
+from totemviz.protocols.pmxcfs.effects import ChangeQueued
+from totemviz.protocols.totem.config import Transport
+from totemviz.protocols.totem.effects import (
     MembershipInstalled,
     RetransmitChecked,
     StateEntered,
@@ -36,7 +32,11 @@ from totemviz.totem.effects import (
     TokenReceived,
     TokenReleased,
 )
-from totemviz.trace import events as ev
+from totemviz.sim import interventions as do
+from totemviz.sim.host.host import COROSYNC_DELAY_NS
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import HaSpec, NetworkSpec, Scenario, build_cluster_conf
+from totemviz.sim.world import World
 
 TABLE_PATH = ROOT / "assets/docs/accuracy/timing.md"
 MS = 1e6

@@ -17,8 +17,8 @@ from typing import NamedTuple
 from tests.paths import ROOT
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.corosync.effects import QuorumChanged
-from totemviz.trace.events import HostLinkChanged
+from totemviz.events.events import HostLinkChanged
+from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.units import SECOND
 
 PAGE = ROOT / "assets/docs/accuracy/packet-loss.md"

@@ -20,7 +20,8 @@ from tests.interop.qdevice_recorder import (
     parse_node_groups,
 )
 from tests.sim.runs import find_events, seconds
-from totemviz.corosync.conf import parse
+from totemviz.protocols.corosync.conf import parse
+from totemviz.protocols.totem.effects import Log
 from totemviz.sim.interventions import (
     CutLinkOneWay,
     CutPower,
@@ -32,7 +33,6 @@ from totemviz.sim.interventions import (
 from totemviz.sim.interventions.network import change_links
 from totemviz.sim.scenario import Scenario, StartSpec
 from totemviz.sim.world import World
-from totemviz.totem.effects import Log
 
 PHASES_S = 0, 3, 6
 START_S = 20

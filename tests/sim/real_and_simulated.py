@@ -19,14 +19,14 @@ import msgspec
 from tests.ha import recorded
 from tests.paths import ROOT
 from tests.sim.runs import find_events, run_cluster, seconds
-from totemviz.export.logfiles import iter_log_lines
-from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.events import events as ev
+from totemviz.protocols.pmxcfs.linux_errno import Errno
+from totemviz.protocols.totem.effects import MembershipInstalled
+from totemviz.session.export.logfiles import iter_log_lines
 from totemviz.sim.host.threads import PVE_HA_CRM
 from totemviz.sim.interventions import PauseProcess
 from totemviz.sim.scenario import load_scenario
 from totemviz.sim.world import World
-from totemviz.totem.effects import MembershipInstalled
-from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 RECORDINGS = ROOT / "lessons" / "recordings"

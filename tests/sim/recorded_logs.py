@@ -7,10 +7,10 @@ from functools import cache
 from pathlib import Path
 
 from tests.paths import TESTS
-from totemviz.corosync.conf import load
-from totemviz.export.logfiles import format_log_line, iter_log_lines
-from totemviz.logcatalog.matcher import COROSYNC
-from totemviz.pmxcfs.process_context import EPOCH_S
+from totemviz.events.logcatalog.matcher import COROSYNC
+from totemviz.protocols.corosync.conf import load
+from totemviz.protocols.pmxcfs.process_context import EPOCH_S
+from totemviz.session.export.logfiles import format_log_line, iter_log_lines
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import (
     CutLinks,
@@ -25,7 +25,7 @@ from totemviz.sim.world import World
 from totemviz.units import Duration
 
 DATA = Path(__file__).parent / "data"
-LAB = TESTS / "corosync" / "data" / "lab-3-nodes-udpu.conf"
+LAB = TESTS / "protocols/corosync/data/lab-3-nodes-udpu.conf"
 LINE = re.compile(r"[A-Z][a-z]{2} [0-9]{2} \S+ \[[0-9]+\] \S+ corosync (?P<rest>.*)")
 COMPARED_DEBUG = re.compile(
     r"debug   \[TOTEM \] (entering |The token was lost|The consensus|Creating commit token|got commit token|"

@@ -7,13 +7,13 @@ from pathlib import Path
 from typing import TypeVar
 
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.events.events import Event
+from totemviz.events.timeline import Timeline
+from totemviz.protocols.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf, load_scenario
 from totemviz.sim.world import World
-from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport
-from totemviz.trace.events import Event
-from totemviz.trace.timeline import Timeline
 from totemviz.units import Duration
 
 SCENARIOS = Path(__file__).parent / "scenarios"

@@ -12,13 +12,13 @@ from functools import cache
 import pytest
 
 from tests.sim.runs import find_events, run_lab_cluster, seconds
-from totemviz.export.logfiles import iter_log_lines
-from totemviz.logcatalog.matcher import COROSYNC
-from totemviz.pmxcfs.process_context import EPOCH_S
+from totemviz.events import events as ev
+from totemviz.events.logcatalog.matcher import COROSYNC
+from totemviz.protocols.pmxcfs.process_context import EPOCH_S
+from totemviz.protocols.totem.effects import MembershipInstalled, StateEntered, TokenReceived
+from totemviz.session.export.logfiles import iter_log_lines
 from totemviz.sim.interventions import KillPermanently, PauseProcess
 from totemviz.sim.world import World
-from totemviz.totem.effects import MembershipInstalled, StateEntered, TokenReceived
-from totemviz.trace import events as ev
 
 NOT_SCHEDULED = re.compile(
     r"Corosync main process was not scheduled \(@(\d+)\) for (\d+\.\d{4}) ms \(threshold is 2920\.0000 ms\)\. "

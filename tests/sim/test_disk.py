@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from totemviz.pmxcfs.effects import DiskIo
+from totemviz.protocols.pmxcfs.effects import DiskIo
 from totemviz.sim.storage.disk import PAGE_WRITE_NS, Disk
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 

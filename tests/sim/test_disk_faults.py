@@ -8,15 +8,15 @@ import pytest
 
 from tests.sim.database_rows import get_tree_rows
 from tests.sim.runs import find_events, run_cluster, seconds
-from totemviz.corosync.effects import DaemonExited
-from totemviz.pmxcfs.effects import DfsmModeChanged
-from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.events import events as ev
+from totemviz.protocols.corosync.effects import DaemonExited
+from totemviz.protocols.pmxcfs.effects import DfsmModeChanged
+from totemviz.protocols.pmxcfs.linux_errno import Errno
+from totemviz.protocols.totem.effects import Log, MembershipInstalled
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.sim.world import World
-from totemviz.totem.effects import Log, MembershipInstalled
-from totemviz.trace import events as ev
 
 MEASURED = HostModel.MEASURED
 ARTICLE = HostModel.ARTICLE

@@ -6,7 +6,7 @@ import pytest
 
 from totemviz.api.run import create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.trace import events as ev
+from totemviz.events import events as ev
 from totemviz.units import SECOND
 
 

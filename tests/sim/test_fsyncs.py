@@ -17,18 +17,18 @@ from random import Random
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds
-from totemviz.pmxcfs.database import Database
-from totemviz.pmxcfs.effects import ChangeCommitted, DiskIo
-from totemviz.pmxcfs.memdb import Memdb
-from totemviz.pmxcfs.process_context import EPOCH_S
+from totemviz.events.events import FsyncStarted, WriteFinished
+from totemviz.protocols.pmxcfs.database import Database
+from totemviz.protocols.pmxcfs.effects import ChangeCommitted, DiskIo
+from totemviz.protocols.pmxcfs.memdb import Memdb
+from totemviz.protocols.pmxcfs.process_context import EPOCH_S
+from totemviz.sim.host.initial_database import CONFIG_DB
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import NetworkSpec
 from totemviz.sim.storage.disk import Disk
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
-from totemviz.sim.storage.initial_database import CONFIG_DB
 from totemviz.sim.world import World
-from totemviz.trace.events import FsyncStarted, WriteFinished
 
 WRITES = 500
 FILES = 20

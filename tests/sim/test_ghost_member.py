@@ -13,13 +13,13 @@ import pytest
 
 from tests.invariants import check, filter_unexpected
 from tests.sim.runs import find_events, run_cluster, seconds
-from totemviz.corosync.effects import CpgConfchg
+from totemviz.events.events import WriteFinished
+from totemviz.protocols.corosync.effects import CpgConfchg
+from totemviz.protocols.totem.config import Quirks
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, DropToken, KillPermanently, RestoreLinks, WriteFile
 from totemviz.sim.scenario import ClusterSpec
 from totemviz.sim.world import World
-from totemviz.totem.config import Quirks
-from totemviz.trace.events import WriteFinished
 
 GHOST = 4
 FOUR_NODES = {"cluster": ClusterSpec(nodes=4), "host_model": HostModel.MEASURED}

@@ -10,9 +10,9 @@ import tomllib
 import pytest
 
 from tests.sim.runs import GOLDEN, SCENARIOS, run_file
-from totemviz.export.transcript import TranscriptFilter, format_transcript
-from totemviz.logcatalog.matcher import find_message
-from totemviz.totem.effects import Log, LogLevel
+from totemviz.events.logcatalog.matcher import find_message
+from totemviz.protocols.totem.effects import Log, LogLevel
+from totemviz.session.export.transcript import TranscriptFilter, format_transcript
 
 EVENT_FILTERS = tomllib.loads((GOLDEN / "event_filters.toml").read_text(encoding="utf-8"))
 

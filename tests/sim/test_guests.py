@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from tests.sim.runs import find_events, run_cluster
-from totemviz.debugger.cursor import Cursor
-from totemviz.narration.event_text import describe_event
+from totemviz.events.events import HaStateChanged, SystemCallMade, ToolAnswered, WriteFinished, WriteStarted
+from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.narration.event_text import describe_event
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec, ScenarioError, load_scenario
 from totemviz.sim.world import World
-from totemviz.trace.events import HaStateChanged, SystemCallMade, ToolAnswered, WriteFinished, WriteStarted
 from totemviz.units import SECOND, Duration
 
 

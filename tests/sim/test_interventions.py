@@ -7,7 +7,11 @@ import pytest
 
 from tests.interop.qdevice_recorder import build_conf
 from tests.invariants import check
-from totemviz.debugger.cursor import StepUnit
+from totemviz.events import events as ev
+from totemviz.model.debugger.cursor import StepUnit
+from totemviz.model.state.token import InFlightPacket
+from totemviz.protocols.totem.config import TOTEM_KEYS
+from totemviz.protocols.totem.effects import Log, StateEntered
 from totemviz.session.serialize import (
     encode_share_string,
     load_scenario_from_share_string,
@@ -29,10 +33,6 @@ from totemviz.sim.scenario import (
 )
 from totemviz.sim.scenario import validate_scenario as check_scenario
 from totemviz.sim.world import World
-from totemviz.state.token import InFlightPacket
-from totemviz.totem.config import TOTEM_KEYS
-from totemviz.totem.effects import Log, StateEntered
-from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND, US, Duration
 
 

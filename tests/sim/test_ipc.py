@@ -8,12 +8,12 @@ import pytest
 
 from tests.sim.runs import find_events, run_cluster, run_file, seconds
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.corosync.effects import CpgDelivered
+from totemviz.events import events as ev
+from totemviz.protocols.corosync.effects import CpgDelivered
+from totemviz.protocols.totem.effects import Log, MembershipInstalled, SetTimer, TokenReceived
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import KillPermanently, PauseProcess, StartNode, WriteFile
 from totemviz.sim.world import World
-from totemviz.totem.effects import Log, MembershipInstalled, SetTimer, TokenReceived
-from totemviz.trace import events as ev
 
 MS = 1_000_000
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds
-from totemviz.corosync.conf import parse
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.events import events as ev
+from totemviz.protocols.corosync.conf import parse
+from totemviz.protocols.corosync.effects import QuorumChanged
+from totemviz.protocols.totem.effects import Log, MembershipInstalled
 from totemviz.sim import interventions as do
 from totemviz.sim.net.heartbeat import PingTimers, compute_ping_timers
 from totemviz.sim.scenario import NetworkSpec, generate_proxmox_conf
 from totemviz.sim.world import World
-from totemviz.totem.effects import Log, MembershipInstalled
-from totemviz.trace import events as ev
 from totemviz.units import MS
 
 WITHOUT_MONITORING = NetworkSpec(link_monitoring=False)

@@ -6,13 +6,13 @@ import pytest
 
 from tests.sim.runs import find_events, run_cluster, run_faults
 from tests.tiers import mark_all_but
-from totemviz.corosync.effects import CpgDelivered
-from totemviz.export.summary import summarize_run
-from totemviz.pmxcfs.clusterlog import RING_BYTES
+from totemviz.events.summary import summarize_run
+from totemviz.events.timeline import CompressedTimeline
+from totemviz.protocols.corosync.effects import CpgDelivered
+from totemviz.protocols.pmxcfs.clusterlog import RING_BYTES
+from totemviz.protocols.totem.effects import PacketDelivered
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World, build_node_infos
-from totemviz.totem.effects import PacketDelivered
-from totemviz.trace.timeline import CompressedTimeline
 from totemviz.units import SECOND
 
 

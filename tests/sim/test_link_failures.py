@@ -6,7 +6,9 @@ import pytest
 
 from tests.paths import TESTS
 from tests.sim.runs import find_events, run_cluster, seconds
-from totemviz.corosync.conf import parse
+from totemviz.events.events import DatagramDropped, LinkChanged
+from totemviz.protocols.corosync.conf import parse
+from totemviz.protocols.totem.effects import Log, MembershipInstalled
 from totemviz.sim.interventions import (
     AddNode,
     CutLinkOneWay,
@@ -21,8 +23,6 @@ from totemviz.sim.interventions import (
 )
 from totemviz.sim.scenario import ClusterSpec, Scenario
 from totemviz.sim.world import World
-from totemviz.totem.effects import Log, MembershipInstalled
-from totemviz.trace.events import DatagramDropped, LinkChanged
 from totemviz.units import Duration
 
 
@@ -69,7 +69,7 @@ def test_switch_failure_restores_only_the_links_it_cut() -> None:
 
 def test_redundant_link_survives_a_switch_failure() -> None:
     """Match measurements: failover takes half a token timeout, and failback takes three pongs."""
-    text = (TESTS / "corosync/data/proxmox-5-nodes.conf").read_text()
+    text = (TESTS / "protocols/corosync/data/proxmox-5-nodes.conf").read_text()
     world = World(Scenario(interventions=(FailSwitch(at=seconds(5), duration=seconds(20)),)), parse(text, "five.conf"))
     world.run_until(int(seconds(30)))
     assert not find_events(world.timeline, MembershipInstalled, after_s=5)
@@ -92,7 +92,7 @@ def test_redundant_link_survives_a_switch_failure() -> None:
 
 @pytest.mark.slow
 def test_failover_works_with_overlapping_failures_and_a_reboot() -> None:
-    text = (TESTS / "corosync/data/proxmox-5-nodes.conf").read_text()
+    text = (TESTS / "protocols/corosync/data/proxmox-5-nodes.conf").read_text()
     failures = [FailSwitch(at=seconds(at_s), duration=seconds(60)) for at_s in (5, 5.5)]
     for reboot in ((), (CutPower(at=seconds(6), node=3), StartNode(at=seconds(20), node=3))):
         world = World(Scenario(interventions=(*failures, *reboot)), parse(text, "five.conf"))

@@ -10,11 +10,11 @@ from tests.sim.runs import find_events, run_cluster, run_faults
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.errors import UserError
-from totemviz.narration.headline import render_headline
+from totemviz.events.events import NotModeled
+from totemviz.model.narration.headline import render_headline
 from totemviz.sim.conf_edits import edit_conf_text
 from totemviz.sim.scenario import ClusterSpec, generate_proxmox_conf
 from totemviz.sim.world import World
-from totemviz.trace.events import NotModeled
 
 CONF = generate_proxmox_conf(2)
 NEW_ADDRESS = CONF.replace("10.77.0.2", "10.77.0.9")

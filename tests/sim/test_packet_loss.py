@@ -7,8 +7,8 @@ import pytest
 from tests.sim.packet_loss import PAGE, ROWS, format_row, simulate_row
 from tests.sim.runs import find_events, run_faults
 from tests.tiers import mark_all_but
-from totemviz.totem.effects import MembershipInstalled
-from totemviz.trace.status import State, Status
+from totemviz.events.status import State, Status
+from totemviz.protocols.totem.effects import MembershipInstalled
 
 pytestmark = pytest.mark.slow
 

@@ -9,13 +9,13 @@ import pytest
 
 from tests.sim.database_rows import get_tree_rows, read_rows
 from tests.sim.runs import find_events, seconds
-from totemviz.pmxcfs.effects import ChangeCommitted
+from totemviz.events.events import DatagramSent, ProcessKilled, ProcessStarted, RingIdStored
+from totemviz.protocols.pmxcfs.effects import ChangeCommitted
+from totemviz.sim.host.initial_database import CONFIG_DB
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutPower, PauseProcess, StartNode, WriteFile
 from totemviz.sim.scenario import ClusterSpec, NetworkSpec, Scenario, build_cluster_conf
-from totemviz.sim.storage.initial_database import CONFIG_DB
 from totemviz.sim.world import World
-from totemviz.trace.events import DatagramSent, ProcessKilled, ProcessStarted, RingIdStored
 
 WRITES = 200
 FIRST_S = 1.6

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from totemviz.corosync.conf import CorosyncConf, parse
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.events.events import NodeFenced, ToolAnswered
+from totemviz.protocols.corosync.conf import CorosyncConf, parse
+from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario, make_default_scenario
 from totemviz.sim.world import World
-from totemviz.trace.events import NodeFenced, ToolAnswered
 
 from tests.interop.qdevice_recorder import build_conf, load_recording  # isort: skip
 from tests.sim.qdevice_cases import PHASES_S, simulate_case

@@ -19,9 +19,9 @@ from tests.sim.recorded_logs import (
     get_simulated_lines,
     run_case,
 )
-from totemviz.export.logfiles import iter_log_lines
-from totemviz.logcatalog.matcher import COROSYNC
-from totemviz.totem.effects import LogLevel
+from totemviz.events.logcatalog.matcher import COROSYNC
+from totemviz.protocols.totem.effects import LogLevel
+from totemviz.session.export.logfiles import iter_log_lines
 
 
 @pytest.mark.parametrize(

@@ -18,11 +18,11 @@ import pytest
 
 from tests.paths import TESTS
 from tests.sim.runs import run_cluster, seconds
+from totemviz.protocols.totem.effects import Log
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, MakeDirectory, RestoreLinks, StopClusterServices
 from totemviz.sim.scenario import ClusterSpec
 from totemviz.sim.world import World
-from totemviz.totem.effects import Log
 
 CONF = TESTS / "recording" / "data" / "partition-pmxcfs.conf"
 DOMAINS = ("main", "dcdb", "status", "confdb", "quorum")

@@ -8,14 +8,14 @@ from __future__ import annotations
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds
-from totemviz.debugger.cursor import Cursor
-from totemviz.narration.formatting import RULE_NAMES
-from totemviz.pmxcfs.effects import ChangeApplied
+from totemviz.events import events as ev
+from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.narration.formatting import RULE_NAMES
+from totemviz.protocols.pmxcfs.effects import ChangeApplied
+from totemviz.protocols.totem.config import Quirks, Rules
+from totemviz.protocols.totem.effects import MessageOrdered
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, Scenario, ScenarioError, build_cluster_conf, parse_scenario, switch_off
-from totemviz.totem.config import Quirks, Rules
-from totemviz.totem.effects import MessageOrdered
-from totemviz.trace import events as ev
 
 
 def test_every_rule_is_on_by_default_and_has_a_name() -> None:

@@ -7,11 +7,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from totemviz.events.events import Intervened
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention
 from totemviz.sim.scenario import Scenario, load_scenario
 from totemviz.sim.scenario_docs import EXAMPLE_SCENARIO, WIDTH, render_scenario_reference
 from totemviz.sim.world import World
-from totemviz.trace.events import Intervened
 
 
 @pytest.mark.slow

@@ -5,14 +5,14 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from totemviz.events.events import NodeFenced
+from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.sim.interventions import AddDiskLoad, CutPower, InjectDiskFault
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.storage import disk_profiles
 from totemviz.sim.storage.block_device import BlockDevice
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES, get_profile
 from totemviz.sim.world import World
-from totemviz.totem.effects import MembershipInstalled
-from totemviz.trace.events import NodeFenced
 from totemviz.units import SECOND, Duration
 
 

@@ -5,7 +5,7 @@ import sqlite3
 import apsw
 import pytest
 
-from totemviz.pmxcfs.effects import DiskIo
+from totemviz.protocols.pmxcfs.effects import DiskIo
 from totemviz.sim.storage.file_content import FileContent
 from totemviz.sim.storage.sqlite_vfs import DiskOperation, DiskVfs
 

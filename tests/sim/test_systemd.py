@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from tests.sim.runs import find_events, run_faults
+from totemviz.events.events import NodeFenced, ProcessKilled, ProcessStarted, RestartAbandoned
 from totemviz.sim.interventions import KillPermanently, KillProcess
 from totemviz.sim.scenario import Scenario, dump_scenario, parse_scenario
 from totemviz.sim.world import World
-from totemviz.trace.events import NodeFenced, ProcessKilled, ProcessStarted, RestartAbandoned
 
 
 def list_starts(world: World, after_s: float = 2) -> list[str]:

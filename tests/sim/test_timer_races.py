@@ -8,8 +8,8 @@ from statistics import mean
 import pytest
 
 from tests.sim.runs import find_events, run_faults
-from totemviz.corosync.effects import SyncCompleted
-from totemviz.trace.events import NodeFenced
+from totemviz.events.events import NodeFenced
+from totemviz.protocols.corosync.effects import SyncCompleted
 
 ONE_WAY_CUT = "partition_one_way source=1 target=2"
 

@@ -7,13 +7,13 @@ import itertools
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds
-from totemviz.export.logfiles import format_log_line, iter_log_lines
-from totemviz.pmxcfs.process_context import EPOCH_S
+from totemviz.events import events as ev
+from totemviz.protocols.pmxcfs.process_context import EPOCH_S
+from totemviz.session.export.logfiles import format_log_line, iter_log_lines
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention, CutLinks, KillPermanently, PauseProcess, RestoreLinks, StartNode
 from totemviz.sim.scenario import HaSpec
 from totemviz.sim.world import World
-from totemviz.trace import events as ev
 
 
 def run_with_ha(until_s: float, *script: AnyIntervention, boot: float = 0, nodes: tuple[int, ...] = (3,)) -> World:

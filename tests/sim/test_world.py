@@ -13,8 +13,10 @@ import pytest
 
 from tests.paths import ROOT
 from tests.sim.runs import SCENARIOS, find_events, run_cluster, run_file, seconds
-from totemviz.corosync.conf import parse
-from totemviz.debugger.cursor import StepUnit
+from totemviz.events import events as ev
+from totemviz.events.timeline import Timeline
+from totemviz.model.debugger.cursor import StepUnit
+from totemviz.protocols.corosync.conf import parse
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
@@ -29,8 +31,6 @@ from totemviz.sim.scenario import (
     validate_scenario,
 )
 from totemviz.sim.world import World
-from totemviz.trace import events as ev
-from totemviz.trace.timeline import Timeline
 
 DATA = Path(__file__).parent / "data"
 INVALID_SCENARIOS = tomllib.loads((DATA / "invalid-scenarios.toml").read_text(encoding="utf-8"))["refused"]

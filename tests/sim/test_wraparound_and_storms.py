@@ -11,13 +11,13 @@ from click.testing import CliRunner
 
 from tests.invariants import check
 from totemviz.cli import cli
+from totemviz.protocols.totem.effects import MembershipInstalled, MessageOrdered, TokenPassed
 from totemviz.sim import world as world_module
 from totemviz.sim.host.disk_io import get_ring_id_filename
 from totemviz.sim.interventions import StartNode
 from totemviz.sim.scenario import ClusterSpec, NetworkSpec, Scenario, StartSpec, build_cluster_conf
 from totemviz.sim.scenario_limits import MAX_EVENTS
 from totemviz.sim.world import World
-from totemviz.totem.effects import MembershipInstalled, MessageOrdered, TokenPassed
 from totemviz.units import Duration
 
 S = 1_000_000_000

@@ -6,15 +6,15 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from tests.stories.player import Player
-from totemviz.analysis.why import Change
 from totemviz.api.arguments import check_event_kind
-from totemviz.export.transcript import TranscriptFilter, narrate_timeline
-from totemviz.narration.headline import render_headline
+from totemviz.events.events import WORLD
+from totemviz.events.status import State
+from totemviz.model.analysis.why import Change
+from totemviz.model.narration.headline import render_headline
+from totemviz.model.state.spans import Span
 from totemviz.session import reruns
+from totemviz.session.export.transcript import TranscriptFilter, narrate_timeline
 from totemviz.session.jobs import run_job
-from totemviz.state.spans import Span
-from totemviz.trace.events import WORLD
-from totemviz.trace.status import State
 
 # Output
 

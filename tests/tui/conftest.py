@@ -8,7 +8,8 @@ import pytest
 from textual.screen import Screen
 from textual.widgets import Input
 
-from totemviz.tui.screens import dialogs, start
+from totemviz.tui import start_screen as start
+from totemviz.tui.widgets import dialogs
 
 
 @pytest.fixture(autouse=True)

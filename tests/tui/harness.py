@@ -13,7 +13,7 @@ from textual.keys import _character_to_key, key_to_character
 from textual.pilot import Pilot
 
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.terminal.idle_wait import wait_until_settled
+from totemviz.tui.headless.idle_wait import wait_until_settled
 from totemviz.tui.terminal.input_queue import flush_messages
 from totemviz.tui.widgets.messages import CommandRequested
 

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import pytest
 
-from tests.tui.cluster.situations import CUT, HANG, at, simulate
 from tests.tui.harness import drive
-from tests.tui.synthetic import recording
+from tests.views.cluster.situations import CUT, HANG, at, simulate
+from tests.views.synthetic import recording
+from totemviz.events.status import State
 from totemviz.session.serialize import serialize_session
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario
-from totemviz.trace.status import State
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands.table import START_MENU
-from totemviz.tui.views.names import Page
 from totemviz.tui.widgets.header import Header
+from totemviz.views.names import Page
 
 
 @pytest.mark.slow

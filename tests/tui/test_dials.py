@@ -13,8 +13,8 @@ from totemviz.lessons.dials.disks import describe_verdict
 from totemviz.lessons.dials.experiment import Experiment
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.screens.start import StartScreen
-from totemviz.tui.views.dial.picture import draw_dial
+from totemviz.tui.start_screen import StartScreen
+from totemviz.views.dial.picture import draw_dial
 
 
 @pytest.fixture(autouse=True)

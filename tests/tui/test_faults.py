@@ -6,17 +6,17 @@ import pytest
 
 from tests.tui.harness import drive
 from tests.tui.sessions import started
-from totemviz.debugger.step_sizes import StepSize
 from totemviz.errors import UserError
-from totemviz.pmxcfs.corosync_conf import HOST_PATH
+from totemviz.events.events import NodeInfo
+from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.protocols.pmxcfs.corosync_conf import HOST_PATH
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Intervention
-from totemviz.state.node import NodeSnapshot
-from totemviz.trace.events import NodeInfo
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.commands.faults import ALL_FAULTS
+from totemviz.tui.faults.catalog import ALL_FAULTS
 from totemviz.units import SECOND, Duration, SignedDuration
 
 NODES = [NodeSnapshot(NodeInfo(index + 1, f"pve{index + 1}", 1, letter="ABC"[index]), 1000) for index in range(3)]
@@ -242,7 +242,7 @@ async def test_share_dialog_shows_the_whole_string_or_says_how_to_get_it(monkeyp
         await user.command("share")
         assert user.app.clipboard in str(user.app.screen.query("Label")[1].render())
         await user.press("escape")
-        monkeypatch.setattr("totemviz.tui.controllers.sharing.MAX_SHOWN_CHARS", 100)
+        monkeypatch.setattr("totemviz.tui.files.sharing.MAX_SHOWN_CHARS", 100)
         await user.command("share")
         assert "--share" in user.text
         assert "session.toml" in user.text

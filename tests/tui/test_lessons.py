@@ -12,17 +12,17 @@ from tests.lessons.course_terms import find_terms, list_defined_terms
 from tests.paths import TESTS
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import finish_phase, open_lesson
-from totemviz.debugger.step_sizes import StepSize
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import CHALLENGE_LESSON
 from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.task_solver import wait_for_task_job
 from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK, TRACKS
+from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.session.jobs import run_job
 from totemviz.tui.lesson.text import build_lesson_text
-from totemviz.tui.views.names import Page
 from totemviz.units import SECOND
+from totemviz.views.names import Page
 
 FIRST_TRACK = TRACKS["protocol"].lessons
 MAX_PRESSES = 15

@@ -11,18 +11,18 @@ from textual.widgets import Tooltip
 
 from tests.tui.harness import drive
 from tests.tui.sessions import partition, started
-from tests.tui.synthetic import recording
-from totemviz.debugger.step_sizes import StepSize
-from totemviz.narration.glossary import GLOSSARY
+from tests.views.synthetic import recording
+from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.session.jobs import Job
 from totemviz.session.session import Session
 from totemviz.sim.interventions import CutPower
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.controllers.playback_clock import PlaybackClock
-from totemviz.tui.screens import dialogs
-from totemviz.tui.screens.dialogs import PROGRESS_DELAY_S, ProgressDialog
-from totemviz.tui.views.names import DETAILS_PAGES, Page
+from totemviz.tui.widgets import dialogs
+from totemviz.tui.widgets.dialogs import PROGRESS_DELAY_S, ProgressDialog
+from totemviz.tui.workspace.playback_clock import PlaybackClock
 from totemviz.units import MS, SECOND
+from totemviz.views.names import DETAILS_PAGES, Page
 
 
 async def test_arrow_keys_step_by_the_chosen_size() -> None:
@@ -40,7 +40,7 @@ async def test_arrow_keys_step_by_the_chosen_size() -> None:
 
 @pytest.mark.slow
 async def test_going_to_a_distant_time_stops_at_the_event_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in ("workspace_state", "controllers.playback"):
+    for module in ("workspace.state", "navigation.playback"):
         monkeypatch.setattr(f"totemviz.tui.{module}.MAX_EVENTS_PER_PLAY", 3000)
     async with drive(TotemvizApp(session := started())) as user:
         before = len(session.timeline)

@@ -13,14 +13,14 @@ from textual import events
 from tests.tiers import IS_NIGHTLY
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
-from tests.tui.synthetic import recording
+from tests.views.synthetic import recording
 from totemviz.lessons.catalog import find_lesson
 from totemviz.session.session import Session
-from totemviz.tui import workspace_state
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands.table import COMMANDS, CommandGroup
-from totemviz.tui.screens import dialogs
+from totemviz.tui.widgets import dialogs
 from totemviz.tui.widgets.messages import CommandRequested
+from totemviz.tui.workspace import state as workspace_state
 
 SEED_COUNT, INPUT_COUNT = (5, 500) if IS_NIGHTLY else (1, 60)
 USABLE_COMMANDS = [command for command in COMMANDS if command.id not in ("quit", "suspend")]

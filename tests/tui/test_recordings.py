@@ -3,14 +3,14 @@
 import pytest
 
 from tests.tui.harness import drive
-from totemviz.analysis.diff import compare_nodes
-from totemviz.analysis.value_origins import find_node_value_origins
 from totemviz.errors import UserError
 from totemviz.lessons.recordings import ExampleRecording, find_recording
+from totemviz.model.analysis.diff import compare_nodes
+from totemviz.model.analysis.value_origins import find_node_value_origins
 from totemviz.recording.input_files import InputOpener
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.controllers.origin_and_link_dialogs import format_link_status
+from totemviz.tui.simulator.origin_and_link_dialogs import format_link_status
 from totemviz.units import MS
 
 

@@ -14,12 +14,12 @@ from tests.tui.harness import drive
 from tests.tui.lesson_player import open_lesson
 from tests.tui.sessions import started
 from tests.tui.snapshots import matches
-from totemviz.debugger.step_sizes import StepSize
+from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.sim.interventions import WriteFile
+from totemviz.tui import start_screen as start
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.delayed_call import call_after_delay
-from totemviz.tui.screens import start
 from totemviz.tui.settings import Settings
+from totemviz.tui.widgets.delayed_call import call_after_delay
 
 ALL_SIZES = pytest.mark.parametrize("size", [(45, 30), (80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
 

@@ -16,13 +16,13 @@ from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.controllers import session_opener
-from totemviz.tui.drawing.palette import Tone
-from totemviz.tui.drawing.theme import LIGHT
-from totemviz.tui.screens.start import StartScreen
+from totemviz.tui.files import session_opener
+from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.settings import Settings
-from totemviz.tui.views.cluster.view import ClusterView
-from totemviz.tui.views.names import Page
+from totemviz.tui.start_screen import StartScreen
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.theme import LIGHT
+from totemviz.views.names import Page
 
 LOG = TESTS / "recording" / "logs" / "data" / "node-dies.log"
 CONF = """\

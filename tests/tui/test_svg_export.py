@@ -8,16 +8,16 @@ import pytest
 from tests.commands import run_totemviz
 from tests.tui.harness import drive
 from tests.tui.sessions import started
-from tests.tui.svg_text import read_visible_text
+from tests.views.svg_text import read_visible_text
 from totemviz.cli.svg_export import VIEWS
 from totemviz.lessons.catalog import find_lesson
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import WriteFile
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.svg.frame_capture import MAX_FRAMES, choose_keyframes
-from totemviz.tui.svg.headless_recorder import record_app
-from totemviz.tui.views.names import Page
+from totemviz.tui.headless.recorder import record_app
+from totemviz.tui.terminal.frame_capture import MAX_FRAMES, choose_keyframes
 from totemviz.units import MS, SECOND
+from totemviz.views.names import Page
 
 POWER_LOSS = '[[interventions]]\nat = "3s"\naction = "power_loss"\nnode = 3\n'
 

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 from rich.segment import Segment
 from rich.style import Style
 from textual import events
 from textual.color import Color
 
+from tests.paths import TESTS
 from tests.tui.harness import drive
 from tests.tui.sessions import started
 from tests.untrusted_input.pty_process import PtyProcess
@@ -50,7 +49,7 @@ async def test_next_frame_waits_until_the_terminal_has_displayed_the_last(monkey
 
 
 def test_linux_console_can_display_every_glyph() -> None:
-    snapshots = [*Path(__file__).parent.rglob("__snapshots__/*/*.txt")]
+    snapshots = [*TESTS.rglob("__snapshots__/*/*.txt")]
     glyphs = "".join({glyph for path in snapshots for glyph in path.read_text(encoding="utf-8")})
     assert "◆" in glyphs
     assert not {glyph for glyph in glyphs.translate(CONSOLE_TRANSLATION) if glyph > "\xff"} - set(CONSOLE_GLYPHS)

@@ -6,9 +6,9 @@ import pytest
 from rich.color import Color
 from textual.theme import BUILTIN_THEMES
 
-from totemviz.tui.drawing.palette import CURSOR_BACKGROUND, HUES, TINT, Blend, Tone, create_palette
-from totemviz.tui.drawing.theme import THEMES
 from totemviz.tui.themes import build_textual_theme, read_palette
+from totemviz.views.drawing.palette import CURSOR_BACKGROUND, HUES, TINT, Blend, Tone, create_palette
+from totemviz.views.drawing.theme import THEMES
 
 TEXT_TONES = [Tone.HEAD, Tone.TEXT, Tone.DIM, Tone.FAINT, *sorted(HUES)]
 TINTS = [Blend(Tone.PAGE, tone, TINT) for tone in (Tone.PROBLEM, Tone.MEMBERSHIP)]

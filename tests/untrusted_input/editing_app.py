@@ -18,9 +18,9 @@ from pathlib import Path
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf
+from totemviz.tui import shutdown
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.settings import Settings
-from totemviz.tui.terminal import shutdown
 from totemviz.units import MS
 
 CHANGE_COUNT = 5

@@ -64,9 +64,9 @@ def load_pcap_samples() -> list[bytes]:
 @lru_cache
 def load_pcapng_samples() -> list[bytes]:
     """Return the pcap samples converted to pcapng."""
-    from totemviz.export.pcapng import write_capture
     from totemviz.fileio.input_streams import InputSource
     from totemviz.recording.packets.decrypted_export import iter_decrypted_packets
+    from totemviz.recording.packets.pcapng import write_capture
 
     path = Path(f"sample-{os.getpid()}.pcapng")
     samples = []
@@ -207,8 +207,8 @@ def load_run_samples() -> list[bytes]:
 @lru_cache
 def load_database_samples() -> list[bytes]:
     """Return the config.db of a small cluster."""
+    from totemviz.sim.host.initial_database import create_initial_database
     from totemviz.sim.scenario import Scenario, build_cluster_conf
-    from totemviz.sim.storage.initial_database import create_initial_database
 
     return [create_initial_database(build_cluster_conf(Scenario()), 1, {})]
 
@@ -364,13 +364,13 @@ FUZZ_TARGETS: dict[str, FuzzTarget] = {
     "capture": FuzzTarget(load_pcap_samples, lambda path, _: ["export", str(path), "--transcript"]),
     "pcapng": FuzzTarget(load_pcapng_samples, lambda path, _: ["export", str(path), "--transcript"]),
     "conf": FuzzTarget(
-        lambda: [path.read_bytes() for path in sorted((TESTS / "corosync" / "data").rglob("*.conf"))],
+        lambda: [path.read_bytes() for path in sorted((TESTS / "protocols/corosync/data").rglob("*.conf"))],
         lambda path, _: ["lint", str(path)],
         text=True,
     ),
     "log": FuzzTarget(load_log_samples, build_log_command, text=True),
     "post": FuzzTarget(
-        lambda: [path.read_bytes() for path in sorted((TESTS / "report" / "cases").glob("*.txt"))],
+        lambda: [path.read_bytes() for path in sorted((TESTS / "session/explain/cases").glob("*.txt"))],
         build_log_command,
         text=True,
     ),

@@ -16,11 +16,11 @@ import zstandard
 
 from tests.commands import run_totemviz
 from tests.paths import ROOT
-from totemviz.logcatalog.matcher import compile_pattern
+from totemviz.events.compact_token_runs import infer_token_stages
+from totemviz.events.logcatalog.matcher import compile_pattern
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import RingId
 from totemviz.recording.logs.line_reader import MAX_MESSAGE_LENGTH, clean_line
-from totemviz.totem import wire
-from totemviz.totem.effects import RingId
-from totemviz.trace.compact_token_runs import infer_token_stages
 
 DATA = Path(__file__).with_name("data")
 LESSONS = ROOT / "lessons"

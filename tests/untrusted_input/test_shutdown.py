@@ -16,8 +16,8 @@ from tests.untrusted_input import editing_app
 from tests.untrusted_input.pty_process import LEAVE_ALTERNATE_SCREEN, PtyProcess, PtyShell
 from totemviz.session.autosave import list_autosaves
 from totemviz.session.serialize import load_scenario_from_share_string
-from totemviz.tui.terminal.shutdown import AUTOSAVE_INTERVAL_S
-from totemviz.tui.workspace_state import BOOTING_NOTICE
+from totemviz.tui.shutdown import AUTOSAVE_INTERVAL_S
+from totemviz.tui.workspace.state import BOOTING_NOTICE
 
 
 class EditingAppProcess(PtyProcess):

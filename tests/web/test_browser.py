@@ -20,13 +20,13 @@ from tests.paths import TESTS
 from tests.recording.capture_files import write_encrypted_capture
 from tests.web.browser import BROWSER_TEST, READ_TERMINAL_JS, TIMEOUT_S, BrowserUser, open_site, serve
 from totemviz.lessons.catalog import find_lesson, find_level
-from totemviz.narration.glossary import GLOSSARY
+from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.web.build import RELEASE_GLOB
 
 pytestmark = BROWSER_TEST
 
 EXAMPLE_LOGS = TESTS / "recording" / "logs" / "data"
-SWITCH_OUTAGE_LOG = TESTS / "report/cases/log-switch-outage-two-fenced.txt"
+SWITCH_OUTAGE_LOG = TESTS / "session/explain/cases/log-switch-outage-two-fenced.txt"
 MIN_TAP_SIZE_PX = 44
 FREE_PLAY_SELECTOR = ".running:not(:has(#lesson > *)) #toolbar"
 

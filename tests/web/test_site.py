@@ -23,7 +23,7 @@ from totemviz.lessons.catalog import find_lesson, find_level, load_all_lessons
 from totemviz.lessons.tracks import PUZZLE_TRACK
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
-from totemviz.tui.views.names import Page
+from totemviz.views.names import Page
 from totemviz.web import bundler
 from totemviz.web.__main__ import main
 from totemviz.web.html_panels import render_page_state

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from totemviz.errors import UserError, suggest_names
+from totemviz.events.events import BODY_BY_KIND
 from totemviz.sim.scenario_limits import MAX_RUN_NS
-from totemviz.trace.events import BODY_BY_KIND
 from totemviz.units import Duration
 
 

@@ -46,11 +46,11 @@ def draw_picture(session: Session, view: str, columns: int) -> Picture:
     if not isinstance(columns, int) or not MIN_COLUMNS <= columns <= MAX_COLUMNS:
         raise UserError(f"A picture can't have {columns!r} columns. Use {MIN_COLUMNS} to {MAX_COLUMNS}.")
     # Importing the views takes longer than a short simulation, and most scripts draw nothing.
-    from totemviz.tui.drawing.palette import create_palette  # noqa: PLC0415
-    from totemviz.tui.drawing.theme import DARK  # noqa: PLC0415
-    from totemviz.tui.svg.cluster import render_cluster_svg  # noqa: PLC0415
-    from totemviz.tui.svg.timeline import render_timeline_svg  # noqa: PLC0415
-    from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene  # noqa: PLC0415
+    from totemviz.views.drawing.palette import create_palette  # noqa: PLC0415
+    from totemviz.views.drawing.theme import DARK  # noqa: PLC0415
+    from totemviz.views.svg.cluster import render_cluster_svg  # noqa: PLC0415
+    from totemviz.views.svg.timeline import render_timeline_svg  # noqa: PLC0415
+    from totemviz.views.timeline.scene import DisplayedRun, TimelineScene  # noqa: PLC0415
 
     if view == "cluster":
         return Picture(render_cluster_svg(session, columns, create_palette(DARK)))

@@ -9,19 +9,19 @@ from typing import Any
 
 import msgspec
 
-from totemviz.analysis.outcome import ChainStep, Outcome, build_outcome, list_chain, list_guarantees
-from totemviz.analysis.packet_causes import find_last_event
-from totemviz.analysis.why import explain_event
 from totemviz.api.arguments import check_event_kind
 from totemviz.api.picture import Picture, draw_picture
-from totemviz.debugger.cursor import Cursor
 from totemviz.errors import UserError
+from totemviz.events import events as ev
 from totemviz.fileio.filetypes import FileType
-from totemviz.narration.event_text import describe_event, is_milestone
+from totemviz.model.analysis.outcome import ChainStep, Outcome, build_outcome, list_chain, list_guarantees
+from totemviz.model.analysis.packet_causes import find_last_event
+from totemviz.model.analysis.why import explain_event
+from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.narration.event_text import describe_event, is_milestone
 from totemviz.sanitize import escape_controls
 from totemviz.session.session import Session
 from totemviz.sim.fault_syntax import find_nodeid
-from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 

@@ -8,9 +8,13 @@ from typing import NamedTuple
 
 import msgspec
 
-from totemviz.analysis.outcome import Outcome
-from totemviz.analysis.outcome_text import (
+from totemviz.api.arguments import parse_duration
+from totemviz.api.run import Run
+from totemviz.errors import UserError
+from totemviz.formatting import format_count, pluralize
+from totemviz.model.analysis.outcome import (
     USUAL_WATCHDOG_MARGIN_S,
+    Outcome,
     describe_broken_guarantees,
     describe_omissions,
     format_facts,
@@ -20,10 +24,7 @@ from totemviz.analysis.outcome_text import (
     list_broken_guarantees,
     list_cautions,
 )
-from totemviz.api.arguments import parse_duration
-from totemviz.api.run import Run
-from totemviz.errors import UserError
-from totemviz.narration.formatting import format_count, format_sentence, name_nodes, pluralize
+from totemviz.model.narration.formatting import format_sentence, name_nodes
 from totemviz.session.outcome import measure_outcome
 from totemviz.session.simulation import Simulation
 from totemviz.session.trials import Trial, get_shift_ns, run_trials

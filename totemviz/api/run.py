@@ -12,16 +12,18 @@ from itertools import chain
 from pathlib import Path
 from typing import Self
 
-from totemviz.analysis.outcome import Outcome
 from totemviz.api.arguments import parse_duration
 from totemviz.api.recording import Event, Recording
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.debugger.breakpoints import PauseReason
-from totemviz.debugger.conditions import Condition, compile_condition
 from totemviz.errors import SimulationLimitError, UserError
+from totemviz.events.events import RunStarted, WriteStarted
+from totemviz.events.timeline import CompressedTimeline
 from totemviz.fileio.atomic import write_atomic
-from totemviz.pmxcfs.linux_errno import get_errno_name, strerror
+from totemviz.model.analysis.outcome import Outcome
+from totemviz.model.debugger.breakpoints import PauseReason
+from totemviz.model.debugger.conditions import Condition, compile_condition
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.pmxcfs.linux_errno import get_errno_name, strerror
 from totemviz.session.jobs import Job
 from totemviz.session.outcome import measure_outcome
 from totemviz.session.serialize import describe_private_data, extract_current_branch, serialize_session
@@ -30,8 +32,6 @@ from totemviz.session.simulation import Simulation
 from totemviz.sim.fault_syntax import build_intervention, split_fault
 from totemviz.sim.scenario import Scenario, dump_scenario
 from totemviz.sim.scenario_limits import MIB, READY_TIME
-from totemviz.trace.events import RunStarted, WriteStarted
-from totemviz.trace.timeline import CompressedTimeline
 from totemviz.units import SECOND, TIME_OF_DAY_PATTERN, Duration, parse_time_of_day
 
 WRITE_TIMEOUT = Duration(120 * SECOND)

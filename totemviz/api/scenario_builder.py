@@ -10,10 +10,11 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from totemviz.api.arguments import parse_duration
-from totemviz.corosync.conf import ConfError, CorosyncConf, load
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.paper_scenarios import find_scenario_path
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, load
+from totemviz.protocols.totem.config import TOTEM_KEYS
 from totemviz.session.serialize import (
     SHARE_STRING_PREFIX,
     extract_current_branch,
@@ -41,7 +42,6 @@ from totemviz.sim.scenario import (
 from totemviz.sim.scenario_limits import MAX_NODES, READY_TIME, find_limit_violation
 from totemviz.sim.storage.disk_profiles import find_profile_error
 from totemviz.sim.world import build_node_infos
-from totemviz.totem.config import TOTEM_KEYS
 
 
 class ClusterOptions(NamedTuple):

@@ -36,9 +36,9 @@ def dial(
       totemviz dial fsync-stall
       totemviz dial switch-outage --conf corosync.conf --headless
     """  # noqa: D301 - click needs a literal backspace character
-    from totemviz.corosync.conf import load
     from totemviz.lessons.dials.dial import find_dial
     from totemviz.lessons.dials.experiment import Experiment
+    from totemviz.protocols.corosync.conf import load
 
     if name is None:
         if any((conf, no_ha, runs, headless, as_json)):

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from totemviz.analysis.outcome_text import describe_omissions
 from totemviz.cli.output import print_json, print_line
 from totemviz.cli.repeated_runs import collect_results
+from totemviz.formatting import format_duration
 from totemviz.lessons.dials.disks import find_slowest_write_ns, judge_disk
 from totemviz.lessons.dials.dominoes import DialRun
 from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.lessons.dials.text import describe_next_limit, describe_worst_fall
-from totemviz.narration.formatting import format_duration
+from totemviz.model.analysis.outcome import describe_omissions
 from totemviz.session.serialize import encode_share_string
 from totemviz.session.trials import run_trials
 from totemviz.units import SECOND

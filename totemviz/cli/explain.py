@@ -48,7 +48,7 @@ def explain(
 
     For the fields of the --json output, see "JSON output" in the manual.
     """  # noqa: D301 - click needs a literal backspace character
-    from totemviz.report.explain import build_explain_report
+    from totemviz.session.explain.report import build_explain_report
 
     files = select_input_files(files, example)
     if not files and sys.stdin.isatty():

@@ -21,10 +21,10 @@ from totemviz.fileio.filetypes import FileType
 
 if TYPE_CHECKING:
     from totemviz.api.scenario_builder import ClusterOptions
+    from totemviz.events.timeline import Timeline
     from totemviz.lessons.recordings import ExampleRecording
     from totemviz.recording.inputs import Inputs
     from totemviz.session.simulation import Simulation
-    from totemviz.trace.timeline import Timeline
     from totemviz.units import Duration
 
 _OUTPUTS = ("transcript", "narrate", "timeline", "animation", "pcap", "out", "logs", "databases", "share")
@@ -182,7 +182,7 @@ def _export_simulation(cluster: ClusterOptions, request: ExportOptions, images: 
     """Run a simulation, and export it even if it ends early. Return the exit code of `run_simulation`."""
     from totemviz.api.run import create_simulation
     from totemviz.api.scenario_builder import build_scenario
-    from totemviz.export.pcapng import iter_packet_blocks, write_capture
+    from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
     from totemviz.session.comparison_runs import compare_with_other_model
 
     scenario, conf = build_scenario(cluster)
@@ -205,10 +205,10 @@ def _export_simulation(cluster: ClusterOptions, request: ExportOptions, images: 
 
 def _write_simulation_files(simulation: Simulation, request: ExportOptions) -> None:
     """Write the outputs that always cover the whole run."""
-    from totemviz.export.logfiles import write_logs
+    from totemviz.session.export.logfiles import write_logs
     from totemviz.session.serialize import describe_private_data
+    from totemviz.sim.host.initial_database import CONFIG_DB
     from totemviz.sim.scenario import embed_conf
-    from totemviz.sim.storage.initial_database import CONFIG_DB
 
     world = simulation.world
     if request.out is not None:
@@ -225,8 +225,8 @@ def _write_simulation_files(simulation: Simulation, request: ExportOptions) -> N
 def _export_recording(
     inputs: Inputs, example: ExampleRecording | None, request: ExportOptions, images: SvgOptions
 ) -> None:
+    from totemviz.events.events import RunStarted
     from totemviz.session.comparison_runs import compare_with_scenario
-    from totemviz.trace.events import RunStarted
 
     if images.compare and example is None:
         raise UserError("--compare needs a simulation or an example recording. Use --example, or remove --compare.")
@@ -250,9 +250,9 @@ def _export_recording(
 
 
 def _write_recorded_packets(inputs: Inputs, events: range, path: Path) -> None:
-    from totemviz.debugger.breakpoints import get_wall_time_range
-    from totemviz.export.pcapng import iter_packet_blocks, write_capture
+    from totemviz.model.debugger.breakpoints import get_wall_time_range
     from totemviz.recording.packets.decrypted_export import iter_decrypted_packets
+    from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
 
     captures = inputs.sources[FileType.CAPTURE]
     if captures:  # The timeline has neither IP addresses nor knet's own packets, so read the captures again.
@@ -267,7 +267,7 @@ def _write_recorded_packets(inputs: Inputs, events: range, path: Path) -> None:
 
 def _print_transcript(timeline: Timeline, events: range, request: ExportOptions) -> None:
     """Print the transcript if it was requested."""
-    from totemviz.export.transcript import TranscriptFilter, format_transcript, narrate_timeline
+    from totemviz.session.export.transcript import TranscriptFilter, format_transcript, narrate_timeline
 
     if not (request.transcript or request.narrate):
         return

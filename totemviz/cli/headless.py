@@ -14,10 +14,10 @@ from totemviz.cli.output import print_json, print_line, show_progress_bar, warn
 from totemviz.errors import SimulationLimitError, UserError
 
 if TYPE_CHECKING:
-    from totemviz.analysis.outcome import Outcome
     from totemviz.api.recording import Event
     from totemviz.api.run import Run
     from totemviz.api.scenario_builder import ClusterOptions
+    from totemviz.model.analysis.outcome import Outcome
     from totemviz.session.simulation import Simulation
     from totemviz.units import Duration
 
@@ -58,7 +58,7 @@ def run_simulation(simulation: Simulation, duration_ns: Duration | None, until: 
         UserError: The condition is invalid.
     """
     from totemviz.api.run import Run
-    from totemviz.debugger.conditions import ConditionError
+    from totemviz.model.debugger.conditions import ConditionError
     from totemviz.session.serialize import REPLAYED_BY_TIME_WARNING
 
     try:
@@ -135,7 +135,7 @@ def _watch_progress(simulation: Simulation) -> Iterator[Callable[[], None]]:
 def _print_json(simulation: Simulation, outcome: Outcome, elapsed_s: float) -> None:
     from msgspec.structs import asdict
 
-    from totemviz.export.summary import summarize_run
+    from totemviz.events.summary import summarize_run
 
     statistics = summarize_run(simulation.timeline, simulation.world.now_ns, elapsed_s)
     print_json({"summary": outcome.summary, "outcome": outcome, **asdict(statistics)})

@@ -39,11 +39,11 @@ def lesson(name: str | None, check: bool) -> Coroutine[None, None, int] | int:
 
 
 def _print_lesson_list() -> None:
+    from totemviz.formatting import format_count
     from totemviz.lessons.catalog import load_all_lessons, load_all_levels
     from totemviz.lessons.challenges import CHALLENGE_LESSON, list_challenges
     from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED, ProgressStore
     from totemviz.lessons.tracks import MENU_TRACKS, PUZZLE_TRACK
-    from totemviz.narration.formatting import format_count
 
     lessons = load_all_lessons()
     progress = ProgressStore()

@@ -11,7 +11,7 @@ from click.core import ParameterSource
 from totemviz.errors import UserError
 
 if TYPE_CHECKING:
-    from totemviz.trace.timeline import Timeline
+    from totemviz.events.timeline import Timeline
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
@@ -110,7 +110,7 @@ def reject_options(names: Collection[str], problem: str) -> None:
 
 def select_events(timeline: Timeline, start: str | None, until: str | None) -> range:
     """Return the IDs of the events between `--from` and `--until`, or raise `UserError` if one is never reached."""
-    from totemviz.debugger.breakpoints import select_event_range
+    from totemviz.model.debugger.breakpoints import select_event_range
 
     if not (start or until):
         return range(len(timeline))  # A search would apply every event.

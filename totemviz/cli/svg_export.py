@@ -13,8 +13,8 @@ from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
 
 if TYPE_CHECKING:
+    from totemviz.events.timeline import Timeline
     from totemviz.session.comparison_runs import ComparisonRun
-    from totemviz.trace.timeline import Timeline
 
 VIEWS = ("cluster", "timeline", "sequence", "events", "log", "packet", "source", "files", "node")
 MIN_SIZE = (45, 20)
@@ -130,9 +130,9 @@ def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, com
 
         run_job(comparison.advance_job(timeline[-1].time_ns))
     if options.timeline is not None:
-        from totemviz.tui.drawing.palette import create_palette
-        from totemviz.tui.drawing.theme import DARK
-        from totemviz.tui.svg.timeline import build_incident_scene, render_timeline_svg
+        from totemviz.views.drawing.palette import create_palette
+        from totemviz.views.drawing.theme import DARK
+        from totemviz.views.svg.timeline import build_incident_scene, render_timeline_svg
 
         scene = build_incident_scene(timeline, timeline[events.start].time_ns, comparison)
         write_atomic(Path(options.timeline), render_timeline_svg(scene, size[0], create_palette(DARK)))
@@ -147,8 +147,8 @@ async def _record_animation(
     timeline: Timeline, events: range, view: str, size: tuple[int, int], comparison: ComparisonRun | None
 ) -> str:
     from totemviz.session.session import Session
-    from totemviz.tui.svg.frame_capture import remove_footer
-    from totemviz.tui.svg.headless_recorder import record_app
+    from totemviz.tui.headless.recorder import record_app
+    from totemviz.tui.terminal.frame_capture import remove_footer
 
     session = Session(timeline)
     session.cursor.move_to(events.start)

@@ -12,7 +12,7 @@ from totemviz.cli.output import is_dumb_terminal, is_terminal, print_line, warn
 from totemviz.errors import UserError
 
 if TYPE_CHECKING:
-    from totemviz.tui.terminal.shutdown import ExitResult
+    from totemviz.tui.shutdown import ExitResult
 
 
 def require_terminal(*, reopen_stdin: bool = False, alternative: str = "totemviz run --headless") -> None:

@@ -14,13 +14,16 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec.structs import replace
 
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.debugger.conditions import compile_condition
-from totemviz.debugger.cursor import Cursor
 from totemviz.errors import UserError, suggest_names
+from totemviz.events.events import Event
 from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.lessons_directory import find_lessons_dir
+from totemviz.model.debugger.conditions import compile_condition
+from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.guarantees import Guarantee, Status, check_guarantees
+from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.jobs import Job, ProgressReportThrottle
 from totemviz.session.serialize import extract_current_branch
 from totemviz.session.simulation import Simulation
@@ -28,9 +31,6 @@ from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention
 from totemviz.sim.scenario import Scenario, dump_scenario, resolve_scenario
 from totemviz.sim.strict_toml import TomlError, find_line_number, parse_toml
 from totemviz.sim.world import build_node_infos
-from totemviz.state.cluster import ClusterState
-from totemviz.state.guarantees import Guarantee, Status, check_guarantees
-from totemviz.trace.events import Event
 
 MAX_WORK = 400_000
 """The limit for the events plus the scheduler steps of a check. Unlike a timeout, it is the same on every computer."""

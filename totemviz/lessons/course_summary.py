@@ -5,9 +5,9 @@ from __future__ import annotations
 import tomllib
 from pathlib import Path
 
-from totemviz.corosync.conf import CorosyncConf
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.lint.quorum_rules import calculate_votes
+from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
 from totemviz.report.document import Report, ReportSection, make_bullet_section
 

@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from totemviz.errors import UserError, suggest_names
-from totemviz.trace.events import BODY_BY_KIND, Event, get_event_fields
+from totemviz.events.events import BODY_BY_KIND, Event, get_event_fields
 from totemviz.units import SignedDuration
 
 COMPARISONS: dict[str, Callable[[Any, Any], bool]] = {

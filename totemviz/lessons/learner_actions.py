@@ -10,9 +10,9 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.analysis.why import choose_topic, find_root_action
-from totemviz.debugger.conditions import compile_condition
-from totemviz.debugger.cursor import StepUnit
+from totemviz.model.analysis.why import choose_topic, find_root_action
+from totemviz.model.debugger.conditions import compile_condition
+from totemviz.model.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation

@@ -14,15 +14,15 @@ from typing import Any, Literal, TypeAlias
 
 import msgspec
 
-from totemviz.analysis.history import History
-from totemviz.analysis.why import Topic, explain, find_topic
-from totemviz.debugger.cursor import Cursor
+from totemviz.events.events import Event, Intervened
+from totemviz.events.timeline import Timeline
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.repairs import Repair
-from totemviz.narration.formatting import format_sentence, format_wall_time
+from totemviz.model.analysis.history import History
+from totemviz.model.analysis.why import Topic, explain, find_topic
+from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.narration.formatting import format_sentence, format_wall_time
 from totemviz.sim.interventions import AnyIntervention
-from totemviz.trace.events import Event, Intervened
-from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND, Duration
 
 AnswerTopic: TypeAlias = Literal["", "cause", "fix"]

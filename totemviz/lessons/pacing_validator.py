@@ -5,19 +5,19 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from totemviz.debugger.cursor import Cursor
-from totemviz.debugger.speeds import round_speed
+from totemviz.events.events import Event
+from totemviz.events.timeline import Timeline
 from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.learner_actions import LessonAction
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import LessonStep, TaskCheck
 from totemviz.lessons.task_solver import perform_actions_job, wait_for_task_job
 from totemviz.lessons.task_tracker import is_membership_forming
+from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.debugger.speeds import round_speed
+from totemviz.protocols.totem.effects import TokenReceived
 from totemviz.session.jobs import run_job
 from totemviz.sim.interventions import Intervention, WriteFile
-from totemviz.totem.effects import TokenReceived
-from totemviz.trace.events import Event
-from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND
 
 # How long playback takes to complete a task, in real seconds.

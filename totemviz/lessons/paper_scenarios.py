@@ -8,11 +8,11 @@ import msgspec
 
 from totemviz.errors import UserError, suggest_names
 from totemviz.lessons.lessons_directory import find_lessons_dir
+from totemviz.protocols.totem.config import Quirks
 from totemviz.session.jobs import Job
 from totemviz.session.serialize import prepare_session
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, switch_off
-from totemviz.totem.config import Quirks
 
 PAPER_LESSON = "paper-differences"
 """The lesson that ends with the list of these scenarios."""

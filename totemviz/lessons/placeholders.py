@@ -10,8 +10,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from totemviz.narration.formatting import format_duration
-from totemviz.trace.events import BODY_BY_KIND, Event, RunStarted, get_event_fields
+from totemviz.events.events import BODY_BY_KIND, Event, RunStarted, get_event_fields
+from totemviz.formatting import format_duration
 from totemviz.units import MS
 
 PLACEHOLDER_PATTERN = re.compile(r"\{(\w+):([^{}]*)\}")

@@ -8,7 +8,7 @@ from itertools import combinations, groupby
 
 import msgspec
 
-from totemviz.debugger.cursor import StepUnit
+from totemviz.events.events import WORLD, Intervened
 from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, UndoAction, WaitAction
 from totemviz.lessons.pacing_validator import solve_and_validate_pacing
 from totemviz.lessons.quiz import Question
@@ -20,10 +20,10 @@ from totemviz.lessons.task_solver import (
     perform_actions_job,
     wait_for_task_job,
 )
+from totemviz.model.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import Intervention
-from totemviz.trace.events import WORLD, Intervened
 from totemviz.units import SECOND, Duration
 
 MAX_RETRIES = 3

@@ -15,14 +15,14 @@ from typing import TypeVar
 
 import msgspec
 
-from totemviz.corosync.conf import ConfError
+from totemviz.events.events import Event
 from totemviz.lessons.puzzles.level import Level
 from totemviz.lessons.quiz import QuizAnswer
 from totemviz.lessons.runner import LessonRun, LessonRunSnapshot
 from totemviz.lessons.schema import Lesson
+from totemviz.protocols.corosync.conf import ConfError
 from totemviz.session.storage_paths import PROGRESS_SUBDIR, get_state_dir, write_private_file
 from totemviz.sim.scenario import Scenario, ScenarioError, dump_scenario, parse_scenario, validate_scenario
-from totemviz.trace.events import Event
 
 T = TypeVar("T")
 GLYPH_FINISHED = "✓"

@@ -13,10 +13,10 @@ from typing import TypeAlias
 
 import msgspec
 
+from totemviz.events.events import Event
+from totemviz.formatting import format_duration
 from totemviz.lessons.event_patterns import LessonFieldError
 from totemviz.lessons.outage_variants import AnswerTopic, LessonVariant
-from totemviz.narration.formatting import format_duration
-from totemviz.trace.events import Event
 from totemviz.units import MS, SECOND, US
 
 CHOICE_KEYS = "abcdef"

@@ -10,15 +10,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from totemviz.errors import UserError
+from totemviz.events.events import DatagramSent, Event, RunStarted
 from totemviz.lessons.lessons_directory import find_lessons_dir
-from totemviz.trace.events import DatagramSent, Event, RunStarted
 from totemviz.units import SECOND
 
 if TYPE_CHECKING:
-    from totemviz.corosync.conf import CorosyncConf
+    from totemviz.events.timeline import Timeline
+    from totemviz.protocols.corosync.conf import CorosyncConf
     from totemviz.session.session import Session
     from totemviz.sim.scenario import Scenario
-    from totemviz.trace.timeline import Timeline
 
 download_recording: Callable[[str], bool] | None = None
 """Fetches the directory of the named recording and returns whether that worked. Only the browser sets this."""
@@ -91,7 +91,7 @@ class ExampleRecording:
 
     def find_fault_event(self, timeline: Timeline) -> Event | None:
         """Return the packet in the recording's `timeline` with which its first write begins, if that is its fault."""
-        from totemviz.trace.multicast_dissector import extract_file_path  # noqa: PLC0415 - Listing must stay fast.
+        from totemviz.events.multicast_dissector import extract_file_path  # noqa: PLC0415 - Listing must stay fast.
 
         for event in timeline if self.starts_with_write else ():
             if isinstance(event.body, DatagramSent) and extract_file_path(event.body.data):

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.events import events as ev
+from totemviz.events.status import State
+from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.session.jobs import Job
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf, generate_proxmox_conf
-from totemviz.trace import events as ev
-from totemviz.trace.status import State
 from totemviz.units import SECOND
 
 if TYPE_CHECKING:

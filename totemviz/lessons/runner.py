@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from totemviz.events.events import Event
 from totemviz.lessons.free_play_bookmark import Bookmark
 from totemviz.lessons.hints import find_performed_actions, list_hints
 from totemviz.lessons.placeholders import fill_placeholders
@@ -24,7 +25,6 @@ from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Intervention
 from totemviz.sim.scenario import Scenario
-from totemviz.trace.events import Event
 from totemviz.units import MS, Duration
 
 

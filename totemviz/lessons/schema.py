@@ -15,9 +15,6 @@ from typing import Annotated, Any
 
 import msgspec
 
-from totemviz.corosync.conf import ConfError, CorosyncConf
-from totemviz.debugger.conditions import ConditionError, compile_condition
-from totemviz.debugger.speeds import SPEEDS
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.dials.dial import list_dial_names
@@ -28,6 +25,9 @@ from totemviz.lessons.placeholders import find_placeholder_error
 from totemviz.lessons.quiz import Question, validate_question
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.tracks import PUZZLE_TRACK
+from totemviz.model.debugger.conditions import ConditionError, compile_condition
+from totemviz.model.debugger.speeds import SPEEDS
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.scenario import (

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from totemviz.events.events import Event
 from totemviz.lessons.quiz import QuizAnswer
 from totemviz.lessons.schema import LessonStep
-from totemviz.trace.events import Event
 
 
 def format_step_explanation(step: LessonStep, prediction: QuizAnswer | None, named_events: Mapping[str, Event]) -> str:

@@ -6,12 +6,12 @@ an action because they did something else first.
 
 from __future__ import annotations
 
-from totemviz.debugger.conditions import Condition, compile_condition
+from totemviz.events.events import Event, NodeInfo, RunStarted
 from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.schema import AnticipatedMistake, LessonStep, TaskCheck
+from totemviz.model.debugger.conditions import Condition, compile_condition
+from totemviz.model.state.cluster import ClusterState
 from totemviz.session.session import Session
-from totemviz.state.cluster import ClusterState
-from totemviz.trace.events import Event, NodeInfo, RunStarted
 
 FORMING_STATES = ("COMMIT", "RECOVERY")
 

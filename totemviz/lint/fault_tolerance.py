@@ -10,10 +10,10 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.corosync.conf_schema import format_alternatives
 from totemviz.lint.general_rules import is_proxmox
 from totemviz.lint.quorum_rules import calculate_votes
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.corosync.conf_schema import format_alternatives
 from totemviz.sim.host.qdevice import get_heartbeat_interval_ns
 from totemviz.sim.interventions import CutLinks, RestoreLinks, SetQdevicePower
 from totemviz.sim.scenario import Scenario, StartSpec

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from totemviz.corosync.conf import ConfError, CorosyncConf, parse
-from totemviz.corosync.conf_parser import format_tree
 from totemviz.formatting import join_with_and
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
+from totemviz.protocols.corosync.conf_parser import format_tree
 
 QDEVICE_SECTION = "quorum.device"
 

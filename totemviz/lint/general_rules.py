@@ -12,12 +12,12 @@ from collections import Counter
 from collections.abc import Iterator
 from difflib import get_close_matches
 
-from totemviz.corosync.conf import CONF_SCHEMA, CorosyncConf
-from totemviz.corosync.conf_parser import ConfSection
-from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.lint.fixes import ConfEdit, apply_edits, can_apply_edits, describe_edits
 from totemviz.lint.warning import LintWarning, make_warning
-from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport, get_default_consensus_ms
+from totemviz.protocols.corosync.conf import CONF_SCHEMA, CorosyncConf
+from totemviz.protocols.corosync.conf_parser import ConfSection
+from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
+from totemviz.protocols.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport, get_default_consensus_ms
 
 WATCHDOG_MS = 1000 * CLIENT_TIMEOUT_S
 """How long a node with active HA resources can fail to renew its lock before it is fenced."""

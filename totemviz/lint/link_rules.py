@@ -7,13 +7,13 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
 import msgspec
 
-from totemviz.corosync.conf import CorosyncConf, count_address_only_nodes
-from totemviz.corosync.conf_parser import ConfSection
-from totemviz.corosync.log_messages import PORT
 from totemviz.lint.fixes import ConfEdit
 from totemviz.lint.general_rules import is_proxmox, suggest_node_id_edits
 from totemviz.lint.warning import LintWarning, make_warning
-from totemviz.totem.config import Transport
+from totemviz.protocols.corosync.conf import CorosyncConf, count_address_only_nodes
+from totemviz.protocols.corosync.conf_parser import ConfSection
+from totemviz.protocols.corosync.log_messages import PORT
+from totemviz.protocols.totem.config import Transport
 
 _ASSUMED_PREFIX_LENGTH = {4: 24, 6: 64}
 """The assumed network prefix length by IP version. The file has no netmasks, so the advice mentions this."""

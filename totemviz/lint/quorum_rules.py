@@ -7,12 +7,12 @@ from itertools import takewhile
 
 import msgspec
 
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.corosync.conf_parser import ConfSection
-from totemviz.corosync.vote_table import compute_majority
 from totemviz.lint.fixes import QDEVICE_SECTION, ConfEdit, can_apply_edits, describe_edits
 from totemviz.lint.general_rules import is_proxmox
 from totemviz.lint.warning import LintWarning, make_warning
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.corosync.conf_parser import ConfSection
+from totemviz.protocols.corosync.vote_table import compute_majority
 
 
 class VoteSummary(msgspec.Struct, frozen=True):

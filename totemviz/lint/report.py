@@ -11,7 +11,6 @@ from contextlib import suppress
 
 import msgspec
 
-from totemviz.corosync.conf import ConfError, CorosyncConf, count_address_only_nodes, parse_leniently
 from totemviz.fileio.input_streams import InputSource
 from totemviz.formatting import format_count
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
@@ -20,10 +19,11 @@ from totemviz.lint.general_rules import WATCHDOG_MS, check_general_rules, is_pro
 from totemviz.lint.link_rules import check_links, list_link_settings
 from totemviz.lint.quorum_rules import VoteSummary, calculate_votes, check_quorum
 from totemviz.lint.warning import LintSeverity, LintWarning
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, count_address_only_nodes, parse_leniently
+from totemviz.protocols.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, TOTEM_KEYS, TotemConfig, Transport
 from totemviz.recording.inputs import read_conf_text
 from totemviz.report.document import Report, ReportItem, ReportSection, make_bullet_section
 from totemviz.report.pve_manual import cite_manual
-from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, TOTEM_KEYS, TotemConfig, Transport
 
 DEFAULT_PONG_COUNT = 2
 MAX_FORUM_WARNINGS = 4

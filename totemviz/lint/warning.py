@@ -8,8 +8,8 @@ from pathlib import Path
 
 import msgspec
 
-from totemviz.corosync.conf import CorosyncConf
 from totemviz.lint.fixes import ConfEdit, describe_edits
+from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.report.pve_manual import cite_manual
 from totemviz.templating import TemplateEngine
 

@@ -17,9 +17,13 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.export.summary import InstalledMembership, collect_memberships
+from totemviz.events.events import UNKNOWN, WORLD, Event, NodeAdded, NodeInfo, RunStarted
+from totemviz.events.summary import InstalledMembership, collect_memberships
+from totemviz.events.timeline import Timeline
 from totemviz.fileio.input_streams import STDIN, InputSource, InputWarning, ignore_progress
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.config import TotemConfig, Transport
 from totemviz.recording.capture_problems import explain_missing_messages, iter_warnings
 from totemviz.recording.observers.blocked_pmxcfs import PMXCFS_GROUPS, find_blocked_pmxcfs
 from totemviz.recording.observers.coverage import Coverage
@@ -40,17 +44,6 @@ from totemviz.recording.packets.clock_sync import synchronize_clocks
 from totemviz.recording.packets.crypto import Keyring
 from totemviz.recording.packets.pcap import Capture, CaptureError, merge_captures
 from totemviz.recording.rules import Rule
-from totemviz.totem import wire
-from totemviz.totem.config import TotemConfig, Transport
-from totemviz.trace.events import (
-    UNKNOWN,
-    WORLD,
-    Event,
-    NodeAdded,
-    NodeInfo,
-    RunStarted,
-)
-from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
 
 _BATCH_SIZE = 1024

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from totemviz.events.events import UNKNOWN
 from totemviz.fileio.input_streams import InputWarning
 from totemviz.formatting import format_count, format_time_of_day
 from totemviz.recording.observers.coverage import Period
 from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.packets.pcap import Capture
-from totemviz.trace.events import UNKNOWN
 from totemviz.units import SECOND
 
 LINK_PORTS = range(5405, 5413)

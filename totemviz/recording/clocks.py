@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from statistics import median_low
 
+from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.fileio.input_streams import InputWarning
-from totemviz.logcatalog.rows import LogEvent
+from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.capture_loader import Recording
 from totemviz.recording.logs.hosts import Logs
 from totemviz.recording.logs.memberships import UNKNOWN_RING, parse_ring_id
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.logs.timestamps import DAY_NS, has_date
-from totemviz.totem.effects import MembershipInstalled, RingId
 from totemviz.units import SECOND
 
 _TOLERANCE_NS = 2 * SECOND

@@ -8,16 +8,16 @@ from functools import cached_property
 from pathlib import Path
 from typing import NoReturn
 
-from totemviz.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.errors import UserError
+from totemviz.events.timeline import Timeline
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, check_conf_file_type
 from totemviz.fileio.input_streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning, ignore_progress
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.recording.capture_loader import Recording, load_recording
 from totemviz.recording.logs.hosts import Logs, read_logs
 from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND, LogError
 from totemviz.recording.merge import MergedRecording, merge_sources
 from totemviz.recording.packets.crypto import Keyring
-from totemviz.trace.timeline import Timeline
 
 
 def read_conf_text(source: InputSource) -> str:

@@ -13,9 +13,16 @@ from contextlib import suppress
 import msgspec
 from msgspec.structs import replace
 
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.events import events as ev
+from totemviz.events.compact_token_runs import CompactTokenRun
+from totemviz.events.status import Part, State, Status
+from totemviz.events.timeline import CompressedTimeline, Timeline
 from totemviz.fileio.input_streams import InputWarning
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.corosync.effects import QuorumChanged
+from totemviz.protocols.totem.config import TotemConfig
+from totemviz.protocols.totem.effects import Log, MembershipInstalled, StateEntered
+from totemviz.protocols.totem.states import OPERATIONAL, GatherReason
 from totemviz.recording.capture_loader import Recording
 from totemviz.recording.clocks import align_logs, find_capture_shift_ns
 from totemviz.recording.logs.guests import find_guest_outages
@@ -25,13 +32,6 @@ from totemviz.recording.logs.logged_event import LoggedEvent
 from totemviz.recording.logs.node_ids import identify_nodes
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.statuses import StatusWriter, is_derived
-from totemviz.totem.config import TotemConfig
-from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
-from totemviz.totem.states import OPERATIONAL, GatherReason
-from totemviz.trace import events as ev
-from totemviz.trace.compact_token_runs import CompactTokenRun
-from totemviz.trace.status import Part, State, Status
-from totemviz.trace.timeline import CompressedTimeline, Timeline
 from totemviz.units import SECOND
 
 _SAME_EVENT_NS = 5 * SECOND

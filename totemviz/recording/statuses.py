@@ -14,15 +14,15 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from totemviz.corosync.effects import DaemonExited, QuorumChanged
+from totemviz.events import events as ev
+from totemviz.events.membership_status import MembershipStatuses
+from totemviz.events.state_table import NEUTRAL_STATES, get_row
+from totemviz.events.status import Part, State, Status
+from totemviz.events.timeline import Timeline
+from totemviz.protocols.corosync.effects import DaemonExited, QuorumChanged
+from totemviz.protocols.totem.effects import MembershipInstalled, StateEntered
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL, TOKEN_LOSS_REASONS
 from totemviz.recording.rules import Rule
-from totemviz.state.state_table import NEUTRAL_STATES, get_row
-from totemviz.totem.effects import MembershipInstalled, StateEntered
-from totemviz.totem.states import GATHER, OPERATIONAL, TOKEN_LOSS_REASONS
-from totemviz.trace import events as ev
-from totemviz.trace.membership_status import MembershipStatuses
-from totemviz.trace.status import Part, State, Status
-from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
 
 _RING_PARTS = frozenset({Part.TOKEN, Part.QUORUM, Part.QDEVICE})

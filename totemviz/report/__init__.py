@@ -1,7 +1,6 @@
-"""Reports for the terminal, forum posts, and scripts.
+"""Reports for the terminal, forum posts, and scripts, which `lint` and `explain` both produce.
 
-- `document`: the parts of a report, which `lint` also uses.
+- `document`: the parts of a report.
 - `renderers`: text, Markdown, and JSON.
-- `explain`: the report on a recording, which is the Timeline view as text. `incidents` and `messages` supply its parts.
 - `pve_manual`: the sections of the Proxmox VE manual that reports link to.
 """

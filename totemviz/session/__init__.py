@@ -5,5 +5,5 @@ The TUI and the lessons work only with `session.Session`, which holds a timeline
 the past creates a branch (`branches`). `capture_preview` provides a session that grows as packets are read.
 
 `input_loading` opens a session from the user's files. `serialize` and `autosave` save sessions. Long operations are
-cancellable `jobs` that report their progress.
+cancellable `jobs` that report their progress. `export` and `explain` turn a timeline into text.
 """

@@ -17,13 +17,13 @@ from typing import NamedTuple
 import msgspec
 
 from totemviz.errors import UserError
+from totemviz.events.events import NodeInfo
 from totemviz.fileio.input_streams import read_small_text
 from totemviz.session.serialize import extract_current_branch, serialize_session
 from totemviz.session.simulation import Simulation
 from totemviz.session.storage_paths import get_autosave_dir, list_autosave_paths, write_private_file
 from totemviz.sim.scenario import SavedBranch, SavedSession, Scenario, build_cluster_conf, dump_scenario, parse_scenario
 from totemviz.sim.world import build_node_infos
-from totemviz.trace.events import NodeInfo
 from totemviz.units import Duration
 
 MAX_AUTOSAVES = 20

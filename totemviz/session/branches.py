@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from totemviz.debugger.cursor import Cursor
+from totemviz.events.timeline import Timeline
+from totemviz.model.debugger.cursor import Cursor
 from totemviz.session.jobs import Job, replay_job
-from totemviz.trace.timeline import Timeline
 
 if TYPE_CHECKING:
-    from totemviz.corosync.conf import CorosyncConf
+    from totemviz.protocols.corosync.conf import CorosyncConf
     from totemviz.sim.scenario import Scenario
 
 MAX_BRANCH_NAME_LENGTH = 48

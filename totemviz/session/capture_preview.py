@@ -14,7 +14,7 @@ from totemviz.errors import UserError
 from totemviz.fileio.input_streams import InputSource, ignore_progress
 from totemviz.recording.capture_loader import CaptureLoader, Recording
 from totemviz.recording.merge import MergedRecording
-from totemviz.report.incidents import RecordedIncidents
+from totemviz.session.explain.incidents import RecordedIncidents
 from totemviz.session.session import Session
 from totemviz.units import SECOND
 

@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from totemviz.analysis.cards import Card
-from totemviz.analysis.history import History
+from totemviz.model.analysis.cards import Card
+from totemviz.model.analysis.history import History
 from totemviz.session.jobs import Job, run_world_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.world import World
 
 if TYPE_CHECKING:
-    from totemviz.corosync.conf import CorosyncConf
+    from totemviz.protocols.corosync.conf import CorosyncConf
     from totemviz.session.branches import Branch
     from totemviz.session.simulation import Simulation
     from totemviz.sim.scenario import Scenario

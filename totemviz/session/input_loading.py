@@ -8,19 +8,19 @@ from typing import Any
 
 from msgspec import to_builtins
 
-from totemviz.export.summary import collect_memberships, summarize_run
+from totemviz.events.events import RunStarted
+from totemviz.events.summary import collect_memberships, summarize_run
 from totemviz.fileio.filetypes import FileType
 from totemviz.recording.capture_loader import CaptureLoader, Recording
 from totemviz.recording.inputs import Inputs
-from totemviz.report.clock import to_datetime
-from totemviz.report.explain import build_explain_report
-from totemviz.report.incidents import RecordedIncidents
 from totemviz.report.renderers import render_json
 from totemviz.session.capture_preview import CapturePreviewSession, read_to_first_problem
+from totemviz.session.explain.clock import to_datetime
+from totemviz.session.explain.incidents import RecordedIncidents
+from totemviz.session.explain.report import build_explain_report
 from totemviz.session.serialize import restore_session
 from totemviz.session.session import Session
 from totemviz.sim.scenario import load_scenario, make_default_scenario
-from totemviz.trace.events import RunStarted
 
 
 def open_session(inputs: Inputs, *, load_fully: bool = False) -> Session:

@@ -11,10 +11,10 @@ from collections.abc import Generator, Sized
 from contextlib import closing
 from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
-from totemviz.trace.timeline import NullTimeline
+from totemviz.events.timeline import NullTimeline
 
 if TYPE_CHECKING:
-    from totemviz.corosync.conf import CorosyncConf
+    from totemviz.protocols.corosync.conf import CorosyncConf
     from totemviz.sim.scenario import Scenario
     from totemviz.sim.world import World
 

@@ -6,16 +6,23 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from totemviz.analysis import outcome_text as text
-from totemviz.analysis.measurements import WriteTimes, measure_watchdog_margins_s, measure_writes
-from totemviz.analysis.outcome import Outcome, build_outcome
-from totemviz.narration.clauses import Phraser
-from totemviz.narration.formatting import name_nodes
+from totemviz.events.status import Part, State
+from totemviz.model.analysis.measurements import WriteTimes, measure_watchdog_margins_s, measure_writes
+from totemviz.model.analysis.outcome import (
+    SMALL_WATCHDOG_MARGIN_S,
+    Outcome,
+    build_outcome,
+    describe_broken_guarantees,
+    describe_closest_watchdog,
+    format_time,
+    list_broken_guarantees,
+)
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.narration.formatting import name_nodes
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.periods import group_by_state
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario_limits import READY_TIME
-from totemviz.state.cluster import ClusterState
-from totemviz.state.periods import group_by_state
-from totemviz.trace.status import Part, State
 from totemviz.units import SECOND
 
 SLOWDOWN_FACTOR = 10
@@ -106,16 +113,14 @@ def _complete_summary(outcome: Outcome, state: ClusterState, now_ns: int) -> str
 
 def _describe_broken_guarantees(outcome: Outcome) -> str:
     """Return a clause about the broken guarantees, unless the summary already opens with the damage."""
-    broken = text.list_broken_guarantees(outcome)
+    broken = list_broken_guarantees(outcome)
     is_described = State.GUEST_TWICE in outcome.states_s or State.WRITE_LOST in outcome.states_s
-    return text.describe_broken_guarantees(broken) if broken and not is_described else ""
+    return describe_broken_guarantees(broken) if broken and not is_described else ""
 
 
 def _describe_slowdown(writes: WriteTimes | None) -> str:
     if writes and writes.usual_s and writes.median_s and writes.median_s > SLOWDOWN_FACTOR * writes.usual_s:
-        return (
-            f"writes to /etc/pve slowed from {text.format_time(writes.usual_s)} to {text.format_time(writes.median_s)}"
-        )
+        return f"writes to /etc/pve slowed from {format_time(writes.usual_s)} to {format_time(writes.median_s)}"
     return ""
 
 
@@ -134,7 +139,7 @@ def _describe_survival(outcome: Outcome) -> str:
     if outcome.has_ha and not outcome.fenced:
         # HA also calls it fencing when it takes the lock of an offline node.
         clauses.append("no watchdog reset a node" if State.OFF in outcome.states_s else "no node was fenced")
-    near_miss = text.describe_closest_watchdog(outcome, text.SMALL_WATCHDOG_MARGIN_S)
+    near_miss = describe_closest_watchdog(outcome, SMALL_WATCHDOG_MARGIN_S)
     return ", but ".join(filter(None, (", and ".join(clauses), near_miss)))
 
 

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import msgspec
 
-from totemviz.analysis.counterfactuals import ActionEffect, Problem
-from totemviz.analysis.history import History
-from totemviz.analysis.why import Change, Topic
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.corosync.conf_parser import ConfError
+from totemviz.events import events as ev
+from totemviz.model.analysis.counterfactuals import ActionEffect, Problem
+from totemviz.model.analysis.history import History
+from totemviz.model.analysis.why import Change, Topic
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.corosync.conf_parser import ConfError
 from totemviz.session.jobs import Job, limit_events, run_world_job
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario
 from totemviz.sim.world import World
-from totemviz.trace import events as ev
 
 MAX_TESTED_ACTIONS = 6
 

@@ -17,9 +17,9 @@ import zlib
 
 import msgspec
 
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.debugger.breakpoints import PauseReason
-from totemviz.debugger.conditions import ConditionError
+from totemviz.model.debugger.breakpoints import PauseReason
+from totemviz.model.debugger.conditions import ConditionError
+from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.branches import Branch
 from totemviz.session.jobs import Job, run_job, run_world_job
 from totemviz.session.simulation import Simulation

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
+from totemviz.events.status import Part, State
+from totemviz.model.state.periods import list_periods
+from totemviz.model.state.spans import Span
+from totemviz.protocols.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import Intervention
 from totemviz.sim.scenario_limits import MAX_RUN_NS
-from totemviz.state.periods import list_periods
-from totemviz.state.spans import Span
-from totemviz.trace.status import Part, State
 from totemviz.units import MS, SECOND
 
 SETTLING_CHECK_NS = 5 * SECOND

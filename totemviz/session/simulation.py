@@ -8,19 +8,19 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from totemviz.debugger.breakpoints import PauseReason
-from totemviz.debugger.cursor import StepUnit
+from totemviz.events.events import Event
+from totemviz.events.timeline import Timeline
+from totemviz.model.debugger.breakpoints import PauseReason
+from totemviz.model.debugger.cursor import StepUnit
+from totemviz.model.state.node import STARTUP_NS
+from totemviz.protocols.totem.effects import TokenReceived
 from totemviz.session.branches import Branch, BranchTree
 from totemviz.session.jobs import Job, ProgressReportThrottle, run_world_job
 from totemviz.session.session import LONG_STEPS, Session
-from totemviz.state.node import STARTUP_NS
-from totemviz.totem.effects import TokenReceived
-from totemviz.trace.events import Event
-from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND
 
 if TYPE_CHECKING:
-    from totemviz.corosync.conf import CorosyncConf
+    from totemviz.protocols.corosync.conf import CorosyncConf
     from totemviz.sim.host.threads import HostModel
     from totemviz.sim.interventions import AnyIntervention
     from totemviz.sim.scenario import Scenario

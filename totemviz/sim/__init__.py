@@ -1,7 +1,7 @@
 """A deterministic simulator that runs the protocol state machines and records a timeline.
 
 `world.World` runs one `scenario`. It owns the `scheduler` (virtual time in integer nanoseconds), the network (`net`),
-the hosts (`host`) with their disks (`storage`), and the `guests`. It applies the faults and commands that are defined
+and the hosts (`host`) with their guests and disks (`storage`). It applies the faults and commands that are defined
 in `interventions`.
 
 A state machine handles each input at a single instant, and returns a list of effects that its host executes in order.

@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 import msgspec
 
-from totemviz.corosync.conf import ConfError, CorosyncConf, parse
-from totemviz.corosync.conf_parser import ConfEntry, ConfSection, format_tree, parse_tree
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
+from totemviz.protocols.corosync.conf_parser import ConfEntry, ConfSection, format_tree, parse_tree
 
 EDITABLE_KEY_PATTERN = re.compile(
     r"(totem(\.interface\.\d)?|quorum(\.device(\.net)?)?|logging|system|nodelist(\.node\.\d\d?)?)\.[a-z][a-z0-9_]*"

@@ -11,13 +11,13 @@ from collections.abc import Callable, Iterator
 from fnmatch import fnmatchcase
 from typing import TypeAlias
 
-from totemviz.corosync.conf import ConfError, CorosyncConf, parse
-from totemviz.corosync.conf_parser import ConfSection, format_tree, parse_tree
-from totemviz.corosync.conf_schema import CONF_SCHEMA
-from totemviz.corosync.votequorum_options import BOOLEAN_OPTIONS
-from totemviz.ha import file_formats
-from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF
-from totemviz.totem.config import TOTEM_KEYS
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
+from totemviz.protocols.corosync.conf_parser import ConfSection, format_tree, parse_tree
+from totemviz.protocols.corosync.conf_schema import CONF_SCHEMA
+from totemviz.protocols.corosync.votequorum_options import BOOLEAN_OPTIONS
+from totemviz.protocols.ha import file_formats
+from totemviz.protocols.pmxcfs.corosync_conf import COROSYNC_CONF
+from totemviz.protocols.totem.config import TOTEM_KEYS
 
 FileReader: TypeAlias = Callable[[str], bytes | None]
 """Returns the content of a file, given its path in /etc/pve, or None if it doesn't exist."""

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from totemviz.totem.effects import RingId, TokenIgnored, TokenReceived
-from totemviz.totem.seq import seq_lte
-from totemviz.totem.wire import ORF_TOKEN, Token, decode
-from totemviz.trace.events import EventId
+from totemviz.events.events import EventId
+from totemviz.protocols.totem.effects import RingId, TokenIgnored, TokenReceived
+from totemviz.protocols.totem.seq import seq_lte
+from totemviz.protocols.totem.wire import ORF_TOKEN, Token, decode
 
 
 class TokenStallCauses:

@@ -18,9 +18,6 @@ from textual.widgets import OptionList
 
 from totemviz.fileio.atomic import write_atomic
 from totemviz.sanitize import escape_controls_multiline, sanitize_paste
-from totemviz.tui.drawing.palette import Palette
-from totemviz.tui.drawing.theme import THEMES
-from totemviz.tui.screens.dialogs import PromptDialog
 from totemviz.tui.settings import Settings
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.tui.terminal.input_queue import InputQueue
@@ -32,6 +29,9 @@ from totemviz.tui.terminal.line_filters import (
 )
 from totemviz.tui.terminal.textual_internals import is_exiting
 from totemviz.tui.themes import build_textual_theme, read_palette
+from totemviz.tui.widgets.dialogs import PromptDialog
+from totemviz.views.drawing.palette import Palette
+from totemviz.views.drawing.theme import THEMES
 
 MAX_PASTE_CHARS = 1_000
 """Maximum number of characters accepted from a paste, unless the field sets its own `max_length`."""
@@ -92,8 +92,8 @@ class BaseApp(App[None]):
 
     def action_save_svg(self) -> None:
         """Save a screenshot as `totemviz-DATE-TIME.svg` in the current directory, and notify the user of the result."""
-        from totemviz.tui.svg.frame_capture import capture_screen  # noqa: PLC0415 - not needed for the first frame
-        from totemviz.tui.svg.renderer import Frame, render_svg  # noqa: PLC0415
+        from totemviz.tui.terminal.frame_capture import capture_screen  # noqa: PLC0415 - not needed for the first frame
+        from totemviz.views.svg.renderer import Frame, render_svg  # noqa: PLC0415
 
         path = Path(f"totemviz-{datetime.now():%Y-%m-%d-%H%M%S}.svg").absolute()
         try:

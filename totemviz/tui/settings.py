@@ -117,7 +117,7 @@ def _validate_setting(name: str, value: object) -> dict[str, Any]:
     if name == "theme" and value != Settings().theme:
         from textual.theme import BUILTIN_THEMES  # noqa: PLC0415 - needed only for a custom theme
 
-        from totemviz.tui.drawing.theme import THEMES  # noqa: PLC0415
+        from totemviz.views.drawing.theme import THEMES  # noqa: PLC0415
 
         names = [*(theme.name for theme in THEMES), *BUILTIN_THEMES]
         if value not in names:

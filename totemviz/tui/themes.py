@@ -5,8 +5,8 @@ from __future__ import annotations
 from textual.color import Color
 from textual.theme import Theme as TextualTheme
 
-from totemviz.tui.drawing.palette import HUES, SENDER_TONES, Palette, Tone
-from totemviz.tui.drawing.theme import Theme
+from totemviz.views.drawing.palette import HUES, SENDER_TONES, Palette, Tone
+from totemviz.views.drawing.theme import Theme
 
 
 def build_textual_theme(theme: Theme) -> TextualTheme:

@@ -21,19 +21,19 @@ from textual.widget import Widget
 from textual.widgets import Input, Label, OptionList, Static
 
 from totemviz.lessons.dials.text import describe_position
-from totemviz.narration.glossary import GLOSSARY
+from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.dial.screen import DialScreen
+from totemviz.tui.faults.menu import NodeButton
 from totemviz.tui.lesson.panel import CODE_STYLE, render_inline_markup
 from totemviz.tui.lesson.text import Paragraph
 from totemviz.tui.puzzle.screen import PuzzleScreen
-from totemviz.tui.screens.dialogs import Dialog, KeyButton
-from totemviz.tui.screens.fault_menu import NodeButton
-from totemviz.tui.screens.start import StartScreen
+from totemviz.tui.start_screen import StartScreen
+from totemviz.tui.widgets.dialogs import Dialog, KeyButton
 
 if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp
-    from totemviz.tui.screens.simulator import SimulatorScreen
+    from totemviz.tui.simulator.screen import SimulatorScreen
 
 COMMANDS_SHOWN_ELSEWHERE = ("step.back", "step.next", "play", "write", "fault", "back", "lesson.next", "page.down")
 """The commands that need no button below the lesson, because the toolbar or the lesson text has one."""

@@ -19,9 +19,9 @@ from totemviz.lint.report import lint_file
 from totemviz.recording.input_files import InputOpener
 from totemviz.recording.inputs import Inputs
 from totemviz.report.document import Report
-from totemviz.report.explain import build_explain_report
 from totemviz.report.renderers import render_markdown
-from totemviz.tui.drawing.theme import DARK, LIGHT, Theme
+from totemviz.session.explain.report import build_explain_report
+from totemviz.views.drawing.theme import DARK, LIGHT, Theme
 from totemviz.web.timeline_picture import TimelinePicture, draw_incident_picture, render_picture_svg
 
 ANALYZER_PAGE = "analyze.html"

@@ -15,7 +15,7 @@ from totemviz.errors import UserError
 from totemviz.lessons.catalog import load_all_lessons, load_all_levels
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.lessons.tracks import COURSE_ORDER, TRACKS
-from totemviz.tui.drawing.theme import DARK, LIGHT
+from totemviz.views.drawing.theme import DARK, LIGHT
 
 TEMPLATES = Path(__file__).parent / "templates"
 

@@ -12,10 +12,10 @@ from textwrap import fill
 import msgspec
 
 from totemviz.lessons.paper_scenarios import PAPER_PREFIX, load_quirk_scenarios
+from totemviz.protocols.totem.config import Quirks
 from totemviz.session.serialize import SHARE_URL_FRAGMENT, encode_share_string
 from totemviz.sim.scenario import Scenario, build_cluster_conf, switch_off
 from totemviz.sim.scenario_docs import extract_field_docs
-from totemviz.totem.config import Quirks
 
 
 def render_markdown(render_instructions: Callable[[str, Scenario], str]) -> str:

@@ -11,16 +11,16 @@ from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import CutLinks
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
-from totemviz.tui.drawing.canvas import Canvas
-from totemviz.tui.drawing.palette import create_palette
-from totemviz.tui.drawing.theme import DARK, LIGHT
+from totemviz.tui.headless.idle_wait import wait_until_settled
+from totemviz.tui.headless.recorder import record_app
+from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.settings import Settings
-from totemviz.tui.svg.headless_recorder import record_app
-from totemviz.tui.svg.renderer import Frame, render_svg
-from totemviz.tui.terminal.idle_wait import wait_until_settled
-from totemviz.tui.views.cluster.view import ClusterView
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 from totemviz.units import SECOND, Duration
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.palette import create_palette
+from totemviz.views.drawing.theme import DARK, LIGHT
+from totemviz.views.svg.renderer import Frame, render_svg
 from totemviz.web.dependencies import run_build_tool
 from totemviz.web.html_panels import render_page_state
 from totemviz.web.textual_driver import HTML_LESSON_CLASS

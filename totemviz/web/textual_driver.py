@@ -23,10 +23,10 @@ from textual.geometry import Size
 from textual.keys import key_to_character
 from textual.widgets import Input, OptionList
 
-from totemviz.tui.drawing.theme import DARK, LIGHT
-from totemviz.tui.screens.fault_menu import NodeButton
+from totemviz.tui.faults.menu import NodeButton
 from totemviz.tui.terminal.textual_internals import create_input_parser
 from totemviz.tui.widgets.messages import CommandRequested
+from totemviz.views.drawing.theme import DARK, LIGHT
 from totemviz.web.html_panels import render_page_state
 
 if TYPE_CHECKING:

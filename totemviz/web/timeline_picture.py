@@ -12,12 +12,12 @@ from rich.segment import Segment
 from rich.style import Style
 
 from totemviz.recording.merge import MergedRecording
-from totemviz.report.incidents import RecordedIncidents
-from totemviz.tui.drawing.palette import create_palette
-from totemviz.tui.drawing.theme import Theme
-from totemviz.tui.svg.renderer import Frame, render_svg
-from totemviz.tui.svg.timeline import build_incident_scene
-from totemviz.tui.views.timeline.scene_renderer import draw_timeline
+from totemviz.session.explain.incidents import RecordedIncidents
+from totemviz.views.drawing.palette import create_palette
+from totemviz.views.drawing.theme import Theme
+from totemviz.views.svg.renderer import Frame, render_svg
+from totemviz.views.svg.timeline import build_incident_scene
+from totemviz.views.timeline.scene_renderer import draw_timeline
 
 PICTURE_COLUMNS = 100
 MAX_PICTURE_ROWS = 400

@@ -7,18 +7,13 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import NamedTuple, TypeAlias
 
-from totemviz.tui.drawing.canvas import Canvas
-from totemviz.tui.drawing.geometry import Region
-from totemviz.tui.views.cluster.layout import (
-    LayoutRow,
-    lay_out_cards,
-    lay_out_round_ring,
-    measure_ideal_height,
-)
-from totemviz.tui.views.cluster.parts import CardRow, Panel
-from totemviz.tui.views.cluster.rows import corosync, pmxcfs
-from totemviz.tui.views.cluster.scene import ClusterScene
-from totemviz.tui.views.cluster.scene_renderer import draw_scene
+from totemviz.views.cluster.layout import LayoutRow, lay_out_cards, lay_out_round_ring, measure_ideal_height
+from totemviz.views.cluster.parts import CardRow, Panel
+from totemviz.views.cluster.rows import corosync, pmxcfs
+from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.cluster.scene_renderer import draw_scene
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
 
 WIDE = 79
 """The number of cells that fills the manual's text column."""

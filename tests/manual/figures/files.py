@@ -10,10 +10,10 @@ from html import escape
 from tests.manual.figures.drawing import NARROW_WIDTHS, WIDE
 from tests.manual.figures.story import Step
 from totemviz.sim.scenario import dump_scenario
-from totemviz.tui.drawing.canvas import Canvas
-from totemviz.tui.drawing.palette import Palette, Tone, create_palette
-from totemviz.tui.drawing.theme import DARK, LIGHT
-from totemviz.tui.svg.renderer import Frame, render_svg
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.palette import Palette, Tone, create_palette
+from totemviz.views.drawing.theme import DARK, LIGHT
+from totemviz.views.svg.renderer import Frame, render_svg
 from totemviz.web.figures import measure_reading_time_s
 
 MARKDOWN_WIDTH = 140

@@ -6,27 +6,27 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from tests.manual.figures.drawing import NARROW_WIDTHS, WIDE, Drawing, Focus, Part, draw_moment
-from totemviz.debugger.conditions import Condition, compile_condition
-from totemviz.debugger.cursor import StepUnit
+from totemviz.events.events import Event
+from totemviz.events.status import State
 from totemviz.lessons.dials.experiment import Experiment
+from totemviz.model.debugger.conditions import Condition, compile_condition
+from totemviz.model.debugger.cursor import StepUnit
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.kept_copies import CopyStatus, get_copy_status
+from totemviz.model.state.token import TokenVisit
+from totemviz.model.state.watched_values import read_watched_value
+from totemviz.protocols.totem.effects import Log
 from totemviz.session.jobs import run_job
 from totemviz.session.serialize import serialize_session
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import AnyIntervention, WriteInPlace
 from totemviz.sim.scenario import Scenario, parse_scenario, resolve_scenario
 from totemviz.sim.world import build_node_infos
-from totemviz.state.cluster import ClusterState
-from totemviz.state.kept_copies import CopyStatus, get_copy_status
-from totemviz.state.token import TokenVisit
-from totemviz.state.watched_values import read_watched_value
-from totemviz.totem.effects import Log
-from totemviz.trace.events import Event
-from totemviz.trace.status import State
-from totemviz.tui.drawing.context import RenderContext
-from totemviz.tui.views.cluster.revealable_layers import resolve_layers
-from totemviz.tui.views.cluster.scene_builder import build_scene
-from totemviz.tui.views.dial.picture import draw_dial
 from totemviz.units import SECOND
+from totemviz.views.cluster.revealable_layers import resolve_layers
+from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.dial.picture import draw_dial
+from totemviz.views.drawing.context import RenderContext
 
 A = 1
 B = 2

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from tests.recording.logs.formats import FORMATS
-from tests.report.reading import open_logs
+from tests.session.explain.reading import open_logs
 from totemviz.recording.logs.line_reader import LogError
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.logs.timestamps import NO_TIME

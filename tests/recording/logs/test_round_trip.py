@@ -8,14 +8,14 @@ from random import Random
 
 import pytest
 
-from tests.report.reading import open_logs
+from tests.session.explain.reading import open_logs
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.export.logfiles import LogLine, format_log_line, iter_log_lines
-from totemviz.report.incidents import RecordedIncidents
+from totemviz.events.events import NodeInfo
+from totemviz.events.status import Part, State
+from totemviz.model.state.spans import Span, SpanLog
+from totemviz.session.explain.incidents import RecordedIncidents
+from totemviz.session.export.logfiles import LogLine, format_log_line, iter_log_lines
 from totemviz.sim.world import World
-from totemviz.state.spans import Span, SpanLog
-from totemviz.trace.events import NodeInfo
-from totemviz.trace.status import Part, State
 from totemviz.units import MS, SECOND
 
 TOLERANCE_NS = 2500 * MS

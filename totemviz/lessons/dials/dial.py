@@ -11,10 +11,12 @@ from typing import Annotated, Any, NamedTuple, TypeAlias
 
 import msgspec
 
-from totemviz.corosync.conf import CorosyncConf
 from totemviz.errors import UserError, suggest_names
+from totemviz.events.state_table import NEUTRAL_STATES
+from totemviz.events.status import State
 from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.lessons_directory import find_lessons_dir
+from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.settling import find_faults_end_ns
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention, WriteFile
@@ -31,8 +33,6 @@ from totemviz.sim.scenario_limits import find_limit_violation
 from totemviz.sim.storage.disk_profiles import get_profile
 from totemviz.sim.strict_toml import TomlError, decode_duration, find_line_number, parse_toml, parse_validation_error
 from totemviz.sim.world import build_node_infos
-from totemviz.state.state_table import NEUTRAL_STATES
-from totemviz.trace.status import State
 from totemviz.units import SECOND, Duration
 
 MAX_VALUES = 16

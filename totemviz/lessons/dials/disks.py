@@ -8,9 +8,10 @@ from __future__ import annotations
 import re
 from enum import StrEnum
 
-from totemviz.ha.daemon_base import ROUND_S
+from totemviz.events.status import State
+from totemviz.formatting import format_duration
 from totemviz.lessons.dials.experiment import Chain
-from totemviz.narration.formatting import format_duration
+from totemviz.protocols.ha.daemon_base import ROUND_S
 from totemviz.sim.storage.disk_profiles import (
     DISK_PROFILES,
     HIGH_FSYNCS_PER_SECOND,
@@ -21,7 +22,6 @@ from totemviz.sim.storage.disk_profiles import (
     get_profile,
     infer_disk_type,
 )
-from totemviz.trace.status import State
 from totemviz.units import SECOND
 
 SLOW_WRITE_NS = SECOND

@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from totemviz.analysis.outcome import Outcome
-from totemviz.analysis.plot_series import Timeouts
-from totemviz.analysis.time_series import LongestWaitSeries
+from totemviz.events.events import WORLD
+from totemviz.events.state_table import get_row
+from totemviz.events.status import Part, State, Status
 from totemviz.lessons.dials.dial import find_first_fault
-from totemviz.narration.clauses import Phraser
-from totemviz.narration.summary import summarize
+from totemviz.model.analysis.outcome import Outcome
+from totemviz.model.analysis.plot_series import Timeouts
+from totemviz.model.analysis.time_series import LongestWaitSeries
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.narration.summary import summarize
+from totemviz.model.state.periods import list_periods
+from totemviz.model.state.spans import Span
 from totemviz.session.outcome import measure_outcome
 from totemviz.session.settling import find_faults_end_ns
 from totemviz.session.simulation import Simulation
-from totemviz.state.periods import list_periods
-from totemviz.state.spans import Span
-from totemviz.state.state_table import get_row
-from totemviz.trace.events import WORLD
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import SECOND
 
 AFTERMATH_NS = 3 * SECOND

@@ -9,6 +9,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from totemviz.errors import SimulationLimitError
+from totemviz.events.status import State
 from totemviz.lessons.dials.dial import Dial, Position, Value
 from totemviz.lessons.dials.dominoes import DialRun, is_chain_decided, measure_run
 from totemviz.session.jobs import Job
@@ -16,7 +17,6 @@ from totemviz.session.settling import QUIET_NS, find_faults_end_ns
 from totemviz.session.trials import Trial, run_trial_job, vary_scenario
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario, dump_scenario
-from totemviz.trace.status import State
 from totemviz.units import Duration
 
 MAX_RUN_EVENTS = 2_000_000

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 
+from totemviz.events.state_table import FIELD_PATTERN, get_rank, get_row
+from totemviz.formatting import format_duration
 from totemviz.lessons.dials.disks import describe_assumptions, describe_verdict, get_disk
 from totemviz.lessons.dials.dominoes import DialRun, Domino
 from totemviz.lessons.dials.experiment import Chain, Experiment
-from totemviz.narration.formatting import format_duration
-from totemviz.state.state_table import FIELD_PATTERN, get_rank, get_row
 from totemviz.units import SECOND
 
 _GENERAL_WORDS = {"name": "guest", "peers": "a node"}

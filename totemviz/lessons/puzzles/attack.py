@@ -6,13 +6,13 @@ from collections.abc import Generator, Iterable, Iterator, Sequence
 from itertools import count
 from typing import TypeAlias
 
+from totemviz.events import events as ev
 from totemviz.lessons.puzzles.cluster import OBSERVED_TYPES, PuzzleCluster
 from totemviz.lessons.puzzles.goals import Verdict
 from totemviz.lessons.puzzles.level import MAX_MOVES, Level
 from totemviz.lessons.puzzles.moves import NODE_IDS, QUIET, Cue, CueKind, Move, Node, Target, Turn, Verb
 from totemviz.lessons.puzzles.packets import PacketNamer
 from totemviz.lessons.puzzles.story import Story
-from totemviz.trace import events as ev
 
 MAX_EVENTS = 300_000
 """The number of events that ends an attack. The longest bundled level needs a fifth of them."""

@@ -6,12 +6,12 @@ import re
 from dataclasses import dataclass
 from typing import Literal
 
+from totemviz.events import events as ev
 from totemviz.lessons.puzzles.moves import INITIAL_VALUE, NODE_IDS, NODES, VALUES, Move, Node, Verb
+from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.sim.world import World
-from totemviz.totem.effects import MembershipInstalled
-from totemviz.trace import events as ev
 from totemviz.units import SECOND, Duration
 
 VMID = "100"

@@ -6,10 +6,10 @@ from collections.abc import Callable, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
+from totemviz.formatting import join_with_and
 from totemviz.lessons.puzzles.cluster import VMID, PuzzleCluster
 from totemviz.lessons.puzzles.moves import Node
 from totemviz.lessons.puzzles.story import Moment, MomentKind
-from totemviz.narration.formatting import join_with_and
 
 MAJORITY = 2
 

@@ -19,11 +19,11 @@ from totemviz.lessons.puzzles.cluster import GUEST_NODE_ID, VMID
 from totemviz.lessons.puzzles.goals import Goal
 from totemviz.lessons.puzzles.moves import CueKind, Node, Turn, Verb
 from totemviz.lessons.tracks import PUZZLE_TRACK
-from totemviz.narration.formatting import RULE_NAMES
+from totemviz.model.narration.formatting import RULE_NAMES
+from totemviz.protocols.totem.config import Quirks, Rules
 from totemviz.sanitize import escape_controls
 from totemviz.sim.scenario import HaSpec, Scenario, WatchSpec
 from totemviz.sim.strict_toml import TomlError, find_line_number, parse_toml
-from totemviz.totem.config import Quirks, Rules
 from totemviz.units import SECOND, Duration
 
 SAFE_DELIVERY = "safe_delivery"

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from typing import NamedTuple
 
+from totemviz.events import events as ev
+from totemviz.events.message_contents import ContentReader
 from totemviz.lessons.puzzles.cluster import parse_value
 from totemviz.lessons.puzzles.moves import NODE_IDS, NODES, Cue, CueKind, Node
-from totemviz.totem import wire
-from totemviz.trace import events as ev
-from totemviz.trace.message_contents import ContentReader
+from totemviz.protocols.totem import wire
 
 
 class Packet(NamedTuple):

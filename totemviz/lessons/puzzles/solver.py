@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NamedTuple
 
+from totemviz.formatting import format_count, join_with_and
 from totemviz.lessons.puzzles.attack import RUNAWAY, Attack
 from totemviz.lessons.puzzles.level import MAX_MOVES, Level, LevelError
 from totemviz.lessons.puzzles.moves import Move, Turn
-from totemviz.narration.formatting import format_count, join_with_and
 
 MAX_SEARCH_EVENTS = 30_000_000
 """The number of simulated events that ends a search, which is a few minutes of work."""

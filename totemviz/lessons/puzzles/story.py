@@ -6,17 +6,17 @@ from collections.abc import Collection, Iterator
 from enum import Enum
 from typing import NamedTuple
 
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.events import events as ev
+from totemviz.formatting import join_with_and
 from totemviz.lessons.puzzles.cluster import PuzzleCluster, parse_value
 from totemviz.lessons.puzzles.moves import NODE_IDS, NODES, VALUES, CueKind, Move, Node, Verb
 from totemviz.lessons.puzzles.packets import Packet
-from totemviz.narration.formatting import join_with_and
-from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted
-from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.totem import effects as totem
-from totemviz.totem.states import GatherReason
-from totemviz.totem.wire import Mcast
-from totemviz.trace import events as ev
+from totemviz.protocols.corosync.effects import QuorumChanged
+from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted
+from totemviz.protocols.pmxcfs.linux_errno import Errno
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.states import GatherReason
+from totemviz.protocols.totem.wire import Mcast
 
 
 class MomentKind(Enum):

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from totemviz.logcatalog.rows import LogEvent
+from totemviz.events.events import WORLD, NodeFenced
+from totemviz.events.logcatalog.rows import LogEvent
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.totem.effects import Log
 from totemviz.recording.logs.logged_event import LoggedEvent
-from totemviz.totem.effects import Log
-from totemviz.trace.events import WORLD, NodeFenced
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import SECOND
 
 _RECOVERY_NS = 300 * SECOND

@@ -5,21 +5,21 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 
-from totemviz.corosync.effects import QuorumChanged, SyncCompleted
+from totemviz.events import events as ev
+from totemviz.events.events import UNKNOWN
+from totemviz.events.logcatalog.rows import LogEvent, StatedStatus
+from totemviz.events.status import Part, State, Status
 from totemviz.formatting import format_count
-from totemviz.logcatalog.rows import LogEvent, StatedStatus
-from totemviz.pmxcfs.dfsm_modes import DfsmMode
-from totemviz.pmxcfs.effects import DfsmModeChanged
+from totemviz.protocols.corosync.effects import QuorumChanged, SyncCompleted
+from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
+from totemviz.protocols.pmxcfs.effects import DfsmModeChanged
+from totemviz.protocols.totem.effects import Log, LogLevel, StateEntered
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL, GatherReason
 from totemviz.recording.logs.logged_event import LoggedEvent
 from totemviz.recording.logs.memberships import UNKNOWN_RING, read_membership
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.logs.resets import find_unlogged_resets
 from totemviz.recording.rules import Rule
-from totemviz.totem.effects import Log, LogLevel, StateEntered
-from totemviz.totem.states import GATHER, OPERATIONAL, GatherReason
-from totemviz.trace import events as ev
-from totemviz.trace.events import UNKNOWN
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import MS, SECOND
 
 _SAME_BOOT_NS = 10 * SECOND

@@ -11,12 +11,12 @@ from pathlib import Path
 from statistics import median_low
 from typing import NamedTuple
 
+from totemviz.events.events import UNNAMED_NODE
+from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.fileio.input_streams import InputSource, InputWarning
-from totemviz.logcatalog.rows import LogEvent
 from totemviz.recording.logs.line_reader import LogError
 from totemviz.recording.logs.parser import LogLine, parse_log
 from totemviz.recording.logs.timestamps import DAY_NS, NO_TIME, has_date
-from totemviz.trace.events import UNNAMED_NODE
 from totemviz.units import SECOND, US
 
 MAX_NODES = 128

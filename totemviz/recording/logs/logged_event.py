@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from totemviz.events.events import Body
+from totemviz.events.status import State
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.rules import Rule
-from totemviz.trace.events import Body
-from totemviz.trace.status import State
 
 
 class LoggedEvent(NamedTuple):

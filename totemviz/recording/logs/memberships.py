@@ -11,9 +11,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from totemviz.logcatalog.rows import LogEvent
+from totemviz.events.logcatalog.rows import LogEvent
+from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.logs.parser import LogLine
-from totemviz.totem.effects import MembershipInstalled, RingId
 from totemviz.units import SECOND
 
 UNKNOWN_RING = RingId(0, 0)

@@ -6,13 +6,13 @@ import re
 from collections.abc import Iterator
 from itertools import count
 
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.logcatalog.rows import LogEvent
+from totemviz.events.events import NodeInfo
+from totemviz.events.logcatalog.rows import LogEvent
+from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.recording.logs.hosts import MAX_NODES, Logs
 from totemviz.recording.logs.line_reader import LogError
 from totemviz.recording.logs.memberships import parse_changes, parse_members, parse_node_ids
 from totemviz.recording.logs.parser import LogLine
-from totemviz.trace.events import NodeInfo
 from totemviz.units import SECOND
 
 _HA_NOTICES_NS = 20 * SECOND

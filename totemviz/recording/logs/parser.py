@@ -14,10 +14,10 @@ from types import MappingProxyType
 
 import msgspec
 
+from totemviz.events.logcatalog import matcher
+from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, LineMatch
+from totemviz.events.logcatalog.rows import LogEvent, Message
 from totemviz.fileio.input_streams import InputSource
-from totemviz.logcatalog import matcher
-from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, LineMatch
-from totemviz.logcatalog.rows import LogEvent, Message
 from totemviz.recording.logs.error_lines import is_notable_error
 from totemviz.recording.logs.line_reader import clean_line, read_numbered_lines
 from totemviz.recording.logs.structured_formats import find_structured_reader

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S, DEVICE_TIMEOUT_S
-from totemviz.logcatalog.rows import LogEvent
+from totemviz.events.logcatalog.rows import LogEvent
+from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S, DEVICE_TIMEOUT_S
 from totemviz.recording.logs.parser import LogLine
 from totemviz.units import SECOND
 

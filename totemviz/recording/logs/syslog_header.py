@@ -26,7 +26,7 @@ import re
 from functools import lru_cache
 from typing import NamedTuple
 
-from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, PROGRAMS, might_be_library_message
+from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, PROGRAMS, might_be_library_message
 from totemviz.recording.logs.timestamps import TIMESTAMP_PATTERN
 
 UNRELATED_PROCESS = ""

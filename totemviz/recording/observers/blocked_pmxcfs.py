@@ -13,14 +13,14 @@ from collections.abc import Iterator
 
 import msgspec
 
-from totemviz.corosync.wire import PREFIX_SERVICES, ProcLeave
-from totemviz.pmxcfs.wire import DCDB_GROUP, STATUS_GROUP
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.corosync.wire import PREFIX_SERVICES, ProcLeave
+from totemviz.protocols.pmxcfs.wire import DCDB_GROUP, STATUS_GROUP
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import RingId
+from totemviz.protocols.totem.seq import seq_lte
 from totemviz.recording.observers.traffic import Inference, Traffic
 from totemviz.recording.rules import Rule
-from totemviz.totem import wire
-from totemviz.totem.effects import RingId
-from totemviz.totem.seq import seq_lte
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import SECOND
 
 MAX_STATUS_INTERVAL_NS = 15 * SECOND

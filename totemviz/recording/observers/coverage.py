@@ -7,11 +7,11 @@ from collections.abc import Iterable, Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
+from totemviz.events.events import UNKNOWN, WORLD, CaptureGap, SourceEnded
+from totemviz.protocols.totem import wire
 from totemviz.recording.observers.traffic import Inference, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
-from totemviz.totem import wire
-from totemviz.trace.events import UNKNOWN, WORLD, CaptureGap, SourceEnded
 from totemviz.units import SECOND
 
 MIN_GAP_NS = 2 * SECOND

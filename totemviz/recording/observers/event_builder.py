@@ -17,6 +17,11 @@ from typing import TypeAlias
 
 import msgspec
 
+from totemviz.events import events as ev
+from totemviz.events.compact_token_runs import CompactTokenRun
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.recording.observers.coverage import Coverage
 from totemviz.recording.observers.node_state import NodeObserver
 from totemviz.recording.observers.pending_events import PendingEvent, PendingEventBuffer
@@ -25,11 +30,6 @@ from totemviz.recording.observers.token_runs import find_token_run
 from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Route, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
-from totemviz.totem import wire
-from totemviz.totem.effects import MembershipInstalled
-from totemviz.trace import events as ev
-from totemviz.trace.compact_token_runs import CompactTokenRun
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import MS
 
 MULTICAST_COPY_WINDOW_NS = 45 * MS

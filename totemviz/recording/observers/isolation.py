@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.totem.config import RING_SEQ_STEP
+from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.observers.coverage import Coverage
 from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
 from totemviz.recording.rules import Rule
-from totemviz.totem.config import RING_SEQ_STEP
-from totemviz.totem.effects import MembershipInstalled, RingId
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import SECOND
 
 

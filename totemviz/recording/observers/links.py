@@ -12,10 +12,10 @@ from typing import TypeAlias
 
 import msgspec
 
+from totemviz.events.events import UNKNOWN, HostLinkChanged
 from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
-from totemviz.trace.events import UNKNOWN, HostLinkChanged
 from totemviz.units import MS, SECOND
 
 PONGS_TO_LINK_UP = 3

@@ -9,11 +9,11 @@ from itertools import pairwise
 
 import msgspec
 
-from totemviz.corosync.conf import CorosyncConf
+from totemviz.events.events import UNKNOWN
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.totem.config import PROCESSOR_COUNT_MAX
 from totemviz.recording.observers.traffic_collector import RecurringPacketHeader, TrafficCollector
 from totemviz.recording.packets.pcap import Capture
-from totemviz.totem.config import PROCESSOR_COUNT_MAX
-from totemviz.trace.events import UNKNOWN
 from totemviz.units import SECOND
 
 _MIN_CAPTURING_NODE_FRACTION = 0.9

@@ -9,15 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from totemviz.corosync.effects import DaemonExited
+from totemviz.events.events import UNKNOWN, ProcessStarted
+from totemviz.protocols.corosync.effects import DaemonExited
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.config import RING_SEQ_STEP
+from totemviz.protocols.totem.effects import MembershipInstalled, RingId, StateEntered, TokenIgnored
+from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY, GatherReason, MembershipState
 from totemviz.recording.observers.pending_events import PendingEvent, PendingEventBuffer
 from totemviz.recording.observers.token_visits import TIMER_TOLERANCE_NS, RecoveryCounters, TokenVisits
 from totemviz.recording.observers.traffic import Traffic
-from totemviz.totem import wire
-from totemviz.totem.config import RING_SEQ_STEP
-from totemviz.totem.effects import MembershipInstalled, RingId, StateEntered, TokenIgnored
-from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY, GatherReason, MembershipState
-from totemviz.trace.events import UNKNOWN, ProcessStarted
 from totemviz.units import MS
 
 UNKNOWN_REASON = "of something that the capture doesn't show"

@@ -12,11 +12,11 @@ from operator import attrgetter
 
 import msgspec
 
+from totemviz.events.compact_token_runs import CompactTokenRun
+from totemviz.events.events import NO_CAUSE, Body, DatagramReceived
+from totemviz.events.timeline import CompressedTimeline
 from totemviz.recording.rules import Rule
 from totemviz.recording.statuses import StatusWriter
-from totemviz.trace.compact_token_runs import CompactTokenRun
-from totemviz.trace.events import NO_CAUSE, Body, DatagramReceived
-from totemviz.trace.timeline import CompressedTimeline
 
 _POSITIONS_PER_PACKET = 32  # Half come before the packet, and half after it.
 

@@ -14,18 +14,18 @@ from itertools import groupby
 from operator import itemgetter
 from typing import NamedTuple
 
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.corosync.effects import QuorumChanged
-from totemviz.corosync.vote_table import QDEVICE_NODEID, NodeFlag, compute_majority
-from totemviz.corosync.votequorum import ReconfigureParameter
-from totemviz.corosync.wire import PREFIX_SERVICES, VOTEQUORUM, NodeInfoMessage, VotequorumReconfigure
+from totemviz.events.events import UNKNOWN, QdeviceVoted
+from totemviz.events.multicast_dissector import iter_service_messages
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.corosync.effects import QuorumChanged
+from totemviz.protocols.corosync.vote_table import QDEVICE_NODEID, NodeFlag, compute_majority
+from totemviz.protocols.corosync.votequorum import ReconfigureParameter
+from totemviz.protocols.corosync.wire import PREFIX_SERVICES, VOTEQUORUM, NodeInfoMessage, VotequorumReconfigure
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
 from totemviz.recording.rules import Rule
-from totemviz.totem import wire
-from totemviz.totem.effects import MembershipInstalled, RingId
-from totemviz.trace.events import UNKNOWN, QdeviceVoted
-from totemviz.trace.multicast_dissector import iter_service_messages
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import SECOND
 
 QDEVICE_WAIT_NS = 10 * SECOND

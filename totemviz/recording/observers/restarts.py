@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from totemviz.events.events import UNKNOWN, ProcessStarted
 from totemviz.recording.observers.traffic import Inference, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
-from totemviz.trace.events import UNKNOWN, ProcessStarted
 
 
 def find_knet_starts(traffic: Traffic) -> Iterator[Inference]:

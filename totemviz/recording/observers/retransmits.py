@@ -7,14 +7,14 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import RingId
+from totemviz.protocols.totem.seq import seq_lt
 from totemviz.recording.observers.coverage import Coverage
 from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
-from totemviz.totem import wire
-from totemviz.totem.effects import RingId
-from totemviz.totem.seq import seq_lt
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import SECOND
 
 REPORT_INTERVAL_NS = SECOND

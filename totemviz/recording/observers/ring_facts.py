@@ -8,10 +8,10 @@ from operator import itemgetter
 
 import msgspec
 
-from totemviz.totem import wire
-from totemviz.totem.effects import RingId
-from totemviz.totem.seq import U32_MASK, seq_lte
-from totemviz.trace.events import UNKNOWN
+from totemviz.events.events import UNKNOWN
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import RingId
+from totemviz.protocols.totem.seq import U32_MASK, seq_lte
 
 
 class ObservedRing(msgspec.Struct):

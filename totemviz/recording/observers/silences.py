@@ -13,13 +13,13 @@ from operator import itemgetter
 
 import msgspec
 
+from totemviz.events.events import UNKNOWN
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.totem import wire
 from totemviz.recording.observers.coverage import Coverage
 from totemviz.recording.observers.traffic import Inference, Route, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
-from totemviz.totem import wire
-from totemviz.trace.events import UNKNOWN
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import MS
 
 MIN_SILENCE_NS = 1200 * MS

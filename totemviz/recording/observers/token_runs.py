@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import struct
 
+from totemviz.events.events import UNKNOWN
+from totemviz.protocols.totem import wire
 from totemviz.recording.observers.traffic import Traffic
-from totemviz.totem import wire
-from totemviz.trace.events import UNKNOWN
 
 MAX_RUN_PACKETS = 1024
 

@@ -12,14 +12,14 @@ from collections.abc import Iterator
 from itertools import islice
 from statistics import median_low
 
-from totemviz.corosync.wire import PREFIX_SERVICES, ReloadConfig
+from totemviz.events.events import WORLD, TimeoutsChanged
+from totemviz.protocols.corosync.wire import PREFIX_SERVICES, ReloadConfig
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.config import TotemConfig
 from totemviz.recording.observers.message_table import MessageTable
 from totemviz.recording.observers.traffic import Inference, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
-from totemviz.totem import wire
-from totemviz.totem.config import TotemConfig
-from totemviz.trace.events import WORLD, TimeoutsChanged
 from totemviz.units import MS, SECOND
 
 MIN_HOLD_NS = 100 * MS

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import msgspec
 
+from totemviz.events.compact_token_runs import infer_token_stages
+from totemviz.events.events import UNKNOWN
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.seq import U32_MASK, seq_lte
+from totemviz.protocols.totem.token import get_token_event_fields
 from totemviz.recording.observers.pending_events import PendingEvent, PendingEventBuffer
-from totemviz.totem import effects as totem
-from totemviz.totem import wire
-from totemviz.totem.seq import U32_MASK, seq_lte
-from totemviz.totem.token import get_token_event_fields
-from totemviz.trace.compact_token_runs import infer_token_stages
-from totemviz.trace.events import UNKNOWN
 from totemviz.units import MS
 
 TIMER_TOLERANCE_NS = 50 * MS

@@ -12,12 +12,12 @@ from typing import NamedTuple
 
 import msgspec
 
+from totemviz.events.events import Body
+from totemviz.protocols.totem import wire
 from totemviz.recording.observers.node_identity import NodeIdentities
 from totemviz.recording.observers.traffic_collector import Flow, TrafficCollector
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
-from totemviz.totem import wire
-from totemviz.trace.events import Body
 from totemviz.units import MS
 
 FOREVER_NS = 1 << 63

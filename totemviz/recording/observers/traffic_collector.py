@@ -12,14 +12,14 @@ from copy import deepcopy
 
 import msgspec
 
+from totemviz.events.events import UNKNOWN
 from totemviz.fileio.input_streams import InputWarning
+from totemviz.protocols.totem import wire
 from totemviz.recording.observers.message_table import MessageTable
 from totemviz.recording.observers.ring_facts import ObservedRing, RingFacts
 from totemviz.recording.packets import knet
 from totemviz.recording.packets.crypto import Keyring
 from totemviz.recording.packets.pcap import CapturedDatagram
-from totemviz.totem import wire
-from totemviz.trace.events import UNKNOWN
 from totemviz.units import MS
 
 DUPLICATE_WINDOW_NS = 20 * MS

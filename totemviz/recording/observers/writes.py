@@ -11,17 +11,17 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from totemviz.events.multicast_dissector import extract_recovered_message, iter_dcdb_messages, iter_file_changes
+from totemviz.events.status import Part, State, Status
 from totemviz.formatting import format_count
-from totemviz.pmxcfs.wire import DCDB_GROUP, DcdbMessageType, DfsmMessageType, StateMessage
+from totemviz.protocols.pmxcfs.wire import DCDB_GROUP, DcdbMessageType, DfsmMessageType, StateMessage
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import RingId
+from totemviz.protocols.totem.seq import seq_lt
 from totemviz.recording.observers.ring_facts import ObservedRing
 from totemviz.recording.observers.traffic import Inference, Traffic
 from totemviz.recording.rules import Rule
 from totemviz.sanitize import escape_controls
-from totemviz.totem import wire
-from totemviz.totem.effects import RingId
-from totemviz.totem.seq import seq_lt
-from totemviz.trace.multicast_dissector import extract_recovered_message, iter_dcdb_messages, iter_file_changes
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import SECOND
 
 REPORT_INTERVAL_NS = SECOND

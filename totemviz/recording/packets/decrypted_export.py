@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from totemviz.export.pcapng import describe_totem_message, encode_packet_block
 from totemviz.fileio.input_streams import InputSource
 from totemviz.recording.packets import knet
 from totemviz.recording.packets.clock_sync import synchronize_clocks
 from totemviz.recording.packets.crypto import Keyring
 from totemviz.recording.packets.pcap import Capture, merge_captures
+from totemviz.recording.packets.pcapng import describe_totem_message, encode_packet_block
 
 DISSECTOR_PATH = Path(__file__).with_name("corosync3.lua")
 """The Wireshark dissector that makes the fields of each message available for filters and plots."""

@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections.abc import Callable
 from random import Random
 
-from totemviz.corosync import effects as corosync
-from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.events import events as ev
+from totemviz.events.events import EventId
+from totemviz.protocols.corosync import effects as corosync
+from totemviz.protocols.pmxcfs import effects as pmxcfs
+from totemviz.protocols.pmxcfs.linux_errno import Errno
+from totemviz.protocols.totem import effects as totem
 from totemviz.sim.host.processes import DaemonAbortError, HostProcesses
 from totemviz.sim.host.threads import COROSYNC, NOTICEABLE_BLOCK_NS, EffectHandlers, HostModel, UninterruptibleSleep
 from totemviz.sim.storage.disk import Disk
 from totemviz.sim.storage.disk_profiles import DiskProfile
-from totemviz.totem import effects as totem
-from totemviz.trace import events as ev
-from totemviz.trace.events import EventId
 from totemviz.units import MS
 
 LONG_WAIT_NS = 250 * MS

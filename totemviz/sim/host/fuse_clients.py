@@ -10,14 +10,14 @@ from collections.abc import Callable
 
 import msgspec
 
-from totemviz.pmxcfs.effects import FuseReply
-from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.events import events as ev
+from totemviz.events.events import EventId
+from totemviz.events.message_contents import MAX_KEPT_BYTES
+from totemviz.protocols.pmxcfs.effects import FuseReply
+from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import PMXCFS
-from totemviz.trace import events as ev
-from totemviz.trace.events import EventId
-from totemviz.trace.message_contents import MAX_KEPT_BYTES
 from totemviz.units import US
 
 SYSCALL_GAP_NS = 10 * US

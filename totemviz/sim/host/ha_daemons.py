@@ -10,18 +10,18 @@ from functools import partial
 from random import Random
 from typing import Any, Literal
 
-from totemviz.ha import syscalls
-from totemviz.ha.watchdog_mux import CLIENT_WARNING_S, WatchdogMux
-from totemviz.sim.guests import GuestManager
+from totemviz.events import events as ev
+from totemviz.events.events import EventId
+from totemviz.protocols.ha import syscalls
+from totemviz.protocols.ha.watchdog_mux import CLIENT_WARNING_S, WatchdogMux
+from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.sim.host.fuse_clients import FuseClients
+from totemviz.sim.host.guests import GuestManager
 from totemviz.sim.host.ha_file_access import PENDING, HaFileAccess
 from totemviz.sim.host.ha_process import ExitCallback, HaProcess, HaTask
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS, PVE_HA_CRM, PVE_HA_LRM, WATCHDOG_MUX, ThreadTask
 from totemviz.sim.host.watchdog import WatchdogDevice
-from totemviz.totem.effects import Log, LogLevel
-from totemviz.trace import events as ev
-from totemviz.trace.events import EventId
 from totemviz.units import SECOND
 
 START_DELAY_S: Mapping[str, int] = {WATCHDOG_MUX: 2, PVE_HA_CRM: 2, PVE_HA_LRM: 3}
@@ -105,8 +105,10 @@ class HaDaemons:
             self.watchdog.handle_open()
             self._start_task(process, WatchdogMux(process).run())
         else:
-            from totemviz.ha.crm import ClusterResourceManager  # noqa: PLC0415 - only needed for clusters with HA
-            from totemviz.ha.lrm import LocalResourceManager  # noqa: PLC0415
+            from totemviz.protocols.ha.crm import (  # noqa: PLC0415 - only needed for clusters with HA
+                ClusterResourceManager,
+            )
+            from totemviz.protocols.ha.lrm import LocalResourceManager  # noqa: PLC0415
 
             process.manager = (ClusterResourceManager if name == PVE_HA_CRM else LocalResourceManager)(process)
             self._start_task(process, process.manager.run())

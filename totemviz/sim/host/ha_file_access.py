@@ -6,18 +6,18 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from totemviz.ha import syscalls
-from totemviz.ha.cluster_fs import LOCK_DIRECTORY
-from totemviz.ha.syscalls import PMXCFS_DOWN_ERROR
-from totemviz.pmxcfs.linux_errno import Errno, strerror
-from totemviz.sim.guests import GuestManager
+from totemviz.events import events as ev
+from totemviz.events.events import EventId
+from totemviz.protocols.ha import syscalls
+from totemviz.protocols.ha.cluster_fs import LOCK_DIRECTORY
+from totemviz.protocols.ha.syscalls import PMXCFS_DOWN_ERROR
+from totemviz.protocols.pmxcfs.linux_errno import Errno, strerror
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.fuse_clients import FuseClients
+from totemviz.sim.host.guests import GuestManager
 from totemviz.sim.host.ha_process import HaTask
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import PMXCFS, ThreadTask
-from totemviz.trace import events as ev
-from totemviz.trace.events import EventId
 
 MASTER_LOCK = "priv/lock/ha_manager_lock"
 

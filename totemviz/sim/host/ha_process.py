@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias
 
-from totemviz.ha import syscalls
+from totemviz.events.events import EventId, GuestNotFound, HaCommandIgnored
+from totemviz.protocols.ha import syscalls
+from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.sim.host.processes import HostProcesses
-from totemviz.totem.effects import Log, LogLevel
-from totemviz.trace.events import EventId, GuestNotFound, HaCommandIgnored
 
 if TYPE_CHECKING:
-    from totemviz.ha.daemon_base import HaDaemon
+    from totemviz.protocols.ha.daemon_base import HaDaemon
 
 _LOG_LEVELS = {"err": LogLevel.ERROR, "warning": LogLevel.WARNING, "notice": LogLevel.NOTICE, "info": LogLevel.INFO}
 

@@ -14,15 +14,15 @@ from typing import Any, TypeAlias
 
 from msgspec.structs import replace
 
-from totemviz.corosync import effects as corosync
-from totemviz.corosync.daemon import CorosyncDaemon
-from totemviz.corosync.flow_control import REQUESTS_PER_EVENT
-from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.events.events import EventId
+from totemviz.protocols.corosync import effects as corosync
+from totemviz.protocols.corosync.daemon import CorosyncDaemon
+from totemviz.protocols.corosync.flow_control import REQUESTS_PER_EVENT
+from totemviz.protocols.pmxcfs import effects as pmxcfs
+from totemviz.protocols.totem.effects import Log, LogLevel
+from totemviz.protocols.totem.shared_decode_cache import shared_by_receivers
 from totemviz.sim.host.processes import IPC_NS, HostProcesses
 from totemviz.sim.host.threads import COROSYNC, PMXCFS, EffectHandlers, ObservationListeners, ThreadTask
-from totemviz.totem.effects import Log, LogLevel
-from totemviz.totem.shared_decode_cache import shared_by_receivers
-from totemviz.trace.events import EventId
 
 ClientEvent: TypeAlias = corosync.CpgConfchg | corosync.CpgDelivered
 CpgResponse: TypeAlias = tuple[corosync.CpgError, list[Any]]
@@ -246,7 +246,7 @@ class LocalIpc:
     def __init__(self, processes: HostProcesses) -> None:
         self._processes = processes
         self._connections = [_CpgConnection(processes, client) for client in (0, 1)]
-        """The CPG connections, indexed by the client numbers in `totemviz.pmxcfs.effects`."""
+        """The CPG connections, indexed by the client numbers in `totemviz.protocols.pmxcfs.effects`."""
         self.quorum_event = -1
         """The ID of the event at which this node last gained or lost quorum, or -1."""
         self.effect_handlers: EffectHandlers = {

@@ -14,10 +14,13 @@ from itertools import count
 from random import Random
 from typing import Any, TypeAlias
 
-from totemviz.corosync.daemon import CorosyncDaemon
-from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.pmxcfs.daemon import Pmxcfs
+from totemviz.events import events as ev
+from totemviz.events.events import EventId
+from totemviz.protocols.corosync.daemon import CorosyncDaemon
+from totemviz.protocols.corosync.effects import CpgError
+from totemviz.protocols.pmxcfs import effects as pmxcfs
+from totemviz.protocols.pmxcfs.daemon import Pmxcfs
+from totemviz.protocols.totem import effects as totem
 from totemviz.sim.host.pve_commands import ClientProcess, SystemCall
 from totemviz.sim.host.threads import (
     COROSYNC,
@@ -36,9 +39,6 @@ from totemviz.sim.host.threads import (
 from totemviz.sim.host.wallclock import WallClock
 from totemviz.sim.scheduler import Scheduler
 from totemviz.sim.token_stall_causes import TokenStallCauses
-from totemviz.totem import effects as totem
-from totemviz.trace import events as ev
-from totemviz.trace.events import EventId
 from totemviz.units import MS, US
 
 ResultCallback: TypeAlias = Callable[[CpgError], object]

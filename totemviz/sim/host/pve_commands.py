@@ -16,10 +16,10 @@ from __future__ import annotations
 from collections.abc import Callable, Generator
 from typing import NamedTuple, TypeAlias
 
-from totemviz.ha.cluster_fs import LOCK_DIRECTORY
-from totemviz.ha.file_formats import parse_resources
-from totemviz.pmxcfs.linux_errno import Errno, strerror
-from totemviz.pmxcfs.vmlist import DIRECTORY_BY_GUEST_TYPE
+from totemviz.protocols.ha.cluster_fs import LOCK_DIRECTORY
+from totemviz.protocols.ha.file_formats import parse_resources
+from totemviz.protocols.pmxcfs.linux_errno import Errno, strerror
+from totemviz.protocols.pmxcfs.vmlist import DIRECTORY_BY_GUEST_TYPE
 from totemviz.units import SECOND
 
 MAX_FUSE_WRITE_BYTES = 128 * 1024

@@ -16,17 +16,17 @@ from functools import partial
 from random import Random
 from typing import Any
 
-from totemviz.corosync import effects as corosync
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.corosync.effects import CpgError
-from totemviz.corosync.qnetd import Qnetd
-from totemviz.corosync.votequorum import Votequorum
+from totemviz.events.events import Body, EventId, ProcessStarted, QdeviceVoted, QnetdConnectionsChanged
+from totemviz.protocols.corosync import effects as corosync
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.corosync.effects import CpgError
+from totemviz.protocols.corosync.qnetd import Qnetd
+from totemviz.protocols.corosync.votequorum import Votequorum
+from totemviz.protocols.totem.effects import Log, LogLevel, RingId
 from totemviz.sim.host.processes import HostProcesses, ResultCallback
 from totemviz.sim.host.threads import COROSYNC, ObservationListeners
 from totemviz.sim.net.links import QNETD_ID, Link, Network
 from totemviz.sim.scheduler import Scheduler
-from totemviz.totem.effects import Log, LogLevel, RingId
-from totemviz.trace.events import Body, EventId, ProcessStarted, QdeviceVoted, QnetdConnectionsChanged
 from totemviz.units import MS, SECOND
 
 QDEVICE_NAME = "Qdevice"

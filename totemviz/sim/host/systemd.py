@@ -18,10 +18,10 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from totemviz.events.events import EventId, RestartAbandoned, RestartScheduled
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.qdevice import QDEVICE_PROCESS
 from totemviz.sim.host.threads import COROSYNC, PMXCFS, PVE_HA_CRM, PVE_HA_LRM, WATCHDOG_MUX
-from totemviz.trace.events import EventId, RestartAbandoned, RestartScheduled
 from totemviz.units import MS, SECOND
 
 START_ORDER = {

@@ -16,10 +16,10 @@ from typing import Any, Literal, TypeAlias
 
 import msgspec
 
-from totemviz.corosync.flow_control import RECHECK_TIMER
-from totemviz.corosync.stall_monitors import GATHER_MONITOR_TIMER, SCHEDULER_MONITOR_TIMER
-from totemviz.totem.effects import TotemTimer
-from totemviz.trace.events import EventId
+from totemviz.events.events import EventId
+from totemviz.protocols.corosync.flow_control import RECHECK_TIMER
+from totemviz.protocols.corosync.stall_monitors import GATHER_MONITOR_TIMER, SCHEDULER_MONITOR_TIMER
+from totemviz.protocols.totem.effects import TotemTimer
 
 COROSYNC = "corosync"
 PMXCFS = "pmxcfs"

@@ -6,7 +6,7 @@ wall clock is set. Log timestamps, pmxcfs, the HA manager, and watchdog-mux all 
 
 from __future__ import annotations
 
-from totemviz.trace.events import EventId
+from totemviz.events.events import EventId
 from totemviz.units import SECOND
 
 

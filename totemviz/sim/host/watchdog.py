@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S, RESET_AFTER_EXPIRY_S, RESET_AFTER_UPDATE_S
+from totemviz.events import events as ev
+from totemviz.events.events import EventId
+from totemviz.protocols.ha.watchdog_mux import DEVICE_TIMEOUT_S, RESET_AFTER_EXPIRY_S, RESET_AFTER_UPDATE_S
+from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import COROSYNC, PVE_HA_CRM, WATCHDOG_MUX, ThreadTask
-from totemviz.totem.effects import Log, LogLevel
-from totemviz.trace import events as ev
-from totemviz.trace.events import EventId
 from totemviz.units import SECOND
 
 TIMEOUT_NS = DEVICE_TIMEOUT_S * SECOND

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING, ClassVar, Final, Literal, Self, TypeAlias
 
 import msgspec
 
-from totemviz.corosync.conf import ConfError, CorosyncConf, parse
+from totemviz.events.events import EventId
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.sim.interventions.descriptions import render_card, render_text
 from totemviz.sim.not_modeled import iter_address_changes
 from totemviz.sim.scenario_limits import find_limit_violation
-from totemviz.trace.events import EventId
 from totemviz.units import Duration
 
 if TYPE_CHECKING:

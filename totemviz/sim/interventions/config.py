@@ -5,15 +5,15 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Literal
 
-from totemviz.corosync.conf import ConfError, CorosyncConf, dump
-from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HOST_PATH
+from totemviz.events.events import EventId, ToolAnswered
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, dump
+from totemviz.protocols.corosync.effects import CpgError
+from totemviz.protocols.pmxcfs.corosync_conf import COROSYNC_CONF, HOST_PATH
+from totemviz.protocols.totem.config import TOTEM_KEYS
 from totemviz.sim.conf_edits import EDITABLE_KEY_PATTERN, copy_with_totem_key, edit_conf_text
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.processes import IPC_NS
 from totemviz.sim.interventions.base import FieldError, Intervention, find_address_change_error
-from totemviz.totem.config import TOTEM_KEYS
-from totemviz.trace.events import EventId, ToolAnswered
 
 if TYPE_CHECKING:
     from totemviz.sim.interventions.simulation_api import SimulationApi

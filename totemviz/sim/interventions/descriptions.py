@@ -5,9 +5,9 @@ from __future__ import annotations
 import tomllib
 from pathlib import Path
 
+from totemviz.events.labels import DISK_FAULT_LABELS
 from totemviz.formatting import format_clock_skew, format_count, format_duration, format_percent
 from totemviz.templating import TemplateEngine
-from totemviz.trace.labels import DISK_FAULT_LABELS
 
 _DESCRIPTIONS = tomllib.loads(Path(__file__).with_name("descriptions.toml").read_text(encoding="utf-8"))
 

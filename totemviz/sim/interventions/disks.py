@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal
 
-from totemviz.corosync.conf import CorosyncConf
+from totemviz.events.events import EventId
+from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.sim.storage.disk_profiles import find_profile_error, get_profile
-from totemviz.trace.events import EventId
 from totemviz.units import SECOND, Duration
 
 if TYPE_CHECKING:

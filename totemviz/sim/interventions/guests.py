@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal
 
-from totemviz.corosync.conf import CorosyncConf
+from totemviz.events.events import EventId
+from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.sim.host import pve_commands
 from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.sim.interventions.ha import RunHaManager
-from totemviz.trace.events import EventId
 from totemviz.units import MS, Duration
 
 if TYPE_CHECKING:

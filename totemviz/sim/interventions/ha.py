@@ -6,12 +6,12 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Literal
 
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.ha import file_formats
+from totemviz.events.events import EventId
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.ha import file_formats
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS
 from totemviz.sim.interventions.base import FieldError, Intervention
-from totemviz.trace.events import EventId
 from totemviz.units import MS, Duration
 
 if TYPE_CHECKING:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from totemviz.corosync.conf import ConfError, CorosyncConf
+from totemviz.events.events import EventId
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
 from totemviz.sim.conf_edits import copy_with_node
 from totemviz.sim.host.processes import IPC_NS
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, HOST, PMXCFS
 from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.sim.scenario_limits import MAX_NODES
-from totemviz.trace.events import EventId
 from totemviz.units import Duration, SignedDuration
 
 if TYPE_CHECKING:

@@ -11,14 +11,14 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from totemviz.corosync.conf import CorosyncConf
+from totemviz.events import events as ev
+from totemviz.events.events import EventId
+from totemviz.events.labels import PACKET_LABELS
 from totemviz.formatting import join_with_and
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.totem.wire import MCAST, ORF_TOKEN
 from totemviz.sim.interventions.base import QNETD, Endpoint, FieldError, Intervention
 from totemviz.sim.net.links import QNETD_ID, DropRule, LinkRule
-from totemviz.totem.wire import MCAST, ORF_TOKEN
-from totemviz.trace import events as ev
-from totemviz.trace.events import EventId
-from totemviz.trace.labels import PACKET_LABELS
 from totemviz.units import SECOND, US, Duration
 
 if TYPE_CHECKING:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from totemviz.corosync.conf import CorosyncConf
+from totemviz.events.events import EventId
+from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.sim.host.host import Host, HostEnvironment
 from totemviz.sim.scheduler import ScheduledAction
-from totemviz.trace.events import EventId
 
 
 class SimulationApi(HostEnvironment, Protocol):

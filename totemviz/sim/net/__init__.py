@@ -1,1 +1,1 @@
-"""The simulated network: links and knet link selection."""
+"""The simulated network: its links, and the heartbeats with which knet tests them."""

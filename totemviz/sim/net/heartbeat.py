@@ -15,10 +15,10 @@ from enum import Enum, auto
 from random import Random
 from typing import NamedTuple
 
-from totemviz.corosync.conf import CorosyncConf
+from totemviz.events.events import EventId
+from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.sim.net.links import Link
 from totemviz.sim.scheduler import Scheduler
-from totemviz.trace.events import EventId
 from totemviz.units import MS, SECOND
 
 TIMER_RESOLUTION_NS = 200 * MS

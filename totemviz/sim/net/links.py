@@ -14,7 +14,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.trace.events import (
+from totemviz.events.events import (
     KNET_LINK_DOWN_REASON,
     MANUAL_DROP_REASON,
     NORMAL_DELAY_NS,

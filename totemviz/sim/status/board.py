@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Callable
 from typing import Any, Protocol, TypeAlias
 
+from totemviz.events import events as ev
+from totemviz.events.status import Part, State, Status
 from totemviz.sim.host.host import Host, HostEnvironment
-from totemviz.trace import events as ev
-from totemviz.trace.status import Part, State, Status
 
 Listener: TypeAlias = Callable[[int, Any], None]
 """Called with the node ID and the body of an event, as soon as it has been recorded."""

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from totemviz.ha.daemon_base import ROUND_S
-from totemviz.ha.states import HaNodeState, ServiceState
-from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
-from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
+from totemviz.events import events as ev
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.ha.daemon_base import ROUND_S
+from totemviz.protocols.ha.states import HaNodeState, ServiceState
+from totemviz.protocols.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
+from totemviz.protocols.pmxcfs.effects import DfsmModeChanged, LockExpired
 from totemviz.sim.host.host import Host
 from totemviz.sim.status.board import Reporter, StatusBoard
-from totemviz.trace import events as ev
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import SECOND
 
 LATE_NS = (ROUND_S + 2) * SECOND

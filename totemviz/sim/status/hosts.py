@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from totemviz.corosync.effects import ConfigReloaded, DaemonExited
-from totemviz.pmxcfs.effects import DfsmModeChanged, PmxcfsExited
+from totemviz.events import events as ev
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.corosync.effects import ConfigReloaded, DaemonExited
+from totemviz.protocols.pmxcfs.effects import DfsmModeChanged, PmxcfsExited
 from totemviz.sim.host.host import Host
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS
 from totemviz.sim.status.board import Reporter, StatusBoard
-from totemviz.trace import events as ev
-from totemviz.trace.status import Part, State, Status
 
 LIFECYCLE_EVENTS = (ev.ProcessStarted, ev.ProcessKilled, DaemonExited, PmxcfsExited)
 PROCESS_EVENTS = (*LIFECYCLE_EVENTS, ev.ProcessBlocked, ev.ProcessResumed)

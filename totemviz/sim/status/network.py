@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TypeAlias
 
+from totemviz.events import events as ev
+from totemviz.events.status import Part, State, Status
 from totemviz.sim.net.links import QNETD_ID, Link
 from totemviz.sim.status.board import Reporter, StatusBoard
 from totemviz.sim.status.hosts import LIFECYCLE_EVENTS
-from totemviz.trace import events as ev
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import MS
 
 _Peers: TypeAlias = dict[int, tuple[int, ...]]

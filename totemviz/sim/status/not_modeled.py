@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from totemviz.corosync.conf import CorosyncConf
-from totemviz.corosync.effects import ConfigReloaded
-from totemviz.ha import file_formats
-from totemviz.pmxcfs.effects import TreeLoaded
+from totemviz.events import events as ev
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.corosync.effects import ConfigReloaded
+from totemviz.protocols.ha import file_formats
+from totemviz.protocols.pmxcfs.effects import TreeLoaded
 from totemviz.sanitize import escape_controls
 from totemviz.sim import not_modeled
 from totemviz.sim.status.board import Reporter, StatusBoard
-from totemviz.trace import events as ev
 
 
 class NotModeledReporter(Reporter):

@@ -5,16 +5,16 @@ from __future__ import annotations
 from dataclasses import dataclass
 from itertools import combinations
 
-from totemviz.corosync.effects import DaemonExited, QuorumChanged, SyncCompleted, VotesChanged
+from totemviz.events import events as ev
+from totemviz.events.membership_status import MembershipStatuses
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.corosync.effects import DaemonExited, QuorumChanged, SyncCompleted, VotesChanged
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.states import OPERATIONAL, TOKEN_LOSS_REASONS
 from totemviz.sim.host.host import Host
 from totemviz.sim.host.threads import COROSYNC
 from totemviz.sim.status.board import Reporter, StatusBoard
 from totemviz.sim.status.hosts import LIFECYCLE_EVENTS, PROCESS_EVENTS
-from totemviz.totem import effects as totem
-from totemviz.totem.states import OPERATIONAL, TOKEN_LOSS_REASONS
-from totemviz.trace import events as ev
-from totemviz.trace.membership_status import MembershipStatuses
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import MS
 
 DEADLINE_STEP_NS = 100 * MS

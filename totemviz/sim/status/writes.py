@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from totemviz.pmxcfs.dfsm_modes import DfsmMode
-from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, DfsmModeChanged, TreeLoaded
-from totemviz.pmxcfs.linux_errno import strerror
-from totemviz.pmxcfs.tree_entry import TreeEntry
+from totemviz.events import events as ev
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
+from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted, DfsmModeChanged, TreeLoaded
+from totemviz.protocols.pmxcfs.linux_errno import strerror
+from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
 from totemviz.sim.status.board import Reporter, StatusBoard
 from totemviz.sim.status.hosts import LIFECYCLE_EVENTS
-from totemviz.trace import events as ev
-from totemviz.trace.status import Part, State, Status
 from totemviz.units import SECOND
 
 SLOW_WRITE_NS = 2 * SECOND

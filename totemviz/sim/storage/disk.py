@@ -18,8 +18,8 @@ from random import Random
 
 import apsw
 
-from totemviz.pmxcfs.effects import DiskIo
-from totemviz.pmxcfs.linux_errno import Errno, strerror
+from totemviz.protocols.pmxcfs.effects import DiskIo
+from totemviz.protocols.pmxcfs.linux_errno import Errno, strerror
 from totemviz.sim.storage.block_device import BlockDevice
 from totemviz.sim.storage.disk_profiles import DiskProfile
 from totemviz.sim.storage.file_content import FileContent

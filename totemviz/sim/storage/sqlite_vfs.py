@@ -20,8 +20,8 @@ from typing import TypeAlias, cast
 import apsw
 import msgspec
 
-from totemviz.pmxcfs.effects import DiskIo
-from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.protocols.pmxcfs.effects import DiskIo
+from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.sim.storage.file_content import FileContent, share_bytes
 
 FileContents: TypeAlias = dict[str, FileContent]

@@ -1,1 +1,1 @@
-"""Everything that a user can do: the `table` of commands, their keys, the command `palette`, and the `faults`."""
+"""Everything that a user can do: the `table` of commands with their keys, and the command `palette`."""

@@ -11,13 +11,13 @@ from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.lessons.dials.text import describe_result
 from totemviz.tui.dial.screen import DialScreen
-from totemviz.tui.screens.dialogs import TextDialog
+from totemviz.tui.widgets.dialogs import TextDialog
 
 if TYPE_CHECKING:
     from totemviz.lessons.runner import LessonRun
     from totemviz.tui.base_app import BaseApp
-    from totemviz.tui.controllers.session_opener import SessionOpener
-    from totemviz.tui.workspace_state import Workspace
+    from totemviz.tui.files.session_opener import SessionOpener
+    from totemviz.tui.workspace.state import Workspace
 
 
 class DialController:

@@ -17,15 +17,15 @@ from totemviz.lessons.dials.disks import parse_pveperf
 from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.lessons.dials.text import choose_note
 from totemviz.tui.commands.table import Keymap
-from totemviz.tui.delayed_call import call_after_delay
-from totemviz.tui.drawing.canvas import Canvas
-from totemviz.tui.drawing.palette import Palette, create_palette
-from totemviz.tui.drawing.theme import DARK
-from totemviz.tui.screens.dialogs import PromptDialog, PromptField
-from totemviz.tui.views.dial.picture import DialPicture, draw_dial
-from totemviz.tui.views.dial.selectors import OWN_DISK_KEY
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
+from totemviz.tui.widgets.delayed_call import call_after_delay
+from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
+from totemviz.views.dial.picture import DialPicture, draw_dial
+from totemviz.views.dial.selectors import OWN_DISK_KEY
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.palette import Palette, create_palette
+from totemviz.views.drawing.theme import DARK
 
 SLICE_S = 0.015
 SLICE_GAP_S = 0.002

@@ -1,1 +1,1 @@
-"""The `panel` that guides the user through a lesson, and the `text` that it shows."""
+"""Lessons and challenges: their `menus`, the `controller` that runs one, and the `panel` with its `text`."""

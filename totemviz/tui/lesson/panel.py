@@ -15,8 +15,8 @@ from textual.widget import Widget
 from textual.widgets import Input
 
 from totemviz.lessons.quiz import CHOICE_KEYS, parse_typed_duration
-from totemviz.narration.formatting import format_sentence
-from totemviz.narration.glossary import GLOSSARY
+from totemviz.model.narration.formatting import format_sentence
+from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.tui.lesson.text import LessonText, Paragraph
 from totemviz.tui.widgets.messages import CommandRequested, LessonOverflowChanged, QuestionAnswered
 

@@ -8,15 +8,15 @@ from itertools import chain
 
 import msgspec
 
-from totemviz.debugger.step_sizes import StepSize
 from totemviz.errors import suggest_names
+from totemviz.events.events import BODY_BY_KIND
 from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN, UI_PLACEHOLDERS
 from totemviz.lessons.schema import Lesson, LessonError
-from totemviz.trace.events import BODY_BY_KIND
-from totemviz.tui.commands.faults import ALL_FAULTS
+from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.tui.commands.table import COMMANDS, Keymap
-from totemviz.tui.views.cluster.revealable_layers import SHOW_NAMES
-from totemviz.tui.views.names import PAGES_BY_NAME
+from totemviz.tui.faults.catalog import ALL_FAULTS
+from totemviz.views.cluster.revealable_layers import SHOW_NAMES
+from totemviz.views.names import PAGES_BY_NAME
 
 SHOWABLE_NAMES = (*SHOW_NAMES, *PAGES_BY_NAME)
 """The names that a step's `show` list can contain: layers of the Cluster view, other views, and pages."""

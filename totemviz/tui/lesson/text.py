@@ -15,8 +15,8 @@ from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.tracks import find_track
 from totemviz.tui.commands.table import Keymap
-from totemviz.tui.drawing.host_model_labels import list_model_labels
 from totemviz.tui.lesson.placeholders import fill_ui_placeholders
+from totemviz.views.drawing.host_model_labels import list_model_labels
 
 GLYPH_WRONG = "✗"
 

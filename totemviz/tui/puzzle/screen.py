@@ -21,9 +21,7 @@ from totemviz.lessons.puzzles.sharing import encode_solution
 from totemviz.lessons.puzzles.story import MomentKind
 from totemviz.lessons.tracks import PUZZLE_TRACK
 from totemviz.session.simulation import Simulation
-from totemviz.tui.drawing.context import RenderContext
-from totemviz.tui.drawing.palette import Palette, create_palette
-from totemviz.tui.drawing.theme import DARK
+from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.puzzle.panel import PuzzleCaptions, PuzzleHeadline, PuzzlePanel
 from totemviz.tui.puzzle.text import (
     RESTART_KEY,
@@ -34,14 +32,16 @@ from totemviz.tui.puzzle.text import (
     build_puzzle_text,
     build_recap,
 )
-from totemviz.tui.screens.dialogs import TextDialog
-from totemviz.tui.views.cluster.revealable_layers import Layer, resolve_layers
-from totemviz.tui.views.cluster.scene import MarkedPacket
-from totemviz.tui.views.cluster.view import ClusterView
+from totemviz.tui.widgets.dialogs import TextDialog
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.header import Header
 from totemviz.tui.widgets.messages import CommandRequested, NodeClicked
-from totemviz.tui.workspace_state import Workspace
+from totemviz.tui.workspace.state import Workspace
+from totemviz.views.cluster.revealable_layers import Layer, resolve_layers
+from totemviz.views.cluster.scene import MarkedPacket
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import Palette, create_palette
+from totemviz.views.drawing.theme import DARK
 
 # The real time over which the consequences of a move are shown, and the limits for each of their moments.
 PLAYBACK_S = 4.0

@@ -6,12 +6,13 @@ import textwrap
 from collections.abc import Collection, Iterable, Iterator
 from typing import Literal, NamedTuple, TypeAlias
 
+from totemviz.formatting import format_count, join_with_and
 from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED
 from totemviz.lessons.puzzles.game import Game, Phase, Review
 from totemviz.lessons.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, SAFE_DELIVERY, Level
 from totemviz.lessons.puzzles.moves import CueKind, Target, Verb
 from totemviz.lessons.puzzles.story import DAMAGE_BY_RULE, Moment
-from totemviz.narration.formatting import format_count, format_sentence, join_with_and
+from totemviz.model.narration.formatting import format_sentence
 from totemviz.tui.commands.table import Keymap
 
 Mood: TypeAlias = Literal["plain", "dim", "damage", "safe"]

@@ -1,1 +1,1 @@
-"""Terminal handling: output filters, frame throttling, and shutdown."""
+"""Terminal handling: the input queue, output filters, and the throttling and capture of frames."""

@@ -1,1 +1,1 @@
-"""The widgets around the views, and the base classes of the pages."""
+"""The widgets and dialogs that several screens share, and the base classes of the pages."""

@@ -13,14 +13,14 @@ from textual.reactive import var
 from textual.strip import Strip
 from textual.widget import Widget
 
-from totemviz.narration.glossary import GLOSSARY
+from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.sanitize import escape_controls
-from totemviz.tui.drawing.canvas import Canvas, Hotspot
-from totemviz.tui.drawing.context import RenderContext
-from totemviz.tui.drawing.palette import Palette, create_palette
-from totemviz.tui.drawing.theme import DARK
 from totemviz.tui.terminal.line_filters import SanitizingFilter
 from totemviz.tui.widgets.messages import CommandRequested, NodeClicked, SeekToEvent
+from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import Palette, create_palette
+from totemviz.views.drawing.theme import DARK
 
 INDEXING_DELAY_S = 0.02
 """The pause between two frames of a widget that is still reading a long timeline."""

@@ -7,22 +7,19 @@ from __future__ import annotations
 
 from textual.reactive import var
 
-from totemviz.narration.formatting import (
-    format_count,
-    format_rules,
-    format_wall_time,
-)
-from totemviz.narration.glossary import GLOSSARY
+from totemviz.formatting import format_count
+from totemviz.model.narration.formatting import format_rules, format_wall_time
+from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.tui.commands.table import Keymap
-from totemviz.tui.drawing.canvas import Canvas, Hotspot
-from totemviz.tui.drawing.context import RenderContext
-from totemviz.tui.drawing.geometry import Region
-from totemviz.tui.drawing.host_model_labels import list_model_labels
-from totemviz.tui.drawing.node_glyphs import get_node_letter
-from totemviz.tui.drawing.palette import Tone
-from totemviz.tui.drawing.text import Line, choose_label, measure_line, truncate
-from totemviz.tui.views.names import CHALLENGE_PAGES, DETAILS_PAGES, VIEWS, Page
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
+from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.host_model_labels import list_model_labels
+from totemviz.views.drawing.node_glyphs import get_node_letter
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import Line, choose_label, measure_line, truncate
+from totemviz.views.names import CHALLENGE_PAGES, DETAILS_PAGES, VIEWS, Page
 
 MIN_WIDTH_FOR_ALL_VIEW_NAMES = 76
 MIN_TITLE_WIDTH = 12

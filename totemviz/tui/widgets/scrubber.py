@@ -7,21 +7,21 @@ from itertools import pairwise
 
 from textual import events
 
-from totemviz.narration.formatting import format_duration
-from totemviz.state.state_table import Severity, get_row
-from totemviz.totem import effects as totem
-from totemviz.trace import events as ev
-from totemviz.trace.events import Event
-from totemviz.trace.incremental_index import IncrementalIndex
-from totemviz.trace.status import State, Status
-from totemviz.trace.timeline import Timeline
-from totemviz.tui.drawing.canvas import Canvas, Hotspot
-from totemviz.tui.drawing.context import RenderContext
-from totemviz.tui.drawing.geometry import Region
-from totemviz.tui.drawing.palette import Tone
+from totemviz.events import events as ev
+from totemviz.events.events import Event
+from totemviz.events.incremental_index import IncrementalIndex
+from totemviz.events.state_table import Severity, get_row
+from totemviz.events.status import State, Status
+from totemviz.events.timeline import Timeline
+from totemviz.formatting import format_duration
+from totemviz.protocols.totem import effects as totem
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 from totemviz.tui.widgets.messages import SeekToTime
 from totemviz.units import SECOND
+from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Tone
 
 MARK_TONES = {"▲": Tone.DATA, "✖": Tone.PROBLEM, "■": Tone.SUCCESS, "╂": Tone.MEMBERSHIP}
 ANOMALY_GAP_NS = SECOND

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from tests.manual.figures.story import HA_GUESTS, VM_100, A, B, C, Story, set_memory
+from totemviz.events.status import Part, State
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.experiment import Experiment
 from totemviz.sim import interventions as do
-from totemviz.trace.status import Part, State
-from totemviz.tui.views.cluster.rows import corosync, gather_sets, pmxcfs
-from totemviz.tui.views.cluster.rows.high_availability import LOCK, WATCHDOG
-from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
+from totemviz.views.cluster.rows import corosync, gather_sets, pmxcfs
+from totemviz.views.cluster.rows.high_availability import LOCK, WATCHDOG
+from totemviz.views.cluster.rows.value import NOTICE, VALUE
 
 HANG_DISK = do.InjectDiskFault(node=C, fault="stuck")
 

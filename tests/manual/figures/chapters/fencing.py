@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from tests.manual.figures.story import HA_GUESTS, A, C, Story
 from totemviz.sim import interventions as do
-from totemviz.tui.views.cluster.layout import LayoutRow
-from totemviz.tui.views.cluster.rows.corosync import ACTIVITY, QUEUE
-from totemviz.tui.views.cluster.rows.high_availability import GUESTS, LOCK, WATCHDOG
-from totemviz.tui.views.cluster.rows.pmxcfs import FUSE
+from totemviz.views.cluster.layout import LayoutRow
+from totemviz.views.cluster.rows.corosync import ACTIVITY, QUEUE
+from totemviz.views.cluster.rows.high_availability import GUESTS, LOCK, WATCHDOG
+from totemviz.views.cluster.rows.pmxcfs import FUSE
 
 _DETAILS = (FUSE, ACTIVITY, QUEUE, LayoutRow.TAGS)
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from tests.manual.figures.drawing import COROSYNC
 from tests.manual.figures.story import VM_100, A, B, C, Story, set_memory
 from totemviz.sim import interventions as do
-from totemviz.tui.views.cluster.panels.order_log import ORDER_LOG
-from totemviz.tui.views.cluster.rows import corosync
-from totemviz.tui.views.cluster.rows.pmxcfs import CLIENT, CPG, FUSE
-from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
 from totemviz.units import SECOND, Duration
+from totemviz.views.cluster.panels.order_log import ORDER_LOG
+from totemviz.views.cluster.rows import corosync
+from totemviz.views.cluster.rows.pmxcfs import CLIENT, CPG, FUSE
+from totemviz.views.cluster.rows.value import NOTICE, VALUE
 
 
 def tell_paused_node(story: Story) -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from tests.manual.figures.drawing import RING
 from tests.manual.figures.story import VM_100, A, Story, set_memory
-from totemviz.tui.views.cluster.layout import LayoutRow
-from totemviz.tui.views.cluster.rows import corosync, high_availability, pmxcfs, value
+from totemviz.views.cluster.layout import LayoutRow
+from totemviz.views.cluster.rows import corosync, high_availability, pmxcfs, value
 
 
 def tell_parts(story: Story) -> None:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from tests.manual.figures.drawing import COROSYNC
 from tests.manual.figures.story import VM_100, A, B, C, Story, set_memory
 from totemviz.sim import interventions as do
-from totemviz.tui.views.cluster.layout import LayoutRow
-from totemviz.tui.views.cluster.panels.commit_token import MEMBERSHIP_CHANGE
-from totemviz.tui.views.cluster.rows import corosync
-from totemviz.tui.views.cluster.rows.pmxcfs import CLIENT, CPG, DISK, FUSE
-from totemviz.tui.views.cluster.rows.tree_version import VERSION
-from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
+from totemviz.views.cluster.layout import LayoutRow
+from totemviz.views.cluster.panels.commit_token import MEMBERSHIP_CHANGE
+from totemviz.views.cluster.rows import corosync
+from totemviz.views.cluster.rows.pmxcfs import CLIENT, CPG, DISK, FUSE
+from totemviz.views.cluster.rows.tree_version import VERSION
+from totemviz.views.cluster.rows.value import NOTICE, VALUE
 
 
 def tell_write(story: Story) -> None:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from tests.manual.figures.story import VM_100, A, B, C, Story, set_memory
 from totemviz.sim import interventions as do
-from totemviz.tui.views.cluster.panels.commit_token import MEMBERSHIP_CHANGE
-from totemviz.tui.views.cluster.rows.corosync import ACTIVITY, QUEUE
-from totemviz.tui.views.cluster.rows.gather_sets import SETS
-from totemviz.tui.views.cluster.rows.pmxcfs import CLIENT, CPG
-from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
+from totemviz.views.cluster.panels.commit_token import MEMBERSHIP_CHANGE
+from totemviz.views.cluster.rows.corosync import ACTIVITY, QUEUE
+from totemviz.views.cluster.rows.gather_sets import SETS
+from totemviz.views.cluster.rows.pmxcfs import CLIENT, CPG
+from totemviz.views.cluster.rows.value import NOTICE, VALUE
 
 
 def tell_membership(story: Story) -> None:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from tests.manual.figures.story import VM_100, A, B, C, Story, set_memory
 from totemviz.sim import interventions as do
-from totemviz.tui.views.cluster.layout import LayoutRow
-from totemviz.tui.views.cluster.panels.kept_copies import COPIES
-from totemviz.tui.views.cluster.panels.order_log import ORDER_LOG
-from totemviz.tui.views.cluster.rows.corosync import QUEUE
-from totemviz.tui.views.cluster.rows.pmxcfs import CPG
-from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
 from totemviz.units import US, Duration
+from totemviz.views.cluster.layout import LayoutRow
+from totemviz.views.cluster.panels.kept_copies import COPIES
+from totemviz.views.cluster.panels.order_log import ORDER_LOG
+from totemviz.views.cluster.rows.corosync import QUEUE
+from totemviz.views.cluster.rows.pmxcfs import CPG
+from totemviz.views.cluster.rows.value import NOTICE, VALUE
 
 
 def _delay_message(story: Story, sender: int, target: int) -> None:

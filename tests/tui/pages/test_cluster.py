@@ -1,0 +1,70 @@
+"""The Cluster view inside the app, as a beginner uses it."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.tui import sessions
+from tests.tui.harness import drive
+from tests.tui.sessions import started
+from tests.views.cluster.situations import simulate
+from tests.views.synthetic import Story
+from totemviz.session.session import Session
+from totemviz.sim.interventions import CutPower
+from totemviz.sim.scenario import make_default_scenario
+from totemviz.tui.app import TotemvizApp
+from totemviz.units import SECOND
+from totemviz.views.cluster.revealable_layers import Subject
+
+
+@pytest.mark.slow
+async def test_subject_follows_the_user_and_a_chosen_one_stays_until_the_next_action() -> None:
+    async with drive(TotemvizApp(started(make_default_scenario())), (80, 24)) as user:
+        subjects = user.simulator.subjects
+        assert subjects.subject is Subject.TOKEN
+        await user.press("w", "enter")
+        assert subjects.subject is Subject.WRITE
+        _, activity, queue = user.simulator.views.visible_content.scene.nodes[1].corosync
+        assert queue and activity, "the write is in the queue, and the card says why it waits"
+        await user.press("v", "v", "v", "right")
+        assert subjects.subject is Subject.TOKEN
+        user.workspace.session.intervene(CutPower(node=3))
+        user.workspace.session.advance(4 * SECOND)
+        user.workspace.refresh()
+        await user.settle()
+        assert subjects.subject is Subject.FAULT
+        await user.press("right")
+        assert subjects.subject is Subject.MEMBERSHIP
+
+
+@pytest.mark.slow
+async def test_idle_sandbox_has_at_most_100_words() -> None:
+    async with drive(TotemvizApp(started(make_default_scenario()))) as user:
+        assert len(re.findall(r"[\w.]+", user.text)) <= 100
+
+
+async def test_narration_gives_up_its_margins_so_that_32_nodes_have_a_row_each() -> None:
+    story = Story(32)
+    story.boot()
+    story.rotate()
+    session = Session(story.timeline)
+    session.cursor.move_to(len(story.timeline) - 1)
+    async with drive(TotemvizApp(session)) as user:
+        assert "pve32" in user.text
+        assert "more nodes" not in user.text
+
+
+async def test_header_does_not_call_five_nodes_three() -> None:
+    async with drive(TotemvizApp(simulate(0.001, nodes=5))) as user:
+        assert "5 nodes" in user.lines[0]
+
+
+@pytest.mark.slow
+async def test_time_bar_forgets_the_marks_of_the_previous_session() -> None:
+    async with drive(TotemvizApp(sessions.simulate(3, "power_loss node=3 at=2s"))) as user:
+        assert user.simulator.scrubber.ticks.times["✖"]
+        user.app.call_later(user.workspace.open, sessions.simulate(6))
+        await user.settle()
+        assert not user.simulator.scrubber.ticks.times["✖"]

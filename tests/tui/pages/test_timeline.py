@@ -1,0 +1,189 @@
+"""Tests for the Timeline view in the running app."""
+
+from __future__ import annotations
+
+import pytest
+from textual import events
+
+from tests.model.analysis.histories import DEMOS
+from tests.tui.harness import User, drive
+from totemviz.lessons.recordings import find_recording
+from totemviz.session.serialize import restore_session
+from totemviz.session.simulation import Simulation
+from totemviz.sim import interventions as do
+from totemviz.sim.scenario import load_scenario
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.commands.table import START_MENU
+from totemviz.tui.terminal.frame_throttle import FrameThrottle
+from totemviz.units import SECOND
+from totemviz.views.names import Page
+from totemviz.views.timeline.time_axis import TimeAxis
+
+pytestmark = pytest.mark.slow
+
+
+def run_demo_session(number: int, until_s: int) -> Simulation:
+    session = restore_session(*load_scenario(DEMOS[number - 1]))
+    session.advance(until_s * SECOND - session.cursor_time_ns)
+    return session
+
+
+def get_axis(user: User) -> TimeAxis:
+    return user.simulator.views.timeline.picture.axis
+
+
+async def test_selecting_a_step_moves_the_cursor_and_the_cluster_view_shows_that_moment():
+    session = run_demo_session(3, 15)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("2")
+        cards = session.history.cards
+        timeout = next(card for card in cards if card.kind == "token_timeout")
+        await user.click_text(f"+{(timeout.time_ns - cards[0].time_ns) / SECOND:.1f} s")
+        assert session.cursor.position == timeout.event_id
+        for card in reversed(cards[: timeout.number - 1]):
+            await user.press("up")
+            assert session.cursor.position == card.event_id
+        await user.press(*["down"] * (timeout.number - 1), "enter")
+        assert (user.simulator.page, session.cursor.position) == (Page.CLUSTER, timeout.event_id)
+
+
+async def test_a_burst_of_keys_moves_by_as_many_steps_even_if_no_frame_is_drawn(monkeypatch):
+    session = run_demo_session(3, 15)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("2", "home")
+        monkeypatch.setattr(FrameThrottle, "draw_when_ready", lambda self, redraw: None)  # A slow connection
+        await user.press("down", "down", "down")
+        assert session.cursor.position == session.history.cards[2].event_id
+
+
+async def test_the_mouse_seeks_and_zooms_and_the_keys_zoom_and_scroll():
+    session = run_demo_session(3, 15)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("2")
+        fitted = get_axis(user)
+        left = user.simulator.views.timeline.picture.left
+        _, y = user.find("token wait")
+        await user.click(left + 20, y)
+        assert fitted.to_column(session.cursor_time_ns) == 20
+        assert get_axis(user) == fitted
+        user.send_mouse(events.MouseScrollUp, left + 20, y)
+        await user.settle()
+        zoomed = get_axis(user)
+        assert zoomed.column_ns < fitted.column_ns
+        assert zoomed.to_column(session.cursor_time_ns) == 20
+        await user.press("z")
+        assert "magnified 4×" in user.text
+        await user.press("pageup")
+        assert get_axis(user).column_ns < zoomed.column_ns
+        assert get_axis(user).to_column(session.cursor_time_ns) > get_axis(user).width - 3
+        await user.press("z", "z", "z")
+        assert get_axis(user) == fitted
+
+
+async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alone():
+    session = run_demo_session(1, 16)
+    digest = session.timeline.digest()
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("c")
+        await user.wait_until(lambda: "C removed at +7.9 s" in user.text)
+        assert user.find("MEASURED MODEL")[1] > user.find("ARTICLE MODEL")[1]
+        assert "The upper timeline shows the same run in the article model." in user.text
+        await user.press("1")
+        assert "The upper timeline" not in user.text
+        await user.press("2", "c")
+        assert "Without “C disk hangs”" in user.text
+        await user.wait_until(lambda: user.simulator.comparison.run.end_ns == 16 * SECOND)
+        assert not user.simulator.comparison.run.history.cards
+        await user.press("c")
+        assert user.text.count(" MODEL") == 1
+    assert (session.timeline.digest(), len(session.branches)) == (digest, 1)
+
+
+async def test_a_new_user_sees_the_hung_disk_in_both_models_within_ten_keys():
+    async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
+        await user.press(*["down"] * START_MENU.index("menu.experiments"), "enter", "enter")
+        await user.press("enter")
+        await user.press("c")
+        user.workspace.session.advance(95 * SECOND)  # Space does the same, at the speed of playback.
+        user.workspace.refresh()
+        await user.wait_until(user.simulator.comparison.update)
+        await user.settle()
+        assert "C fenced at +71.0 s · C removed at +77.4 s" in user.text
+        await user.wait_until(lambda: "C removed at +7.9 s · C fenced at +71.0 s" in user.text)
+
+
+async def test_the_second_run_gets_the_faults_that_are_injected_later():
+    session = run_demo_session(6, 2)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("c")
+        session.intervene(do.CutPower(node=3))
+        user.workspace.refresh()
+        await user.wait_until(lambda: user.text.count("loses power") == 2)
+
+
+async def test_another_branch_can_be_the_second_run():
+    session = run_demo_session(3, 13)
+    session.rewind(9 * SECOND)
+    session.intervene(do.CutPower(node=2))
+    session.advance(9 * SECOND)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("c")
+        assert "same run without “" in user.text, "without a disk fault, the other model comes last"
+        await user.press("c")
+        await user.wait_until(lambda: "C removed at" in user.text.partition("Branch “main”")[2])
+        session.switch_branch(session.branches[0])
+        await user.press("right")
+        assert "Branch “main”" not in user.text, "a branch isn't compared with itself"
+
+
+@pytest.mark.parametrize(("name", "page"), [("one-write", Page.CLUSTER), ("power-loss", Page.TIMELINE)])
+async def test_a_recording_opens_on_the_timeline_if_something_went_wrong(name, page):
+    session = find_recording(name).open_session()
+    async with drive(TotemvizApp(None, on_start=lambda app: app.session_opener.open_session(session))) as user:
+        assert user.simulator.page is page
+        await user.press("c")
+        run = user.simulator.comparison.run
+        await user.wait_until(lambda: run.end_ns >= session.now_ns)
+        assert "REAL CAPTURE" in user.text
+        assert ("the same fault" in user.text) == (page is Page.TIMELINE)
+        if page is Page.TIMELINE:
+            real, simulated = (
+                next(step.time_ns for step in history.cards if step.kind == "removed")
+                for history in (session.history, run.history)
+            )
+            assert abs(real - (simulated - run.origin_ns)) < SECOND
+
+
+async def test_an_example_recording_of_an_outage_pauses_at_key_events():
+    session = find_recording("power-loss").open_session()
+    async with drive(TotemvizApp(None, on_start=lambda app: app.session_opener.open_session(session))) as user:
+        assert user.workspace.clock.speed > 1
+        session.advance(session.now_ns)
+        assert session.pause_reason is not None
+        assert not session.cursor.at_end
+
+
+async def test_why_shows_only_the_causes_and_keeps_them_while_stepping():
+    session = run_demo_session(5, 25)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("y")
+        view = user.simulator.views.timeline
+        await user.wait_until(lambda: view.scene.explanation.rerun_progress is None)
+        explanation = view.scene.explanation
+        kinds = [reason.card.kind for reason in explanation.reasons if reason.card]
+        assert {"partition", "expected_votes"} < set(kinds)
+        assert kinds[-1] == "write_lost"
+        for stop in reversed(view.scene.list_stops()):
+            await user.press("up")
+            assert session.cursor.position == stop.event_id
+            assert view.scene.explanation == explanation
+
+
+async def test_one_key_lists_the_steps_that_the_main_chain_omits():
+    session = run_demo_session(5, 25)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("a")
+        steps = [session.history.describe(card) for card in session.history.cards]
+        assert all(step in user.text for step in steps)
+        await user.press("a")
+        assert not all(step in user.text for step in steps)

@@ -1,0 +1,91 @@
+"""The Cluster view draws the state that explains each mechanism while it matters, and hides it otherwise."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from functools import cache
+from itertools import product
+
+import pytest
+
+from tests.tui.snapshots import TextSnapshot
+from tests.views import mechanism_runs
+from tests.views.cluster.mechanism_situations import SITUATIONS, go_to
+from tests.views.cluster.situations import render
+from totemviz.model.state.kept_copies import CopyStatus, get_copy_status
+from totemviz.views.cluster.panels import order_log
+from totemviz.views.cluster.revealable_layers import resolve_layers
+from totemviz.views.drawing.context import RenderContext
+
+SITUATION_NAMES = [
+    pytest.param(name, marks=pytest.mark.slow) if "12" in name or "recorded" in name else name for name in SITUATIONS
+]
+MECHANISM_WORDS = "latest aru", "proc set", "old ring", "Choose a leader"
+
+
+@cache
+def get_context(situation: str) -> RenderContext:
+    session = SITUATIONS[situation]()
+    return RenderContext(session, session.cursor.state.time_ns)
+
+
+def draw(situation: str, size: tuple[int, int]) -> str:
+    return render(get_context(situation), size, resolve_layers(["token" if "copy" in situation else "membership"]))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("situation", SITUATION_NAMES)
+def test_picture(situation, snapshot):
+    assert draw(situation, (80, 19)) == snapshot(extension_class=TextSnapshot)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("situation", "word"),
+    [*zip(("copy-kept", "sets-converge", "recovery-resends", "catch-up"), MECHANISM_WORDS, strict=True)],
+)
+def test_only_the_mechanism_at_work_is_drawn(situation, word):
+    context = get_context(situation)
+    assert [each for each in MECHANISM_WORDS if each in draw(situation, (160, 46))] == [word]
+    assert word not in render(context, (160, 46), resolve_layers(["order", "pmxcfs"]))
+
+
+def test_an_aru_that_covers_a_missing_message_is_attributed_to_the_token():
+    def covers_a_gap(state):
+        readings = ((nodeid, node.aru_readings.latest) for nodeid, node in state.nodes.items())
+        return any(get_copy_status(state, nodeid, aru) is CopyStatus.MISSING for nodeid, aru in readings)
+
+    session = go_to(mechanism_runs.lose_a_message(), covers_a_gap)
+    assert "token aru" in render(
+        RenderContext(session, session.cursor.state.time_ns), (120, 30), resolve_layers(["token"])
+    )
+
+
+def test_the_sets_show_why_the_nodes_cannot_leave_gather():
+    lines = draw("sets-converge", (120, 30)).splitlines()
+    assert re.findall("[=≠]", next(line for line in lines if "fail set" in line)) == ["=", "≠"]
+    assert "".join(re.findall("[✓?]", next(line for line in lines if "agreed" in line))) == "✓??" + "?✓?" + "✓✓✓?"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("situation", SITUATIONS)
+def test_any_size_can_be_drawn(situation):
+    for size in product((1, 12, 30, 45, 64, 80, 101, 200), (1, 6, 13, 20, 58)):
+        draw(situation, size)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("situation", ["copy-kept", "recovery-resends", "catch-up", "recorded-recovery"])
+def test_a_reused_order_log_equals_a_fresh_one(situation):
+    session = SITUATIONS[situation]()
+    positions = range(session.cursor.position - 60, session.cursor.position + 120)
+
+    def draw_each(*, is_fresh: bool) -> Iterator[str]:
+        for position in positions:
+            if is_fresh:
+                order_log._recent_pictures.clear()
+            session.cursor.move_to(position)
+            yield render(RenderContext(session, session.cursor.state.time_ns), (120, 36), resolve_layers(["order"]))
+
+    assert [*draw_each(is_fresh=False)] == [*draw_each(is_fresh=True)]

@@ -1,0 +1,272 @@
+"""Snapshots of the Cluster view, and properties that hold at every size.
+
+To review a changed snapshot, read the diff of its text file. Accept it with `pytest --snapshot-update`.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import cache
+from itertools import product
+
+import pytest
+from rich.cells import cell_len
+
+from tests.tui.snapshots import TextSnapshot
+from tests.views.cluster.situations import (
+    CUT,
+    SITUATIONS,
+    at,
+    render,
+    seek,
+    simulate,
+    start_write,
+    write_in_large_cluster,
+)
+from totemviz.events import events as ev
+from totemviz.events.state_table import get_row
+from totemviz.events.status import Part, State, Status
+from totemviz.events.timeline import Timeline
+from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.protocols.totem import effects as totem
+from totemviz.session.session import Session
+from totemviz.sim import interventions as do
+from totemviz.views.cluster.revealable_layers import ALL_LAYERS, SHOW_NAMES, SUBJECT_LAYERS, Subject, resolve_layers
+from totemviz.views.cluster.rows.pmxcfs import CHECKPOINT_BYTES
+from totemviz.views.cluster.scene import TokenMotion
+from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.cluster.scene_renderer import draw_scene
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import Tone
+
+LARGE = (120, 33)
+SMALL = (80, 19)
+PHONE = (45, 30)
+LESSON = (80, 14)
+
+
+@cache
+def get_context(situation: str) -> RenderContext:
+    session = SITUATIONS[situation]()
+    return RenderContext(session, session.cursor_time_ns)
+
+
+@pytest.mark.parametrize(
+    ("situation", "size", "show"),
+    [
+        *((situation, SMALL, "auto") for situation in ("idle", "write", "hung-disk", "partition")),
+        ("lost-write", SMALL, "write"),
+        *((situation, SMALL, "token") for situation in ("write", "request", "five-split")),
+        *((situation, LARGE, "auto") for situation in ("write", "hung-disk", "article", "middle-isolated")),
+        ("configurations", LARGE, "write"),
+        ("qdevice", SMALL, "fault"),
+        ("five-split", SMALL, "fault"),
+        ("hung-disk", PHONE, "auto"),
+        ("write-returned", LESSON, "checklist"),
+    ],
+    ids=lambda value: "x".join(map(str, value)) if isinstance(value, tuple) else value,
+)
+def test_picture(situation, size, show, snapshot):
+    picture = render(get_context(situation), size, ALL_LAYERS if show == "auto" else resolve_layers([show]))
+    assert picture == snapshot(extension_class=TextSnapshot)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("situation", SITUATIONS)
+def test_any_size_and_layer_can_be_drawn_and_explained(situation):
+    for name in *Subject, *SHOW_NAMES[len(situation) % 3 :: 3]:
+        scene = build_scene(get_context(situation), resolve_layers([name]))
+        for width, height in product((0, 9, 30, 61, 130), (0, 3, 11, 40)):
+            canvas = draw_scene(scene, width, height, selected=1, flat=width == 61)
+            assert all(cell_len(canvas.get_text(y)) == width for y in range(height))
+            assert {hotspot.term for hotspot in canvas.hotspots} - {""} <= GLOSSARY.keys()
+
+
+@pytest.mark.parametrize(
+    "situation", ["idle", "write", "two-writes", "write-returned", "write-durable", "window", "qdevice"]
+)
+def test_nothing_is_red_in_a_healthy_cluster(situation):
+    scene = build_scene(get_context(situation))
+    captions = [label for ring in scene.rings for label in ring.captions]
+    labels = [*captions, *(label for node in scene.nodes.values() for label in node.labels)]
+    assert [label.kind for label in labels if label.tone is Tone.PROBLEM] == []
+
+
+@pytest.mark.parametrize("count", [2, 3, *(pytest.param(count, marks=pytest.mark.slow) for count in range(4, 9))])
+def test_round_ring_shows_every_node_the_stages_and_each_copy_of_a_multicast(count):
+    session = simulate(3, nodes=count)
+    for sender in range(1, count + 1):
+        session.intervene(do.WriteInPlace(node=sender))
+        seek(session, totem.MessagesMulticast, lambda body: body.count)
+        scene = build_scene(RenderContext(session, session.cursor_time_ns), SUBJECT_LAYERS[Subject.TOKEN])
+        canvas = draw_scene(scene, *SMALL)
+        for spot in filter(lambda spot: spot.nodeid, canvas.hotspots):
+            name = canvas.get_text(spot.region.y)[spot.region.x : spot.region.right]
+            assert name.split()[0] == scene.nodes[spot.nodeid].short_name
+        assert sum(spot.term.endswith(" stage") for spot in canvas.hotspots) == 4
+        assert sum(spot.term == "multicast" for spot in canvas.hotspots) == count - 1
+        session.advance(at(0.01))
+
+
+@pytest.mark.slow
+def test_nodes_hold_still_through_a_write_an_isolation_and_a_reset():
+    session = simulate(5, do.WriteFile(at=at(6), node=1), do.CutLinks(at=at(8), nodes=(2,)), ha=True)
+    places = {}
+    for _ in range(40):
+        context = RenderContext(session, session.cursor_time_ns)
+        for subject, size in product(Subject, (SMALL, LARGE)):
+            canvas = draw_scene(build_scene(context, SUBJECT_LAYERS[subject]), *size)
+            regions = [(spot.nodeid, spot.region) for spot in canvas.hotspots if spot.nodeid][:3]
+            assert places.setdefault((subject, size), regions) == regions
+        session.advance(at(2))
+    assert session.cursor.state.nodes[2].is_powered_off
+
+
+@pytest.mark.parametrize("part", Part)
+def test_any_state_of_any_part_gets_its_label_from_the_table(part):
+    timeline = Timeline()
+    timeline.append(0, ev.WORLD, ev.NO_CAUSE, ev.RunStarted("recorded", "", (ev.NodeInfo(1, "pve1"),), {}))
+    timeline.append(0, 1, ev.NO_CAUSE, Status(part, State.DISK_FULL, "vm:100", peers=(1,)))
+    session = Session(timeline)
+    session.cursor.move_to(1)
+    node = build_scene(RenderContext(session, 0)).nodes[1]
+    assert any(get_row(State.DISK_FULL).labels[0] in label.wordings[0] for label in node.labels)
+
+
+def test_red_chain_leads_from_the_watchdog_to_the_hung_disk_and_the_other_nodes_are_calm():
+    *healthy, node = build_scene(get_context("hung-disk")).nodes.values()
+    assert 0 < node.watchdog.share < 1
+    assert {node.feed.kind, node.fuse.kind, node.pmxcfs.detail.kind} == {"waits"}
+    assert [label.kind for label in node.labels if label.solid] == [State.DISK_HUNG]
+    assert not any(each.has_problem for each in healthy)
+
+
+@pytest.mark.slow
+def test_log_gauge_is_full_when_sqlite_calls_fsync_and_then_starts_over():
+    writes = do.WriteFile(at=at(3), node=1, content="{n}" * 2000, count=400, interval=at(0.01))
+    session = seek(simulate(3.1, writes, nodes=1), ev.FsyncStarted)
+    assert 1 <= session.cursor.state.nodes[1].wal_bytes / CHECKPOINT_BYTES < 1.02
+    assert "checkpoint" in render(RenderContext(session, session.cursor_time_ns), SMALL, resolve_layers(["wal"]))
+    seek(session, ev.WriteFinished, times=2)
+    assert session.cursor.state.nodes[1].wal_bytes / CHECKPOINT_BYTES < 0.1
+
+
+@pytest.mark.parametrize("subject", Subject)
+def test_broken_guarantee_is_shown_in_every_subject_and_the_others_are_hidden(subject):
+    for size in SMALL, PHONE, LESSON:
+        canvas = draw_scene(build_scene(get_context("order-differs"), SUBJECT_LAYERS[subject]), *size)
+        terms = {spot.term for spot in canvas.hotspots}
+        assert "same order" in terms
+        assert "none of your writes are lost" not in terms
+
+
+@pytest.mark.parametrize("size", [(200, 56), (120, 34), LARGE, (80, 19), PHONE], ids=str)
+def test_lost_write_and_differing_node_are_spelled_out_at_every_size(size):
+    assert re.search(r"✕ .*2048 is lost", render(get_context("lost-write"), size, resolve_layers(["write"])))
+    assert re.search(r"✕ (differs|memory: 8192|8192)", render(get_context("order-differs"), size))
+
+
+@pytest.mark.parametrize("size", [(200, 56), LARGE, (80, 19)], ids=str)
+def test_disk_is_a_side_branch_on_the_labeled_path_of_a_write(size):
+    picture = render(get_context("write"), size)
+    assert re.search(r"FUSE.*memdb.*│ *╰.*config\.db.*CPG.*corosync", picture, re.DOTALL)
+
+
+def test_file_contents_cannot_control_the_terminal_or_shift_the_picture():
+    content = "\x1b[2J値: " + "値" * 40
+    session = simulate(3.1, do.WriteFile(at=at(3), node=2, path="\x07ファイル", content=content))
+    for size in LARGE, SMALL, PHONE:
+        canvas = draw_scene(build_scene(RenderContext(session, at(3.1))), *size)
+        lines = [canvas.get_text(y) for y in range(canvas.height)]
+        assert all(line.isprintable() and cell_len(line) == canvas.width for line in lines)
+        assert not any("\x07" in hotspot.tooltip for hotspot in canvas.hotspots)
+
+
+def test_surviving_nodes_stay_calm_while_a_new_membership_delays_their_locks():
+    nodes = build_scene(get_context("fenced")).nodes
+    assert [node.has_problem for node in nodes.values()] == [False, False, True]
+
+
+def test_restarted_corosync_does_not_inherit_the_send_queue():
+    session = seek(start_write(), totem.MessageSubmitted)
+    session.intervene(do.KillProcess(node=1))
+    session.intervene(do.StartNode(node=1))
+    assert not build_scene(RenderContext(session, session.cursor_time_ns)).nodes[1].corosync.detail
+
+
+@pytest.mark.slow
+def test_node_that_logs_show_as_isolated_is_drawn_as_isolated():
+    session = SITUATIONS["logs"]()
+    statuses = set()
+    for event in session.timeline:
+        session.cursor.move_to(event.id)
+        statuses |= {node.status.kind for node in build_scene(RenderContext(session, event.time_ns)).nodes.values()}
+    assert statuses & {"isolated", "removed"}
+
+
+def test_token_of_an_idle_ring_keeps_turning_during_playback():
+    session = get_context("idle").session
+    context = RenderContext(session, session.cursor_time_ns, playing=True)
+    scenes = [build_scene(context, phase=phase) for phase in (0.1, 0.5, 0.9)]
+    canvases = [draw_scene(scene, *LARGE) for scene in scenes]
+    positions = {(y, c.get_text(y).index("◆")) for c in canvases for y in range(c.height) if "◆" in c.get_text(y)}
+    assert len(positions) == 3
+    assert not any(node.stop for node in scenes[0].nodes.values()), "no card claims a token that is only symbolic"
+
+
+@pytest.mark.parametrize(("situation", "size"), [("hung-disk", LARGE), ("partition", SMALL)])
+def test_token_never_hides_the_captions_of_its_ring(situation, size):
+    session = get_context(situation).session
+    context = RenderContext(session, session.cursor_time_ns, playing=True)
+    captions = set()
+    for phase in range(50):
+        canvas = draw_scene(build_scene(context, phase=phase / 20), *size)
+        lines = [canvas.get_text(y) for y in range(canvas.height)]
+        assert any("◆" in line for line in lines)
+        captions.add(tuple(re.findall(r"\w+", next(line for line in lines if "quorate" in line))))
+    assert len(captions) == 1
+
+
+def test_stalled_token_does_not_turn_during_playback():
+    session = get_context("article").session
+    (ring,) = build_scene(RenderContext(session, session.cursor_time_ns, playing=True), phase=1.0).rings
+    assert ring.token.motion is TokenMotion.UNREAD
+
+
+def test_token_and_message_glide_with_the_simulated_time():
+    session = SITUATIONS["write"]()
+    session.advance(0)
+    scenes = [build_scene(RenderContext(session, session.cursor_time_ns + ns)) for ns in (10_000, 40_000)]
+    assert [(scene.rings[0].token.progress, scene.packets[0].progress) for scene in scenes] == [(0.2, 0.2), (0.8, 0.8)]
+
+
+@pytest.mark.parametrize(
+    "count", [pytest.param(16, marks=pytest.mark.slow), pytest.param(32, marks=pytest.mark.nightly)]
+)
+def test_large_cluster_keeps_the_faulty_node_visible(count):
+    session = write_in_large_cluster(count)
+    for size in (120, 36), SMALL:
+        picture = render(RenderContext(session, session.cursor_time_ns), size)
+        lines = picture.splitlines()
+        assert any(get_row(State.DISK_HUNG).labels[0] in line for line in lines)
+        assert any("more nodes" in line for line in lines) == (size[1] < count + 2)
+        assert any(line.startswith("╰") for line in lines), "the ring is closed"
+
+
+def test_node_names_cannot_control_the_terminal_or_shift_the_picture():
+    timeline = Timeline()
+    nodes = (ev.NodeInfo(1, "\x1b[2Jevil"), ev.NodeInfo(2, "ノード二"))
+    timeline.append(0, ev.WORLD, ev.NO_CAUSE, ev.RunStarted("recorded", "", nodes, {}))
+    session = Session(timeline)
+    session.cursor.move_to(0)
+    canvas = draw_scene(build_scene(RenderContext(session, 0)), *SMALL)
+    lines = [canvas.get_text(y) for y in range(canvas.height)]
+    assert all("\x1b" not in line and cell_len(line) == canvas.width for line in lines)
+    assert any("ノード二" in line for line in lines)
+
+
+def test_failed_write_shows_the_linux_error_message_on_any_host(monkeypatch):
+    session = simulate(15, CUT, do.WriteFile(at=at(14), node=3))
+    monkeypatch.setattr("os.strerror", lambda number: f"Unknown error: {number}")
+    scene = build_scene(RenderContext(session, session.cursor_time_ns), SUBJECT_LAYERS[Subject.WRITE])
+    assert scene.nodes[3].fuse.wordings[0] == "▲ Permission denied"

@@ -1,0 +1,184 @@
+"""Snapshots of the Timeline view, and properties that hold at every size.
+
+To review a changed snapshot, read the diff of its text file. Accept it with `pytest --snapshot-update`.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from itertools import pairwise, product
+
+import pytest
+from rich.cells import cell_len
+
+from tests.model.analysis.histories import run_demo, start_demo
+from tests.tui.snapshots import TextSnapshot
+from tests.views.timeline.situations import CASES, SITUATIONS, get_scene, get_text, get_tints, read_files, show
+from totemviz.model.analysis.cards import MAX_MAIN_CARDS
+from totemviz.model.analysis.history import History
+from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.sim.host.threads import HostModel
+from totemviz.units import SECOND
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.timeline.scene_renderer import draw_timeline
+from totemviz.views.timeline.time_axis import TimeAxis, fit_axis_to_incident
+from totemviz.views.timeline.viewport import Viewport
+
+pytestmark = pytest.mark.slow
+
+LARGE = (120, 35)
+SMALL = (80, 20)
+PHONE = (45, 24)
+
+
+@pytest.mark.parametrize(
+    ("situation", "size"),
+    [*((situation, LARGE) for situation in SITUATIONS), ("two-models", SMALL), ("hung-disk", PHONE)],
+    ids=lambda value: "x".join(map(str, value)) if isinstance(value, tuple) else value,
+)
+def test_picture(situation, size, snapshot):
+    canvas = draw_timeline(get_scene(situation), *size).canvas
+    assert f"{get_text(canvas)}\n{get_tints(canvas)}" == snapshot(extension_class=TextSnapshot)
+
+
+def test_picture_without_color(snapshot):
+    canvas = draw_timeline(get_scene("two-models"), *LARGE, flat=True).canvas
+    assert get_text(canvas) == snapshot(extension_class=TextSnapshot)
+
+
+@pytest.mark.parametrize("situation", SITUATIONS)
+def test_every_size_keeps_the_ruler_and_has_no_overlapping_cards(situation):
+    for width, height in ((45, 12), (60, 16), (80, 9), (100, 26), (200, 60)):
+        picture = draw_timeline(get_scene(situation), width, height)
+        canvas = picture.canvas
+        assert all(cell_len(canvas.get_text(y)) == width for y in range(height))
+        assert any(mark in get_text(canvas) for mark in "╵┬▲"), (width, height)
+        assert {hotspot.term for hotspot in canvas.hotspots if not hotspot.tooltip} <= GLOSSARY.keys()
+        cards = [
+            target.region
+            for target in picture.canvas.hotspots
+            if target.time_ns is not None and target.region.width > 2
+        ]
+        assert all(card.right <= width for card in cards)
+        assert not any(one.overlaps(other) for one, other in pairwise(cards))
+
+
+@pytest.mark.parametrize("size", [(1, 1), (12, 3), (20, 2), (300, 1)])
+def test_a_tiny_size_is_no_error(size):
+    for situation in ("two-models", "healthy", "logs-switch-outage"):
+        assert draw_timeline(get_scene(situation), *size).canvas.height == size[1]
+
+
+@pytest.mark.parametrize("situation", [*SITUATIONS, "long-names"])
+def test_no_text_touches_or_covers_other_text(situation, monkeypatch):
+    """Follow each word onto the canvas, and check that it arrives whole and with a gap on each side."""
+    pieces: list[tuple[Canvas, int, int, str]] = []
+    put = Canvas.put
+
+    def record(canvas: Canvas, x: int, y: int, text: str, *args, **kwargs) -> int:
+        pieces.extend((canvas, x + match.start(), y, match[0]) for match in re.finditer(r"[^\s─┄]*\w[^\s─┄]*", text))
+        return put(canvas, x, y, text, *args, **kwargs)
+
+    monkeypatch.setattr(Canvas, "put", record)
+    scene = get_scene(situation)
+    sizes = ((60, 16), (80, 15), SMALL, (97, 24), LARGE, (200, 56))
+    for size, share in product(sizes, (0.3, 0.8, 1)):
+        pieces.clear()
+        draw_timeline(replace(scene, cursor_ns=round(scene.cursor_ns * share)), *size)
+        for canvas, x, y, text in (piece for piece in pieces if piece[2] < size[1]):
+            row = f" {canvas.get_text(y)} "
+            assert row[x + 1 : x + 1 + len(text)] == text, f"{text!r} is covered in {row}"
+            assert not re.search(r"[\w│┊◂≈]", row[x] + row[x + 1 + len(text)]), f"{text!r} touches something in {row}"
+
+
+def test_a_run_that_has_not_started_has_an_axis():
+    scene = replace(get_scene("healthy"), cursor_ns=0, planned_end_ns=0)
+    (run,) = scene.runs
+    scene = replace(scene, runs=(replace(run, origin_ns=run.history.end_ns),))
+    assert fit_axis_to_incident(scene, 80).column_ns > 0
+
+
+def test_columns_and_times_are_inverse_across_compressed_waits():
+    axis = fit_axis_to_incident(get_scene("failover"), 60).scroll(7)
+    assert axis.waits
+    assert [axis.to_column(axis.to_time_ns(column + 0.5)) for column in range(-20, 120)] == list(range(-20, 120))
+
+
+def test_zooming_keeps_the_anchor_in_its_column():
+    axis = fit_axis_to_incident(get_scene("failover"), 100)
+    anchor_ns = 140 * SECOND
+    assert axis.zoom(4, anchor_ns).to_column(anchor_ns) == axis.to_column(anchor_ns)
+
+
+def test_during_playback_the_axis_only_scrolls_and_only_at_its_edge():
+    world = start_demo(1)
+    viewport = Viewport()
+    history = History(world.timeline)
+    axes: list[TimeAxis] = []
+    for time_s in range(4, 130):
+        world.run_until(time_s * SECOND)
+        history.update(world.now_ns)
+        axes.append(viewport.choose_axis(show(history, can_grow=True), 100, is_playing=True))
+        assert axes[-1].contains(world.now_ns)
+    assert len({replace(axis, offset=0) for axis in axes}) == 1
+    assert all(0 <= later.offset - earlier.offset <= 2 for earlier, later in pairwise(axes))
+    assert axes[85 - 4].offset == 0  # The whole cascade fits before any scrolling.
+
+
+def test_a_second_run_that_lags_behind_has_no_verdict():
+    scene = show(run_demo(1), run_demo(1, 7, HostModel.ARTICLE), at_s=90)
+    assert "Still simulating…" in get_text(draw_timeline(scene, *LARGE).canvas)
+
+
+def test_lines_to_different_times_never_merge():
+    for height in range(30, 38):
+        rows = get_text(draw_timeline(get_scene("two-models"), 120, height).canvas).splitlines()
+        for row in (row for row in rows if set(row) <= set(" │─╯╮┤╰╭├┴┬┼")):
+            assert all(len(re.findall("[┬╮╭├┤┼]", line)) <= 1 for line in re.findall("[╰╭├][─┴┬┼]*[╮╯┤]", row)), row
+
+
+@pytest.mark.parametrize("situation", ["hung-disk", "seven-nodes", "healthy"])
+def test_a_simulation_fills_a_tall_screen(situation):
+    assert len(get_text(draw_timeline(get_scene(situation), 200, 56).canvas).splitlines()) >= 55
+
+
+def test_a_lesson_gives_the_steps_so_far_most_of_the_axis():
+    scene = replace(show(run_demo(1, 13, HostModel.ARTICLE), can_grow=True), in_lesson=True)
+    axis = fit_axis_to_incident(scene, 100)
+    first, *_, last = scene.runs[0].history.cards
+    assert axis.to_column(last.time_ns) - axis.to_column(first.time_ns) > 40
+
+
+def list_card_hotspots(canvas):
+    return [hotspot for hotspot in canvas.hotspots if hotspot.region.height > 1]
+
+
+@pytest.mark.parametrize("size", [LARGE, SMALL])
+def test_the_dominoes_of_the_article_are_one_row_above_the_measured_chain(size):
+    article = run_demo(1, 90, HostModel.ARTICLE)
+    hotspots = list_card_hotspots(draw_timeline(show(run_demo(1), article, at_s=90), *size).canvas)
+    top = min(hotspot.region.y for hotspot in hotspots)
+    upper = [hotspot.tooltip for hotspot in hotspots if hotspot.region.y == top]
+    for card, tooltip in zip(article.cards[:7], upper[:7], strict=True):
+        assert tooltip.startswith(article.describe(card))
+    assert hotspots[len(upper)].event_id == run_demo(1).cards[0].event_id
+
+
+def test_the_card_at_the_cursor_is_always_drawn():
+    whole = show(run_demo(5))
+    assert len(whole.list_stops()) > MAX_MAIN_CARDS
+    for stop, size in product(whole.list_stops(), (PHONE, (300, 40))):
+        scene = replace(whole, cursor_ns=stop.time_ns, cursor_event_id=stop.event_id)
+        event_ids = [hotspot.event_id for hotspot in list_card_hotspots(draw_timeline(scene, *size).canvas)]
+        assert stop.event_id in event_ids
+        assert len(event_ids) <= MAX_MAIN_CARDS
+
+
+def test_every_log_case_is_drawn_with_its_cards():
+    cases = sorted(CASES.glob("log-*.txt"))
+    assert cases
+    for case in cases:
+        history = read_files([case])
+        canvas = draw_timeline(show(history, at_s=0), *SMALL).canvas
+        assert bool(history.cards) == bool(list_card_hotspots(canvas)), case.name

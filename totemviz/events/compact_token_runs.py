@@ -1,0 +1,125 @@
+"""Compact storage of the token visits of a healthy recorded ring.
+
+Most of a capture consists of tokens that request no retransmissions, and messages that reach every node. Their events
+are generated only when they are read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+
+import msgspec
+
+from totemviz.events.events import NO_CAUSE, UNKNOWN, Body, DatagramReceived, DatagramSent, Event
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import MessagesMulticast, RetransmitChecked, TokenPassed, TokenReceived
+from totemviz.protocols.totem.token import get_token_event_fields
+
+MAX_MESSAGES_PER_VISIT = 16_384
+"""The size of corosync's sort queue. If the sequence number grows by more in one visit, a token is corrupt."""
+
+
+def infer_token_stages(
+    incoming: wire.Token,
+    outgoing: wire.Token,
+    node: int,
+    target: int,
+    resent: tuple[int, ...] = (),
+    *,
+    held: bool = False,
+) -> tuple[RetransmitChecked, MessagesMulticast, TokenPassed]:
+    """Infer what a node did during a token visit by comparing the token that it received with the one that it sent.
+
+    Args:
+        incoming: The token that the node received.
+        outgoing: The token that it forwarded.
+        node: The ID of the node.
+        target: The ID of the next node in the ring.
+        resent: The sequence numbers of the messages that the node retransmitted.
+        held: Whether the node held the token before it forwarded it, because the ring was idle.
+
+    Returns:
+        The event bodies for the retransmit check, the new multicasts, and the passing of the token.
+    """
+    already_requested = set(incoming.rtr)
+    requested = tuple(seq for ring, seq in outgoing.rtr if (ring, seq) not in already_requested)
+    is_own_aru = incoming.aru_addr in (0, node) or outgoing.aru_addr == node or outgoing.aru != incoming.aru
+    count = outgoing.seq - incoming.seq & 0xFFFFFFFF
+    # A node puts its own ID on the token only if it lacks the message after aru.
+    first_missing = outgoing.aru + 1 & 0xFFFFFFFF
+    is_missing = outgoing.aru_addr == node and outgoing.aru != outgoing.seq and first_missing not in requested
+    return (
+        RetransmitChecked(resent, requested, ((first_missing, UNKNOWN),) if is_missing else (), UNKNOWN),
+        MessagesMulticast(incoming.seq + 1 & 0xFFFFFFFF, count if count <= MAX_MESSAGES_PER_VISIT else 0, UNKNOWN),
+        TokenPassed(*get_token_event_fields(outgoing), outgoing.aru if is_own_aru else UNKNOWN, target, held),
+    )
+
+
+class CompactTokenRun(msgspec.Struct, gc=False):
+    """Consecutive uneventful token visits at one node, with the multicasts between them.
+
+    The run starts with an incoming token and ends with an outgoing one. The node forwards each token immediately, and
+    no retransmissions are requested.
+
+    Attributes:
+        id: The ID of the first event in the timeline.
+        node: The ID of the node that the token visits.
+        target: The ID of the next node in the ring.
+        times_ns: The time of each datagram since the start of the timeline.
+        sources: The node ID of each datagram's sender.
+        datagrams: The datagrams that the node sent or received, with one copy of each multicast.
+    """
+
+    id: int
+    node: int
+    target: int
+    times_ns: tuple[int, ...]
+    sources: tuple[int, ...]
+    datagrams: tuple[bytes, ...]
+
+    @property
+    def time_ns(self) -> int:
+        """The arrival time of the first token, counted from the start of the timeline."""
+        return self.times_ns[0]
+
+    @property
+    def event_count(self) -> int:
+        """The number of events that `expand` yields, which is computed without expanding the run."""
+        # Each multicast increments seq.
+        first, last = (wire.decode_token(self.datagrams[index]).seq for index in (0, -1))
+        visits = (len(self.datagrams) - (last - first)) // 2
+        return 2 * len(self.sources) - self.sources.count(self.node) + 4 * visits
+
+    def expand(self) -> Iterator[Event]:
+        """Yield the events that this run stands for, in order, with consecutive IDs that start at `id`."""
+        node = self.node
+        event_id = self.id
+        cause = NO_CAUSE
+        tokens = (wire.decode_token(data) for data in self.datagrams if data[3] == wire.ORF_TOKEN)
+        steps: Iterator[Body] = iter(())
+        for time_ns, source, data in zip(self.times_ns, self.sources, self.datagrams, strict=True):
+            is_token = data[3] == wire.ORF_TOKEN
+            kind = wire.TYPE_NAMES[data[3]]
+            if source == node:
+                if is_token:
+                    yield Event(event_id, time_ns, node, cause, next(steps), inferred=True)
+                    cause = event_id
+                    event_id = event_id + 1
+                sent = DatagramSent(node, self.target if is_token else 0, kind, data)
+                yield Event(event_id, time_ns, node, cause, sent)
+                event_id += 1
+                continue
+            sent = DatagramSent(source, node if is_token else 0, kind, data)
+            yield Event(event_id, time_ns, source, NO_CAUSE, sent, inferred=True)
+            yield Event(event_id + 1, time_ns, node, event_id, DatagramReceived(source, event_id, kind))
+            event_id += 2
+            if is_token:
+                incoming = next(tokens)
+                outgoing = next(tokens)
+                received = TokenReceived(incoming.ring_id, *get_token_event_fields(incoming), UNKNOWN, UNKNOWN)
+                steps = iter((received, *infer_token_stages(incoming, outgoing, node, self.target)))
+                for body in islice(steps, 3):
+                    yield Event(event_id, time_ns, node, event_id - 1, body, inferred=True)
+                    event_id += 1
+                cause = event_id - 1

@@ -1,0 +1,130 @@
+"""Matching of log lines against the catalog of known messages, whose format `rows` describes.
+
+A test checks that the catalog covers every line that the simulator can print.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from functools import cache, lru_cache
+from typing import NamedTuple
+
+from totemviz.events.logcatalog.rows import ANY_PROGRAM, FIELD_PATTERNS, PLACEHOLDER, Message, load_messages
+from totemviz.protocols.totem.effects import Log
+
+COROSYNC = "corosync"
+PMXCFS = "pmxcfs"
+
+MESSAGES = tuple(load_messages())
+PROGRAMS = frozenset(program for message in MESSAGES for program in message.programs) - {ANY_PROGRAM}
+"""The programs that the catalog has messages for."""
+
+_MIN_DISTINCTIVE_LENGTH = 12
+"""With less literal text than this, a pattern such as `ERROR: {}` could match a line from any program."""
+
+
+class LineMatch(NamedTuple):
+    """The catalog's row for a log line, and the text that matched each named placeholder."""
+
+    message: Message
+    values: Mapping[str, str]
+
+
+class _Pattern(NamedTuple):
+    """A wording of a message. Searching a line for `longest_literal` is much faster than matching it."""
+
+    longest_literal: str
+    literal_length: int
+    text: str
+    message: Message
+
+
+@lru_cache(maxsize=256)
+def _list_patterns(program: str | None) -> list[_Pattern]:
+    """Return the patterns of one program, or of all programs, starting with the most specific."""
+    patterns = []
+    for message in MESSAGES:
+        if program is None or program in message.programs or ANY_PROGRAM in message.programs:
+            for text in message.patterns:
+                literals = PLACEHOLDER.split(text)[::2]
+                patterns.append(_Pattern(max(literals, key=len), sum(map(len, literals)), text, message))
+    return sorted(patterns, key=lambda pattern: -pattern.literal_length)
+
+
+@lru_cache(maxsize=1024)
+def _list_candidates(program: str, first_character: str) -> list[_Pattern]:
+    return [pattern for pattern in _list_patterns(program) if pattern.text.startswith((first_character, "{"))]
+
+
+@cache
+def compile_pattern(pattern: str) -> re.Pattern[str]:
+    """Compile a pattern. Each field ends at the first match of the next literal, so matching takes linear time."""
+    start, *parts = PLACEHOLDER.split(pattern)
+    fields = []
+    for name, literal in zip(parts[::2], parts[1::2], strict=True):
+        value = f"(?P<{name}>{FIELD_PATTERNS[name]})" if name else ".*?"
+        fields.append(value + re.escape(literal))
+    atomic_fields = [f"(?>{field})" for field in fields[:-1]]
+    return re.compile("".join([re.escape(start), *atomic_fields, *fields[-1:]]), re.DOTALL)
+
+
+def _match_first(patterns: Iterable[_Pattern], text: str) -> LineMatch | None:
+    for pattern in patterns:
+        if pattern.longest_literal in text and (match := compile_pattern(pattern.text).fullmatch(text)):
+            return LineMatch(pattern.message, match.groupdict())
+    return None
+
+
+@lru_cache(maxsize=4096)
+def match_line(program: str, text: str) -> LineMatch | None:
+    """Look up a log message, and return None if it is unknown.
+
+    Args:
+        program: The name of the program that wrote the message, such as `corosync` or `pve-ha-lrm`.
+        text: The message without its timestamp, host, and tag.
+    """
+    return _match_first(_list_candidates(program, text[:1]), text)
+
+
+def match_bare_message(text: str) -> LineMatch | None:
+    """Look up a message that was pasted without the name of its program, and return None if it is unknown."""
+    patterns = (pattern for pattern in _list_patterns(None) if pattern.literal_length >= _MIN_DISTINCTIVE_LENGTH)
+    return _match_first(patterns, text)
+
+
+def find_message_by_start(text: str) -> Message | None:
+    """Return the only message that starts with `text`, or None. Terminals and people often cut long lines short."""
+    start = text.rstrip(" .>…")
+    if len(start) < _MIN_DISTINCTIVE_LENGTH:
+        return None
+    messages = {pattern.message for pattern in _list_patterns(None) if pattern.text.startswith(start)}
+    return messages.pop() if len(messages) == 1 else None
+
+
+_LIBRARY_LITERALS = tuple(pattern.longest_literal for pattern in _list_patterns(ANY_PROGRAM))
+
+
+def might_be_library_message(line: str) -> bool:
+    """Return whether a line might hold one of the messages that any program can log."""
+    for literal in _LIBRARY_LITERALS:  # noqa: SIM110 - runs on every line, and any() is twice as slow
+        if literal in line:
+            return True
+    return False
+
+
+def identify_process(log: Log) -> str:
+    """Return the name of the program that wrote a log line.
+
+    A subsystem that is the name of a known program, such as `pve-ha-lrm`, is returned as is. Any other subsystem means
+    `corosync` if it is uppercase, such as `TOTEM`, and otherwise `pmxcfs`.
+    """
+    if log.subsystem in PROGRAMS:
+        return log.subsystem
+    return COROSYNC if log.subsystem.isupper() else PMXCFS
+
+
+def find_message(log: Log) -> Message | None:
+    """Return the catalog's row for a log event, or None if the message is unknown."""
+    match = match_line(identify_process(log), log.text.rstrip())
+    return match.message if match is not None else None

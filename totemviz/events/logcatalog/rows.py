@@ -1,0 +1,139 @@
+"""The rows of the catalog, and the loader for the files in `messages/`.
+
+A new log message needs only a row:
+
+    [[message]]
+    source = "status.c: cfs_set_quorate"
+    patterns = ["node lost quorum"]
+    meaning = "From now on, /etc/pve is read-only on this node."
+    status = [{ part = "quorum", state = "no_quorum" }]
+
+In a pattern, `{}` matches any text. The placeholders in `FIELD_PATTERNS` match a value that the row's `event` or
+`status` uses. If several patterns match a line, the one with the most literal text wins. The `programs` key at the top
+of a file applies to the rows that have none.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from enum import StrEnum, auto
+from pathlib import Path
+
+import msgspec
+
+from totemviz.events.status import Part, State
+
+ANY_PROGRAM = "*"
+"""The program of a message that comes from a library, so that many programs can log it."""
+
+PLACEHOLDER = re.compile(r"\{(\w*)\}")
+
+FIELD_PATTERNS = {
+    "peer": r"[1-9][0-9]{0,9}",
+    "link": r"[0-9]",
+    "count": r"[0-9]{1,9}",
+    "ids": r"[ 0-9]*",
+    "processes": r"[ ,/0-9]*",
+    "ring": r"[^ ()]+",
+    "changes": r"(?:[ 0-9]|joined:|left:)*",
+    "ms": r"[0-9]{1,9}(?:\.[0-9]+)?",
+    "consensus_ms": r"[0-9]{1,9}",
+    "host": r"[\w.-]{1,64}",
+    "guest": r"(?:vm|ct):[0-9]{1,10}",
+}
+"""The regular expression of each named placeholder.
+
+`peer` and `ids` are node IDs, and `processes` are pairs of a node ID and a process ID. `host` is the name of the node
+that the message is about, and `guest` is an HA service ID.
+"""
+
+
+class LogEvent(StrEnum):
+    """What a message states, if that is more than a status. `totemviz.recording.logs` turns these into events."""
+
+    BOOTED = auto()
+    RESET = auto()
+    POWERED_OFF = auto()
+    DAEMON_STARTED = auto()
+    PAUSE_ENDED = auto()
+    LINK_DOWN = auto()
+    LINK_UP = auto()
+    NO_LINKS = auto()
+    BEST_LINK = auto()
+    TOKEN_LOST = auto()
+    NEW_MEMBERSHIP = auto()
+    MEMBERS_SYNCING = auto()
+    MEMBERS_LISTED = auto()
+    MEMBERS_FAILED = auto()
+    SYNC_COMPLETED = auto()
+    QUORUM_LOST = auto()
+    QUORUM_GAINED = auto()
+    PMXCFS_MEMBERS = auto()
+    PMXCFS_MODE = auto()
+    PMXCFS_LEADER = auto()
+    PMXCFS_UPDATED = auto()
+    HOST_MISSED = auto()
+    GUEST_RECOVERED = auto()
+    GUEST_STARTED = auto()
+    WATCHDOG_WARNED = auto()
+    WATCHDOG_UPDATED = auto()
+    WATCHDOG_ABANDONED = auto()
+
+
+class StatedStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A status that a message states about its own node, or about the `{host}`, `{peer}`, or `{guest}` in it.
+
+    Attributes:
+        detail: The `detail` of the status.
+        ends: If this isn't empty, the message counts only while the part is in one of these states.
+    """
+
+    part: Part
+    state: State
+    name: str = ""
+    detail: str = ""
+    ends: tuple[State, ...] = ()
+
+
+class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False):
+    """A known log message.
+
+    Attributes:
+        source: The upstream code that prints the message, as `file.c: function`.
+        patterns: Each known wording of the message.
+        meaning: An explanation for cluster admins.
+        programs: The programs that print the message.
+        is_routine: Whether reports leave the message out, because it is part of normal operation or only accompanies
+            another message.
+        is_routine_at_startup: Whether the message is routine while the daemons on its host are starting.
+        event: What the message states, if anything.
+        statuses: The statuses that the message states.
+    """
+
+    source: str
+    patterns: tuple[str, ...]
+    meaning: str
+    programs: tuple[str, ...] = ()
+    is_routine: bool = msgspec.field(default=False, name="routine")
+    is_routine_at_startup: bool = msgspec.field(default=False, name="routine_at_startup")
+    event: LogEvent | None = None
+    statuses: tuple[StatedStatus, ...] = msgspec.field(default=(), name="status")
+
+
+class _CatalogFile(msgspec.Struct, forbid_unknown_fields=True):
+    message: list[Message]
+    programs: tuple[str, ...] = ()
+
+
+def load_messages() -> Iterator[Message]:
+    """Yield all rows of the catalog.
+
+    Raises:
+        msgspec.ValidationError: A row has an unknown key, event, part, or state.
+    """
+    for path in sorted(Path(__file__).with_name("messages").glob("*.toml")):
+        file = msgspec.toml.decode(path.read_bytes(), type=_CatalogFile)
+        for message in file.message:
+            meaning = " ".join(message.meaning.split())
+            yield msgspec.structs.replace(message, meaning=meaning, programs=message.programs or file.programs)

@@ -1,0 +1,84 @@
+"""Which nodes count as removed, given the memberships that the nodes install.
+
+Each side of a partition removes the other from its own membership. To tell one story, the smaller side is reported as
+removed. If there is no larger side, the nodes are reported as separated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from totemviz.events.status import Part, State, Status
+
+
+class MembershipStatuses:
+    """The `Part.MEMBERSHIP` status of each node that has been in a membership with another node."""
+
+    def __init__(self) -> None:
+        self._states: dict[int, State] = {}
+
+    def install(
+        self, members: Collection[int], left: Collection[int], stopped: Collection[int] = ()
+    ) -> dict[int, Status]:
+        """Apply a new membership, and return the statuses that it changes, by node ID.
+
+        Args:
+            members: The IDs of the nodes in the membership.
+            left: The IDs of the nodes that were in the previous membership of the node that installed it.
+            stopped: The IDs of the nodes whose corosync is known not to be running, which form no side of their own.
+        """
+        if len(members) == 1 and not left:  # Every corosync starts in a membership of its own.
+            return {}
+        absent = sorted({*self._states, *left}.difference(members))
+        other_side = tuple(nodeid for nodeid in absent if nodeid not in stopped)
+        is_larger_side = len(members) > len(other_side)
+        were_all_removed = all(self._states.get(nodeid) is State.REMOVED for nodeid in members)
+        if were_all_removed and len(members) <= len(absent):  # These nodes have only found each other.
+            return {}
+
+        statuses = {}
+        for nodeid in absent:
+            if is_larger_side or nodeid in stopped:
+                statuses[nodeid] = Status(Part.MEMBERSHIP, State.REMOVED, peers=tuple(members))
+        for nodeid in members:
+            if is_larger_side:
+                statuses[nodeid] = Status(Part.MEMBERSHIP, State.OK)
+            elif self._states.get(nodeid) is not State.REMOVED:
+                statuses[nodeid] = Status(Part.MEMBERSHIP, State.SEPARATED, peers=other_side)
+        return self._keep_changes(statuses)
+
+    def remove(self, nodeids: Collection[int], majority: Collection[int]) -> dict[int, Status]:
+        """Note that some nodes have left a `majority` that stays together. The result is as for `install`."""
+        removed = Status(Part.MEMBERSHIP, State.REMOVED, peers=tuple(majority))
+        return self._keep_changes(dict.fromkeys(nodeids, removed))
+
+    def change(self, nodeid: int, joined: Collection[int], gone: Collection[int]) -> dict[int, Status]:
+        """Apply a membership of which the log of `nodeid` shows only the changes. The result is as for `install`."""
+        statuses = {peer: Status(Part.MEMBERSHIP, State.UNKNOWN) for peer in joined if peer != nodeid}
+        if statuses:
+            statuses[nodeid] = Status(Part.MEMBERSHIP, State.UNKNOWN)
+        if len(gone) == 1:  # One node is never the larger side.
+            statuses |= dict.fromkeys(gone, Status(Part.MEMBERSHIP, State.REMOVED, peers=(nodeid,)))
+        elif gone and self._states.get(nodeid) is not State.REMOVED:
+            statuses[nodeid] = Status(Part.MEMBERSHIP, State.SEPARATED, peers=tuple(gone))
+        return self._keep_changes(statuses)
+
+    def forget(self, nodeid: int) -> dict[int, Status]:
+        """Note that a recording no longer shows a node, and return the statuses that this changes, by node ID."""
+        if nodeid not in self._states:
+            return {}
+        return self._keep_changes({nodeid: Status(Part.MEMBERSHIP, State.UNKNOWN)})
+
+    def stop(self, nodeid: int) -> dict[int, Status]:
+        """Note that corosync has stopped on a node, and return the statuses that this changes, by node ID."""
+        if self._states.get(nodeid, State.REMOVED) is State.REMOVED:
+            return {}
+        return self._keep_changes({nodeid: Status(Part.MEMBERSHIP, State.INACTIVE)})
+
+    def _keep_changes(self, statuses: dict[int, Status]) -> dict[int, Status]:
+        changes = {}
+        for nodeid, status in statuses.items():
+            if self._states.get(nodeid) is not status.state:
+                self._states[nodeid] = status.state
+                changes[nodeid] = status
+        return changes

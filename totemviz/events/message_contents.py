@@ -1,0 +1,222 @@
+"""What a multicast is for, such as a write to a file, an HA lock renewal, or a step of a synchronization.
+
+`multicast_dissector` lists every header field for the Details view. This module keeps only what names a message.
+"""
+
+from __future__ import annotations
+
+import re
+from enum import StrEnum, auto
+from functools import lru_cache
+
+import msgspec
+
+from totemviz.protocols.corosync import wire as services
+from totemviz.protocols.pmxcfs import wire as pmxcfs
+from totemviz.protocols.pmxcfs.tree_entry import ROOT_INODE
+from totemviz.protocols.pmxcfs.tree_index import decode_index
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.totempg import PacketError, decode_packet
+
+MAX_KEPT_BYTES = 4096
+"""How much is kept of the start of a large message."""
+
+_MAX_MESSAGE_BYTES = 2 << 20
+
+_HA_LOCK_PATH = re.compile(r"priv/lock/(ha_|domain-ha$)")
+_HA_STATUS_PATH = re.compile(r"ha/(?:manager_status|crm_commands)|nodes/[^/]+/lrm_status")
+_TEMPORARY_SUFFIX = re.compile(r"\.tmp\.\d+$")
+
+
+class Purpose(StrEnum):
+    """Why a message was sent. The `[purposes]` table in `labels.toml` explains each member."""
+
+    FILE_CHANGE = auto()
+    LOCK = auto()
+    HA_LOCK = auto()
+    HA_STATUS = auto()
+    NODE_STATUS = auto()
+    CLUSTER_LOG = auto()
+    SYNC_START = auto()
+    SYNC_STATE = auto()
+    SYNC_UPDATE = auto()
+    SYNC_COMPLETE = auto()
+    STATUS_SYNC = auto()
+    CHECKSUM = auto()
+    GROUP_JOIN = auto()
+    GROUP_LEAVE = auto()
+    GROUP_MEMBERS = auto()
+    DEPARTED_NODES = auto()
+    SERVICE_LIST = auto()
+    BARRIER = auto()
+    VOTES = auto()
+    QDEVICE = auto()
+    CONFIG_VERSION = auto()
+    RELOAD = auto()
+    SHUTDOWN = auto()
+    OTHER_PROGRAM = auto()
+    FRAGMENT = auto()
+    UNREADABLE = auto()
+
+
+class MessageContent(msgspec.Struct, frozen=True, gc=False):
+    """The purpose of one message and, if it changes /etc/pve, the operation.
+
+    Attributes:
+        operation: `create`, `truncate`, `write`, `rename`, `delete`, `mkdir`, `mtime`, or `unlock`, or else "".
+        path: The path that the operation applies to, relative to /etc/pve. For an update in a synchronization,
+            this is only the name of the entry, or "" for the root.
+        target: The new path for a rename, and otherwise "".
+        data: The start of the written bytes.
+        offset: The position of a write, in bytes.
+        is_complete: Whether the message ends in this packet. A large message takes several packets.
+        version: For the index that a node sends in a synchronization, the version of its tree. Otherwise, -1.
+        mtime: For such an index, the Unix time of the tree's last change. Otherwise, -1.
+    """
+
+    purpose: Purpose
+    operation: str = ""
+    path: str = ""
+    target: str = ""
+    data: bytes = b""
+    offset: int = 0
+    is_complete: bool = True
+    version: int = -1
+    mtime: int = -1
+
+    @property
+    def file(self) -> str:
+        """The path of the file that the writer is changing, even if it does so through a temporary file."""
+        return _TEMPORARY_SUFFIX.sub("", self.target or self.path)
+
+    @property
+    def is_temporary(self) -> bool:
+        """Whether the operation changes only a temporary file, which a later rename can turn into `file`."""
+        return self.file != (self.target or self.path)
+
+    @property
+    def is_secret(self) -> bool:
+        """Whether the file is in a `priv` directory, which holds keys and passwords. Don't display its data."""
+        return "priv" in self.path.split("/")
+
+
+_SERVICE_PURPOSES: dict[type, Purpose] = {
+    services.ProcJoin: Purpose.GROUP_JOIN,
+    services.ProcLeave: Purpose.GROUP_LEAVE,
+    services.JoinList: Purpose.GROUP_MEMBERS,
+    services.DownList: Purpose.DEPARTED_NODES,
+    services.SyncServiceBuild: Purpose.SERVICE_LIST,
+    services.SyncBarrier: Purpose.BARRIER,
+    services.NodeInfoMessage: Purpose.VOTES,
+    services.VotequorumReconfigure: Purpose.VOTES,
+    services.QdeviceRegister: Purpose.QDEVICE,
+    services.CmapMcast: Purpose.CONFIG_VERSION,
+    services.ReloadConfig: Purpose.RELOAD,
+    services.CryptoReconfig: Purpose.RELOAD,
+    services.ShutdownMessage: Purpose.SHUTDOWN,
+}
+_DFSM_PURPOSES: dict[int, Purpose] = {
+    pmxcfs.DfsmMessageType.SYNC_START: Purpose.SYNC_START,
+    pmxcfs.DfsmMessageType.STATE: Purpose.SYNC_STATE,
+    pmxcfs.DfsmMessageType.UPDATE: Purpose.SYNC_UPDATE,
+    pmxcfs.DfsmMessageType.UPDATE_COMPLETE: Purpose.SYNC_COMPLETE,
+    pmxcfs.DfsmMessageType.VERIFY_REQUEST: Purpose.CHECKSUM,
+    pmxcfs.DfsmMessageType.VERIFY: Purpose.CHECKSUM,
+}
+_UNREADABLE = MessageContent(Purpose.UNREADABLE)
+
+
+class ContentReader:
+    """A reader of the contents of multicasts. Pass each multicast to `read` once, in the order of sending.
+
+    Only the first packet of a large message has its headers, so the reader remembers the start of such messages.
+    """
+
+    def __init__(self) -> None:
+        self._starts: dict[tuple[int, int], bytes] = {}
+        """The start of each unfinished message, by (sender's node ID, totempg fragment ID)."""
+
+    def copy(self) -> ContentReader:
+        """Return an independent copy of the reader."""
+        clone = ContentReader()
+        clone._starts = dict(self._starts)
+        return clone
+
+    def read(self, message: wire.Mcast) -> tuple[MessageContent, ...]:
+        """Return the content of each message or fragment in a multicast. The result is never empty."""
+        try:
+            packet = decode_packet(message.system_from, message.payload)
+        except PacketError:
+            return (_UNREADABLE,)
+        pieces = list(packet.pieces)
+        if not pieces:
+            return (_UNREADABLE,)
+        if packet.continuation:
+            start = self._starts.pop((message.system_from, packet.continuation), b"")
+            pieces[0] = start + pieces[0] if 0 < len(start) < MAX_KEPT_BYTES else start
+        contents = [read_content(piece) if piece else MessageContent(Purpose.FRAGMENT) for piece in pieces]
+        if packet.fragmented:
+            self._starts[message.system_from, packet.fragmented] = pieces[-1]
+            contents[-1] = msgspec.structs.replace(contents[-1], is_complete=False)
+        return tuple(contents)
+
+
+@lru_cache(64)
+def read_content(start: bytes) -> MessageContent:
+    """Return the content of the totempg message that begins with the bytes `start`, which can be all of it."""
+    try:
+        missing = services.read_message_size(start) - len(start)
+        _, body = services.decode_message(start + bytes(max(0, min(missing, _MAX_MESSAGE_BYTES))))
+    except ValueError:
+        return _UNREADABLE
+    if isinstance(body, services.CpgMcast):
+        content = read_cpg_content(body.group.rstrip(b"\0").decode("latin-1"), body.payload)
+        return msgspec.structs.replace(content, data=content.data[:-missing]) if missing > 0 else content
+    if isinstance(body, services.CpgPartialMcast):  # Of all messages, only the states of pmxcfs can be this large.
+        group = body.group.rstrip(b"\0").decode("latin-1")
+        purposes = {pmxcfs.DCDB_GROUP: Purpose.SYNC_STATE, pmxcfs.STATUS_GROUP: Purpose.STATUS_SYNC}
+        return MessageContent(purposes.get(group, Purpose.OTHER_PROGRAM))
+    return MessageContent(_SERVICE_PURPOSES.get(type(body), Purpose.UNREADABLE))
+
+
+def read_cpg_content(group: str, payload: bytes) -> MessageContent:
+    """Return the content of the message `payload`, which a program sent to the CPG group named `group`."""
+    if group not in (pmxcfs.DCDB_GROUP, pmxcfs.STATUS_GROUP):
+        return MessageContent(Purpose.OTHER_PROGRAM)
+    try:
+        message = pmxcfs.decode_message(payload)
+        if isinstance(message, pmxcfs.StateMessage):
+            return _read_sync_message(message) if group == pmxcfs.DCDB_GROUP else MessageContent(Purpose.STATUS_SYNC)
+        if group == pmxcfs.STATUS_GROUP:
+            is_log = message.subtype == pmxcfs.StatusMessageType.LOG
+            return MessageContent(Purpose.CLUSTER_LOG if is_log else Purpose.NODE_STATUS)
+        return _read_operation(pmxcfs.DcdbMessageType(message.subtype), message.payload)
+    except ValueError:  # The message is malformed, or its operation is unknown.
+        return _UNREADABLE
+
+
+def _read_sync_message(message: pmxcfs.StateMessage) -> MessageContent:
+    purpose = _DFSM_PURPOSES.get(message.type, Purpose.UNREADABLE)
+    if purpose is Purpose.SYNC_STATE:
+        index = decode_index(message.payload)
+        return MessageContent(purpose, version=index.version, mtime=index.mtime)
+    if purpose is Purpose.SYNC_UPDATE:
+        entry = pmxcfs.decode_inode_update(message.payload)
+        return MessageContent(purpose, path="" if entry.inode == ROOT_INODE else entry.name)
+    return MessageContent(purpose)
+
+
+def _read_operation(kind: pmxcfs.DcdbMessageType, payload: bytes) -> MessageContent:
+    if kind in (pmxcfs.DcdbMessageType.UNLOCK_REQUEST, pmxcfs.DcdbMessageType.UNLOCK):
+        path = pmxcfs.decode_unlock(payload).path
+        return MessageContent(classify_path(path), "unlock", path)
+    fuse = pmxcfs.decode_fuse(payload)
+    operation = "truncate" if kind is pmxcfs.DcdbMessageType.WRITE and not fuse.data else kind.name.lower()
+    return MessageContent(classify_path(fuse.path), operation, fuse.path, fuse.to, fuse.data, fuse.offset)
+
+
+def classify_path(path: str) -> Purpose:
+    """Return the purpose of a change to a path in /etc/pve. It is `FILE_CHANGE` unless the change is routine."""
+    if path.startswith("priv/lock/"):
+        return Purpose.HA_LOCK if _HA_LOCK_PATH.match(path) else Purpose.LOCK
+    return Purpose.HA_STATUS if _HA_STATUS_PATH.match(path) else Purpose.FILE_CHANGE

@@ -1,0 +1,24 @@
+"""The bodies of the events that occur only in recordings, which mark the gaps in the data.
+
+`totemviz.events.events` registers them and makes them available with all other events.
+"""
+
+from __future__ import annotations
+
+from totemviz.protocols.totem.effects import Observation
+
+UNKNOWN = -1
+"""Placeholder for a number that a recording can't determine. It is displayed as `?`."""
+
+
+class SourceEnded(Observation, frozen=True, gc=False, tag="source_ended"):
+    """The node's log or capture ends or has a gap, so whatever only that source showed is now unknown."""
+
+
+class CaptureGap(Observation, frozen=True, gc=False, tag="not_recorded", omit_defaults=True):
+    """A gap in a capture: `lasted_ns` of traffic is missing, because tcpdump, its node, or its NIC was down.
+
+    `lasted_ns` is `UNKNOWN` at the end of a capture whose timeline continues with logs.
+    """
+
+    lasted_ns: int

@@ -1,0 +1,381 @@
+"""The timeline, an append-only list of events, and its JSONL file format.
+
+The digest of a run is the SHA-256 hash of its JSONL bytes, so two runs are identical exactly when their digests match.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import weakref
+import zlib
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+from itertools import chain, islice
+from operator import attrgetter
+from pathlib import Path
+from tempfile import SpooledTemporaryFile
+
+import msgspec
+
+from totemviz.errors import UserError
+from totemviz.events.compact_token_runs import CompactTokenRun
+from totemviz.events.events import Body, Event
+from totemviz.fileio.atomic import write_atomic
+from totemviz.fileio.input_streams import InputSource, InputWarning
+from totemviz.protocols.totem.effects import Log
+from totemviz.sanitize import escape_controls
+
+_ENCODER = msgspec.json.Encoder()
+_MSGPACK_ENCODER = msgspec.msgpack.Encoder()
+
+_EVENTS_PER_BLOCK = 4096
+"""The block size of a compressed timeline."""
+_MAX_CACHED_BLOCKS = 32
+"""The number of decompressed blocks to cache."""
+
+_MAX_CACHED_BYTES = 24 * 1024 * 1024
+"""The limit for the uncompressed size of the cached blocks. While 32 nodes synchronize, one block can be this large."""
+
+_MAX_EVENTS_BEFORE_LOG = 1000
+
+MAX_BLOCK_BYTES_IN_MEMORY = 64 * 1024 * 1024
+"""Size above which the compressed blocks move from memory to a private temporary file."""
+
+
+class TimelineError(UserError):
+    """A timeline file is invalid. The one-line message names the file, the line, and the fix."""
+
+
+def encode_event(event: Event) -> bytes:
+    """Return an event as a newline-terminated JSON line, with control characters escaped."""
+    line = _ENCODER.encode(event)
+    is_safe = line.isascii() and b"\x7f" not in line
+    return (line if is_safe else escape_controls(line.decode()).encode()) + b"\n"
+
+
+class Timeline(Sequence[Event]):
+    """An append-only sequence of events, with IDs counting from 0 and nondecreasing times.
+
+    `Timeline()` is empty. Add events with `append`, and read the event with an ID as `timeline[event_id]`.
+    """
+
+    def __init__(self) -> None:
+        self._events: list[Event] = []
+
+    def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
+        """Append an event and return its ID, which is its index.
+
+        Args:
+            time_ns: The time since the start of the run. It must not be earlier than that of the last event.
+            node: The node ID, or `WORLD` for an event that belongs to no node.
+            cause: The ID of the earlier event that triggered this one, or `NO_CAUSE`.
+            body: What happened.
+            inferred: True if a recording implies the event but doesn't show it.
+        """
+        events = self._events
+        event_id = len(events)
+        events.append(Event(event_id, time_ns, node, cause, body, inferred))
+        return event_id
+
+    def __len__(self) -> int:
+        return len(self._events)
+
+    def __getitem__(self, index):  # type: ignore[no-untyped-def]
+        return self._events[index]
+
+    def __iter__(self) -> Iterator[Event]:
+        return iter(self._events)
+
+    def iter_range(self, first: int, end: int, *, routine: bool = True) -> Iterator[Event]:
+        """Iterate over the events with IDs from `first` up to, but not including, `end`.
+
+        If `routine` is false, a subclass may save time by skipping the token visits in which nothing unusual happened.
+        """
+        # `islice` walks through the earlier events, and a slice copies the requested ones.
+        return islice(self._events, min(end, len(self._events))) if first == 0 else iter(self._events[first:end])
+
+    def iter_before(self, end: int) -> Iterator[Event]:
+        """Iterate backward over the events whose IDs are less than `end`."""
+        events = self._events if len(self._events) == len(self) else self  # A list is faster, if it has all events.
+        return map(events.__getitem__, reversed(range(end)))
+
+    def iter_stored(self) -> Iterator[Event | CompactTokenRun]:
+        """Iterate over the whole timeline in order. A subclass may yield uneventful token visits in compact form."""
+        return iter(self._events)
+
+    def has_event(self, event: Event) -> bool:
+        """Return whether this very event object is in the timeline. An equal event from another run doesn't count."""
+        return event.id < len(self._events) and self._events[event.id] is event
+
+    def fork(self, length: int) -> Timeline:
+        """Return a new timeline that shares the first `length` events of this one.
+
+        Appending to either timeline doesn't change the other. `CompressedTimeline` doesn't support this.
+        """
+        copy = Timeline()
+        copy._events = self._events[:length]
+        return copy
+
+    def position_at(self, time_ns: int) -> int:
+        """Return the ID of the last event at or before `time_ns`, or -1 if there is none."""
+        return bisect_right(self._events, time_ns, key=lambda event: event.time_ns) - 1
+
+    def trace_direct_causes(self, event_id: int) -> list[Event]:
+        """Return the event with this ID, then its cause, then the cause of that, up to an event that has no cause."""
+        chain = []
+        while event_id >= 0:
+            event = self[event_id]
+            chain.append(event)
+            event_id = event.cause
+        return chain
+
+    def encode_jsonl(self) -> Iterator[bytes]:
+        """Return an iterator that yields each event as one line of JSON, including the newline."""
+        return map(encode_event, self)
+
+    def digest(self) -> str:
+        """Return the SHA-256 hash of the timeline's JSONL file in hexadecimal. Identical runs have the same hash."""
+        digest = hashlib.sha256()
+        for line in self.encode_jsonl():
+            digest.update(line)
+        return digest.hexdigest()
+
+    def save(self, path: Path, *, private: bool = False) -> None:
+        """Write the timeline as a JSONL file. If `private` is true, a new file is readable only by its owner.
+
+        Raises:
+            OSError: The file can't be written.
+        """
+        write_atomic(path, self.encode_jsonl(), private=private)
+
+    @classmethod
+    def load(cls, path: Path | str | InputSource, warnings: list[InputWarning] | None = None) -> Timeline:
+        """Read a timeline from a JSONL file, which can be compressed.
+
+        If the last line is truncated, the complete lines are loaded and a message is appended to `warnings`.
+
+        Raises:
+            TimelineError: A line isn't an event, or is out of order.
+            OSError: The file can't be read.
+        """
+        timeline = cls()
+        events = timeline._events
+        decoder = msgspec.json.Decoder(Event)
+        with InputSource.coerce(path) as source:
+            for number, line in enumerate(source.iter_lines(), start=1):
+                try:
+                    event = decoder.decode(line)
+                except msgspec.MsgspecError as error:
+                    if events and not line.endswith(b"\n"):
+                        break
+                    raise TimelineError(
+                        f"{source.name}:{number}: This line isn't a valid event ({error}). Use a file saved by --out."
+                    ) from None
+                if event.id != len(events) or event.cause >= event.id:
+                    raise TimelineError(
+                        f"{source.name}:{number}: Event {event.id} is out of order. Lines might be missing."
+                    )
+                events.append(event)
+            else:
+                return timeline
+        if warnings is not None:
+            message = f"The file is truncated at line {number}, so only the first {len(events)} events were read."
+            warnings.append(InputWarning(source.name, message))
+        return timeline
+
+
+def _select_codec() -> tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]:
+    """Return the (compress, decompress) functions for blocks.
+
+    Zstandard compresses better than zlib and is five times faster, but it is an optional dependency.
+    """
+    try:
+        from zstandard import ZstdCompressor, ZstdDecompressor  # noqa: PLC0415 - only recordings need it
+    except ModuleNotFoundError:
+        return partial(zlib.compress, level=1), zlib.decompress
+    return ZstdCompressor(level=-1).compress, ZstdDecompressor().decompress
+
+
+class CompressedTimeline(Timeline):
+    """A timeline for millions of events, stored in compressed blocks that are decoded on demand.
+
+    Use it like a `Timeline`, except for `fork`. Uneventful token visits of a capture are stored as a `CompactTokenRun`
+    and expanded only when they are read. Above `max_bytes_in_memory`, the blocks move to a temporary file, so memory
+    use stays bounded during a long headless run.
+    """
+
+    def __init__(self, max_bytes_in_memory: int | None = None) -> None:
+        super().__init__()
+        self._file = SpooledTemporaryFile(max_bytes_in_memory or MAX_BLOCK_BYTES_IN_MEMORY)  # noqa: SIM115
+        weakref.finalize(self, self._file.close)
+        self._compress, self._decompress = _select_codec()
+        self._block_offsets = [0]
+        self._block_sizes: list[int] = []
+        self._block_first_ids: list[int] = []
+        self._block_start_ns: list[int] = []
+        self._block_cache: dict[int, list[Event]] = {}
+        # The contents of the newest block. `_events` holds the expansion of the first `_expanded_count` items.
+        self._open_block: list[Event | CompactTokenRun] = []
+        self._expanded_count = self._count = 0
+
+    def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
+        """Append an event and return its ID, which is its index.
+
+        `time_ns` counts from the start of the run, `node` is a node ID or `WORLD`, and `cause` is the ID of an earlier
+        event or `NO_CAUSE`. `inferred` is true if a recording implies the event but doesn't show it.
+        """
+        event_id = self._count
+        self._store(Event(event_id, time_ns, node, cause, body, inferred), 1)
+        return event_id
+
+    def append_token_run(self, run: CompactTokenRun) -> int:
+        """Append a series of token visits in compact form, and return the ID of its last `TokenPassed` event.
+
+        This sets `run.id`. The timeline grows by `run.event_count` events.
+        """
+        run.id = self._count
+        self._store(run, run.event_count)
+        return self._count - 2
+
+    def _store(self, item: Event | CompactTokenRun, size: int) -> None:
+        if self._open_block and self._count - self._block_first_ids[-1] >= _EVENTS_PER_BLOCK:
+            self._close_block()
+        if not self._open_block:
+            self._block_first_ids.append(self._count)
+            self._block_start_ns.append(item.time_ns)
+        self._open_block.append(item)
+        self._count += size
+
+    def _close_block(self) -> None:
+        """Compress the newest block, and start an empty one."""
+        events = [item for item in self._open_block if type(item) is Event]
+        runs = [item for item in self._open_block if type(item) is CompactTokenRun]
+        encoded = _MSGPACK_ENCODER.encode((events, runs))
+        if not runs:  # The events of a simulation are read right after they were written.
+            self._make_room_in_cache(len(encoded))
+            self._block_cache[len(self._block_sizes)] = events
+
+        self._file.seek(self._block_offsets[-1])
+        self._block_offsets.append(self._block_offsets[-1] + self._file.write(self._compress(encoded)))
+        self._block_sizes.append(len(encoded))
+        self._open_block = []
+        self._events = []
+        self._expanded_count = 0
+
+    def _get_block_events(self, number: int) -> list[Event]:
+        """Return the events of a block, using a cache of the most recently read blocks."""
+        if number == len(self._block_offsets) - 1:
+            self._events += _expand_token_runs(self._open_block[self._expanded_count :])
+            self._expanded_count = len(self._open_block)
+            return self._events
+        expanded = self._block_cache.pop(number, None)
+        if expanded is None:
+            self._make_room_in_cache(self._block_sizes[number])
+            events, runs = self._read_block(number)
+            expanded = [*_expand_token_runs(sorted((*events, *runs), key=attrgetter("id")))] if runs else events
+        self._block_cache[number] = expanded
+        return expanded
+
+    def _make_room_in_cache(self, size: int) -> None:
+        """Drop the least recently read blocks until another block of `size` bytes fits, but keep the latest one."""
+        cache = self._block_cache
+        while len(cache) >= _MAX_CACHED_BLOCKS or (
+            len(cache) > 1 and size + sum(self._block_sizes[number] for number in cache) > _MAX_CACHED_BYTES
+        ):
+            del cache[next(iter(cache))]
+
+    def _read_block(self, number: int) -> tuple[list[Event], list[CompactTokenRun]]:
+        """Decompress a block and return its single events and its token runs."""
+        self._file.seek(self._block_offsets[number])
+        compressed = self._file.read(self._block_offsets[number + 1] - self._block_offsets[number])
+        return msgspec.msgpack.decode(self._decompress(compressed), type=tuple[list[Event], list[CompactTokenRun]])
+
+    def iter_range(self, first: int, end: int, *, routine: bool = True) -> Iterator[Event]:
+        """Iterate over the events with IDs from `first` up to, but not including, `end`.
+
+        If `routine` is false, the uneventful token visits that are stored as a `CompactTokenRun` are skipped.
+        """
+        for block in range(bisect_right(self._block_first_ids, first) - 1, bisect_left(self._block_first_ids, end)):
+            if routine:
+                events = self._get_block_events(block)
+            elif block < len(self._block_offsets) - 1:
+                events, _ = self._read_block(block)
+            else:
+                events = [item for item in self._open_block if isinstance(item, Event)]
+            start = bisect_left(events, first, key=attrgetter("id"))
+            stop = bisect_left(events, end, key=attrgetter("id"))
+            yield from events[start:stop]
+
+    def iter_stored(self) -> Iterator[Event | CompactTokenRun]:
+        """Iterate over the whole timeline in order, without expanding the uneventful token visits into events."""
+        for block in range(len(self._block_offsets) - 1):
+            yield from sorted(chain[Event | CompactTokenRun](*self._read_block(block)), key=attrgetter("id"))
+        yield from self._open_block
+
+    def __len__(self) -> int:
+        return self._count
+
+    def __getitem__(self, index):  # type: ignore[no-untyped-def]
+        if isinstance(index, slice):
+            return [self[number] for number in range(*index.indices(len(self)))]
+        number = index if index >= 0 else index + self._count
+        if not 0 <= number < self._count:
+            raise IndexError(index)
+        block = bisect_right(self._block_first_ids, number) - 1
+        return self._get_block_events(block)[number - self._block_first_ids[block]]
+
+    def __iter__(self) -> Iterator[Event]:
+        number = 0
+        while number < self._count:  # The timeline can grow during iteration.
+            block = bisect_right(self._block_first_ids, number) - 1
+            for event in self._get_block_events(block)[number - self._block_first_ids[block] :]:
+                yield event
+                number += 1
+
+    def has_event(self, event: Event) -> bool:
+        """Return whether the timeline has an equal event. Events are decoded on demand, so they have no identity."""
+        return event.id < len(self) and self[event.id] == event
+
+    def position_at(self, time_ns: int) -> int:
+        """Return the ID of the last event at or before `time_ns`, or -1 if there is none."""
+        block = bisect_right(self._block_start_ns, time_ns) - 1
+        if block < 0:
+            return -1
+        return (
+            self._block_first_ids[block]
+            + bisect_right(self._get_block_events(block), time_ns, key=attrgetter("time_ns"))
+            - 1
+        )
+
+
+def _expand_token_runs(items: Iterable[Event | CompactTokenRun]) -> Iterator[Event]:
+    return chain.from_iterable([item] if isinstance(item, Event) else item.expand() for item in items)
+
+
+class NullTimeline(Timeline):
+    """A timeline that assigns IDs but discards the events, for benchmarks and for replaying a run.
+
+    Pass it to a `World` in place of a `Timeline`. Its length stays 0.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._count = 0
+
+    def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
+        """Discard an event and return the ID that it would have had. The arguments are ignored."""
+        event_id = self._count
+        self._count = event_id + 1
+        return event_id
+
+
+def detect_recording_source(timeline: Timeline) -> str:
+    """Return "log" if a recorded timeline was built from logs alone, or "capture" if it includes a packet capture.
+
+    The timeline must not be empty.
+    """
+    if getattr(timeline[0].body, "transport", ""):
+        return "capture"
+    # The events that a log implies can precede its first line.
+    return "log" if any(isinstance(event.body, Log) for event in timeline[1:_MAX_EVENTS_BEFORE_LOG]) else "capture"

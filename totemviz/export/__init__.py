@@ -1,1 +1,0 @@
-"""Writers that turn a timeline into transcripts, summaries, packet captures, and log files."""

@@ -1,0 +1,400 @@
+"""Cards, which group the notable spans into the numbered steps of an incident.
+
+A card is numbered when it first becomes notable, so later events never change its number. Everything that is specific
+to a state comes from `states.toml`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from enum import IntEnum
+from functools import cached_property
+from itertools import chain, filterfalse
+from typing import Any
+
+from totemviz.events.events import EventId
+from totemviz.events.state_table import Severity, load_table
+from totemviz.events.status import Part, State
+from totemviz.events.timeline import Timeline
+from totemviz.model.narration.status_text import NodeFormatter, fill_wording
+from totemviz.model.state.causes import import_networkx
+from totemviz.model.state.spans import Span, SpanLog
+from totemviz.units import SECOND
+
+MAX_MAIN_CARDS = 9
+
+INCIDENT_GAP_NS = 180 * SECOND
+"""After this long without a card, a card without a cause begins a new incident."""
+
+SPREAD_NS = 15 * SECOND
+"""Nodes that reach a state within this time share a card. The rounds of their HA daemons can be 10 s apart."""
+
+_OUTCOME_PARTS = (Part.MEMBERSHIP, Part.CLIENT)
+"""The parts whose problems belong to the outcome even if something worse has happened."""
+
+_MAX_WORST_OUTCOMES = 3
+_NODE_PLACEHOLDERS = re.compile(r"\$node\d+(?: \$node\d+)*")
+
+
+class Edge(IntEnum):
+    """The start or the end of a span. Within one event, the old span ends before the new one starts."""
+
+    END = 0
+    START = 1
+
+
+@dataclass(eq=False)
+class Card:
+    """One step of an incident: an action, the start of a state on some nodes, or their recovery.
+
+    Attributes:
+        wording: The two lines of the card, with their placeholders. Use `describe` to fill them in.
+        edge: Whether the card is about the start of its spans or about their end.
+        spans: The spans of all its nodes and of all repeats. They have the same state.
+        causes: The earlier cards that led directly to its first occurrence.
+        number: Its position in the incident, from 1.
+        restated: The spans that have no card because they only restate this one, such as a disk that was made to hang.
+    """
+
+    wording: tuple[str, ...]
+    edge: Edge
+    spans: list[Span]
+    causes: list[Card] = field(repr=False)
+    number: int = 0
+    restated: list[Span] = field(default_factory=list, repr=False)
+
+    @property
+    def span(self) -> Span:
+        """The first span."""
+        return self.spans[0]
+
+    @property
+    def kind(self) -> str:
+        """An identifier, such as `power_loss` for an action, `removed` for a state, or `removed_ended` for its end."""
+        if self.is_action:
+            return self.span.status.name
+        return f"{self.span.state}_ended" if self.edge is Edge.END else self.span.state.value
+
+    @property
+    def is_action(self) -> bool:
+        """Whether the card is an intervention."""
+        return self.span.state is State.ACTION
+
+    @property
+    def is_problem(self) -> bool:
+        """Whether the card is the start of a fault or a warning."""
+        return self.edge is Edge.START and self.span.row.severity in (Severity.FAULT, Severity.WARNING)
+
+    @property
+    def time_ns(self) -> int:
+        """The time of the first occurrence."""
+        return locate(self.span, self.edge)[0]
+
+    @property
+    def last_ns(self) -> int:
+        """The time of the last occurrence."""
+        return locate(self.spans[-1], self.edge)[0]
+
+    @property
+    def event_id(self) -> EventId:
+        """The ID of the event of the first occurrence."""
+        return locate(self.span, self.edge)[1]
+
+    @cached_property
+    def count(self) -> int:
+        """How often the step happened to the part that it affected most. Repeated moments are added up."""
+        continuations = {span.end_id for span in self.spans}
+        counts = Counter(_get_subject(span) for span in self.spans if span.id not in continuations)
+        most = max(counts.values())
+        return len(self.spans) if most > 1 and self.span.row.is_moment else most
+
+    @cached_property
+    def roots(self) -> frozenset[Card]:
+        """The cards at which the chains of its causes begin. This is empty if it has no cause."""
+        return frozenset(root for cause in self.causes for root in cause.roots or [cause])
+
+    def describe(self, format_nodes: NodeFormatter, now_ns: int) -> list[str]:
+        """Return the two lines of the card, such as `C disk` and `hangs`. Durations are measured up to `now_ns`."""
+
+        def name_nodes(placeholders: re.Match[str]) -> str:
+            return format_nodes([int(word.removeprefix("$node")) for word in placeholders[0].split()])
+
+        if self.is_action:
+            return [_NODE_PLACEHOLDERS.sub(name_nodes, line) for line in self.wording]
+        lines = list(self.wording)
+        guests = {span.status.name for span in self.spans if span.status.part is Part.GUEST}
+        if len(guests) > 1:
+            lines = [line.replace("{name}", f"{len(guests)} guests") for line in lines]
+        subject, verb = (fill_wording(line, self.spans, format_nodes, now_ns) for line in lines)
+        return [subject or _get_part_title(self.span), verb or self.span.row.labels[-1]]
+
+
+@dataclass(eq=False)
+class Incident:
+    """Cards that belong together because of their causes or their times. `cards` has them in numerical order."""
+
+    cards: list[Card] = field(default_factory=list)
+
+    @property
+    def start_ns(self) -> int:
+        """The time of the first card, from which the times of the other cards are counted."""
+        return self.cards[0].time_ns
+
+    @property
+    def end_ns(self) -> int:
+        """The time of the last occurrence of any card."""
+        return max(card.last_ns for card in self.cards)
+
+    @cached_property
+    def is_uncertain(self) -> bool:
+        """Whether the causes are only likely, because the problems don't all stem from one known action."""
+        effects = [card for card in self.cards if card.is_problem and card.causes]
+        faults = {card for card in self.cards if card.is_action and card.restated}
+        faults.update(*(card.roots for card in effects))
+        is_single_action = [fault.is_action for fault in faults] == [True]
+        return bool(effects) and not is_single_action
+
+    @cached_property
+    def _closure(self) -> Any:
+        """A graph with an edge from each card to all its direct and indirect effects."""
+        networkx = import_networkx()
+        graph = networkx.DiGraph()
+        graph.add_nodes_from(self.cards)
+        graph.add_edges_from((cause, card) for card in self.cards for cause in card.causes)
+        return networkx.transitive_closure_dag(graph)
+
+    def list_ancestors(self, card: Card) -> list[Card]:
+        """Return the cards of this incident that led to a card, directly or indirectly, in numerical order."""
+        return [other for other in self.cards if self._closure.has_edge(other, card)]
+
+    def list_arrows(self, cards: Iterable[Card]) -> list[tuple[Card, Card]]:
+        """Return the (cause, effect) pairs among some cards. An arrow bridges the cards that are left out."""
+        reduced = import_networkx().transitive_reduction(self._closure.subgraph(cards))
+        return sorted(reduced.edges, key=lambda arrow: (arrow[1].number, -arrow[0].number))
+
+    @cached_property
+    def ranking(self) -> list[Card]:
+        """All cards, starting with those that the story needs most: the outcomes, their roots, and the path between."""
+        outcomes = list_outcomes(self.cards)
+        ancestors = [card for outcome in outcomes for card in self.list_ancestors(outcome)]
+        roots = [card for card in ancestors if not card.causes]
+        actions = [card for card in self.cards if card.is_action]
+        writes = [card for card in self.cards if card.span.status.part is Part.CLIENT]
+        tiers = (
+            outcomes[:1],
+            roots[:1],
+            [card for card in outcomes if card not in writes],
+            roots,
+            self.cards[:1],
+            actions[-1:],
+            self._list_recoveries(outcomes[:1]),
+            sorted([*ancestors, *self._list_motives(roots)], key=_prefer_early_faults),
+            outcomes,
+            writes,
+            self._list_recoveries(outcomes),
+            actions,
+            sorted(self.cards, key=lambda card: (card.span.row.severity is not Severity.FAULT, card.span.rank)),
+        )
+        return list(dict.fromkeys(chain.from_iterable(tiers)))
+
+    def _list_recoveries(self, problems: list[Card]) -> list[Card]:
+        spans = [problem.span for problem in problems]
+        return [card for card in self.cards if card.edge is Edge.END and card.span in spans]
+
+    def _list_motives(self, actions: list[Card]) -> list[Card]:
+        """Return the problems that some actions have ended, such as the missing quorum before `pvecm expected`."""
+        action_ids = {action.span.id for action in actions}
+        return [card for card in self.cards if card.is_problem and action_ids.intersection(card.span.ended_by)]
+
+    def main_chain(self, limit: int = MAX_MAIN_CARDS) -> list[Card]:
+        """Return at most `limit` cards that lead from the root cause to the outcome, in numerical order."""
+        return sorted(self.ranking[:limit], key=lambda card: card.number)
+
+
+def _prefer_early_faults(card: Card) -> tuple[bool, int]:
+    return card.span.row.severity is not Severity.FAULT, card.number
+
+
+def list_outcomes(cards: Iterable[Card]) -> list[Card]:
+    """Return the worst problems among some cards, followed by the worst ones of the membership and of the writes."""
+    problems = [card for card in cards if card.is_problem and card.span.row.past]
+    problems.sort(key=lambda card: (card.span.rank, card.spans[-1].has_recovered))
+    outcomes = [card for card in problems[:_MAX_WORST_OUTCOMES] if card.span.rank == problems[0].span.rank]
+    for part in _OUTCOME_PARTS:
+        outcomes += [card for card in problems if card.span.status.part is part][:1]
+    return list(dict.fromkeys(outcomes))
+
+
+def list_incidents(spans: SpanLog, timeline: Timeline, now_ns: int) -> list[Incident]:
+    """Return the incidents that a timeline's spans show by the virtual time `now_ns`, oldest first."""
+    builder = _CardBuilder(spans, timeline)
+    for time_ns, _, edge, span_id in sorted(_iter_notable_edges(spans, now_ns)):
+        builder.add(spans[span_id], edge, time_ns)
+    return builder.incidents
+
+
+def locate(span: Span, edge: Edge) -> tuple[int, EventId]:
+    """Return the time and the event ID of a span's start, or of the end of a span that has ended."""
+    if edge is Edge.START:
+        return span.start_ns, span.id
+    assert span.end_ns is not None
+    assert span.end_id is not None
+    return span.end_ns, span.end_id
+
+
+def skip_transition(spans: SpanLog, span: Span) -> Span:
+    """If a span was only a brief stage of another problem, as `separated` can be of `removed`, return that problem."""
+    if span.end_id is None or span.is_notable(span.end_ns or 0):
+        return span
+    successor = spans[span.end_id]
+    return span if successor.is_neutral else successor
+
+
+def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[tuple[int, EventId, Edge, EventId]]:
+    """Yield (time, event ID, edge, span ID) for the moments at which a span became notable or its part recovered."""
+    notable = [span for span in spans if span.is_notable(now_ns)]
+    for span in list(filterfalse(_is_ordinary_use, notable)) or notable:
+        remaining_ns = max(0, span.row.after - span.get_duration_ns(span.start_ns))
+        yield span.start_ns + remaining_ns, span.id, Edge.START, span.id
+        if span.has_recovered:
+            yield *locate(span, Edge.END), Edge.END, span.id
+
+
+def _is_ordinary_use(span: Span) -> bool:
+    """Return whether a span, such as a successful write, is worth a card only if nothing else has happened."""
+    return span.status.part is Part.CLIENT and span.row.severity is Severity.INFO and not span.causes
+
+
+class _CardBuilder:
+    """Puts each span on a new card, on an existing card, or behind the cards of its causes."""
+
+    def __init__(self, spans: SpanLog, timeline: Timeline) -> None:
+        self.incidents: list[Incident] = []
+        self._spans = spans
+        self._timeline = timeline
+        self._now_ns = 0
+        self._incident_of: dict[Card, Incident] = {}
+        self._starts: dict[EventId, list[Card]] = {}
+        """For each span, its own card, or else the cards of its nearest causes."""
+        self._ends: dict[EventId, list[Card]] = {}
+        """The same for the end of each span."""
+
+    def add(self, span: Span, edge: Edge, now_ns: int) -> None:
+        self._now_ns = now_ns
+        if edge is Edge.END:
+            self._ends[span.id] = self._add_end(span)
+        elif span.state is not State.ACTION or self._timeline[span.id].body.card:
+            self._find_cards([span.id])
+
+    def _find_cards(self, span_ids: Iterable[EventId]) -> list[Card]:
+        """Return the cards that stand for some spans. A cause gets its card before its effect does."""
+        cards = []
+        for span_id in span_ids:
+            if span_id not in self._starts:
+                self._starts[span_id] = []  # The state that replaces a brief cause can depend on this span.
+                self._starts[span_id] = self._add_start(self._spans[span_id])
+            cards += self._starts[span_id]
+        return list(dict.fromkeys(cards))
+
+    def _add_start(self, span: Span) -> list[Card]:
+        causes = self._find_cards(span.causes)
+        settled = skip_transition(self._spans, span)
+        if settled is not span:
+            return self._find_cards([settled.id]) or causes
+        has_ended = span.end_ns is not None and span.end_ns <= self._now_ns
+        if has_ended and not span.is_notable(self._now_ns):
+            return causes
+        if span.row.card or not causes:
+            return [self._place(Card(self._choose_wording(span), Edge.START, [span], causes))]
+        for cause in causes:
+            if cause.is_action and self._spans[span.causes[0]].state is State.ACTION:
+                cause.restated.append(span)
+        return causes
+
+    def _choose_wording(self, span: Span) -> tuple[str, ...]:
+        if span.state is State.ACTION:
+            command = span.status.name.replace("_", " ")
+            return self._timeline[span.id].body.card or (command, f"on $node{span.node}" if span.node else "requested")
+        return span.row.card or (f"{{who}} {_get_part_title(span)}", span.row.labels[-1])
+
+    def _add_end(self, span: Span) -> list[Card]:
+        repairs = self._find_cards(span.ended_by)
+        causes = repairs or [card for cause in span.causes for card in self._ends.get(cause, ())]
+        restates_repair = repairs and not span.row.card
+        if restates_repair or not span.row.end_card:
+            return causes
+        return [self._place(Card(span.row.end_card, Edge.END, [span], list(dict.fromkeys(causes))))]
+
+    def _place(self, card: Card) -> Card:
+        """Add a new card to its incident, or merge it into an equivalent card. Return the card that has its span."""
+        incident = self._choose_incident(card)
+        for earlier in reversed(incident.cards):
+            if _is_same_step(earlier, card):
+                _merge(earlier, card)
+                return earlier
+        incident.cards.append(card)
+        card.number = len(incident.cards)
+        self._incident_of[card] = incident
+        return card
+
+    def _choose_incident(self, card: Card) -> Incident:
+        related = card.causes or self._starts.get(card.span.id)
+        if related:
+            return max((self._incident_of[other] for other in related), key=lambda incident: incident.start_ns)
+        if not self.incidents or self._begins_incident(card, self.incidents[-1]):
+            self.incidents.append(Incident())
+        return self.incidents[-1]
+
+    def _begins_incident(self, card: Card, latest: Incident) -> bool:
+        is_injected = card.is_action and bool(self._timeline[card.span.id].body.card)
+        is_first_fault = is_injected and not latest.cards[0].is_action
+        return is_first_fault or card.time_ns - latest.end_ns > INCIDENT_GAP_NS
+
+
+def _is_same_step(earlier: Card, card: Card) -> bool:
+    """Return whether a new card repeats an earlier one, or is the same step on another node."""
+    if (earlier.wording, earlier.edge) != (card.wording, card.edge):
+        return False
+    words = "".join(card.wording)
+    shows_detail = card.is_action or "{detail}" in words
+    if shows_detail and earlier.span.status.detail != card.span.status.detail:
+        return False
+    if card.edge is Edge.START and not _have_same_origin(earlier, card):
+        return False
+    names_subject = "{who}" in words or "{name}" in words
+    if _is_simultaneous(earlier, card) or not names_subject:
+        return True
+    if card.span.status.part is Part.KNET:
+        return _collect_links(card) <= _collect_links(earlier)
+    return _get_subject(card.span) in map(_get_subject, earlier.spans)
+
+
+def _collect_links(card: Card) -> set[frozenset[int]]:
+    return {frozenset((span.node, peer)) for span in card.spans for peer in span.status.peers}
+
+
+def _have_same_origin(earlier: Card, card: Card) -> bool:
+    return earlier.roots == card.roots or not card.roots.isdisjoint({earlier, *earlier.roots})
+
+
+def _is_simultaneous(earlier: Card, card: Card) -> bool:
+    return card.time_ns - earlier.time_ns <= SPREAD_NS
+
+
+def _merge(earlier: Card, card: Card) -> None:
+    earlier.spans.append(card.span)
+    if _is_simultaneous(earlier, card):
+        known = [cause for cause in card.causes if cause.number < earlier.number]
+        earlier.causes = list(dict.fromkeys([*earlier.causes, *known]))
+
+
+def _get_subject(span: Span) -> int | str:
+    """Return the node or the guest that a span is about."""
+    return span.node or span.status.name
+
+
+def _get_part_title(span: Span) -> str:
+    return load_table().parts[span.status.part].title

@@ -1,0 +1,100 @@
+"""How a problem differs in a rerun without one of the user's actions.
+
+The table of causes finds a path from an action to a problem, but it can't tell whether another action was needed too. A
+simulation can answer that by running again. `session/reruns.py` does the reruns.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from totemviz.formatting import format_duration, format_seconds
+from totemviz.model.analysis.history import History
+from totemviz.model.narration.status_text import fill_wording
+from totemviz.model.state.spans import Span
+from totemviz.protocols.ha.daemon_base import ROUND_S
+from totemviz.units import SECOND
+
+LOOKAHEAD_NS = 90 * SECOND
+"""How long a rerun waits for a problem after its original time. This includes a full watchdog countdown."""
+
+MARGIN_NS = (ROUND_S + 1) * SECOND
+"""The largest shift that is ignored, because any action can move an event to another round of an HA daemon."""
+
+
+class ActionEffect(NamedTuple):
+    """Whether an action `matters` according to a rerun without it, and a sentence that says so."""
+
+    matters: bool
+    text: str
+
+
+@dataclass(frozen=True)
+class Problem:
+    """A `span` of a run's `history`, as far as it has lasted by the virtual time `now_ns`. Its state has a card."""
+
+    history: History
+    span: Span
+    now_ns: int
+
+    @property
+    def end_ns(self) -> int:
+        """The time up to which the problem is known to have lasted."""
+        return min(self.span.end_ns or self.now_ns, self.now_ns)
+
+    @property
+    def check_times_ns(self) -> list[int]:
+        """The virtual times at which to call `compare`. A rerun can end as soon as it has the same outcome."""
+        return [max(self.end_ns, self.span.start_ns + wait_ns) for wait_ns in (MARGIN_NS, LOOKAHEAD_NS)]
+
+    def compare(self, rerun: History) -> ActionEffect | None:
+        """Compare this problem with a rerun without one action, or return None if that allows no conclusion."""
+        earlier = [span for span in self._list_occurrences(self.history) if span.id < self.span.id]
+        since_ns = max([self.span.start_ns - MARGIN_NS, *((span.end_ns or 0) + 1 for span in earlier)])
+        since_ns = min(since_ns, self.span.start_ns)
+        occurrences = self._list_occurrences(rerun)
+        for other in occurrences:
+            if (other.end_ns or rerun.end_ns) >= since_ns:
+                return self._compare_occurrence(other, rerun.end_ns)
+        if len(occurrences) > len(earlier) or self._has_substitute(rerun):
+            return None
+        verb = "recur" if occurrences else "occur"
+        return self._describe_difference(f"doesn't {verb} in a rerun up to {format_seconds(rerun.end_ns)}")
+
+    def _list_occurrences(self, history: History) -> list[Span]:
+        same = [span for span in history.spans if span.state is self.span.state]
+        return [span for span in same if self._has_same_subject(span) and span.is_notable(history.end_ns)]
+
+    def _has_same_subject(self, other: Span) -> bool:
+        """Return whether a span is about the node or the guest that the problem's card names, if it names one."""
+        is_other_node = "{who}" in self._wording and other.node != self.span.node
+        is_other_name = "{name}" in self._wording and other.status.name != self.span.status.name
+        return not is_other_node and not is_other_name
+
+    def _has_substitute(self, rerun: History) -> bool:
+        """Return whether the part ends up in an equally serious state, such as `separated` instead of `removed`."""
+        current = rerun.spans.get_current(*self.span.key)
+        return current is not None and current.row.severity is self.span.row.severity
+
+    def _compare_occurrence(self, other: Span, now_ns: int) -> ActionEffect:
+        delay_ns = other.start_ns - self.span.start_ns
+        if delay_ns > MARGIN_NS:
+            return self._describe_difference(f"occurs {format_seconds(delay_ns)} later")
+        own_ns = self.span.get_duration_ns(self.now_ns)
+        other_ns = other.get_duration_ns(now_ns)
+        tolerance_ns = min(2 * MARGIN_NS, own_ns // 3)  # Both the CRM and the LRM have rounds.
+        if other.has_recovered and other_ns < own_ns - tolerance_ns:
+            return self._describe_difference(f"lasts only {format_duration(other_ns)}")
+        return ActionEffect(False, f"“{self._label}” occurs even without this action.")
+
+    def _describe_difference(self, predicate: str) -> ActionEffect:
+        return ActionEffect(True, f"Without this action, “{self._label}” {predicate}.")
+
+    @property
+    def _wording(self) -> str:
+        return " ".join(self.span.row.card or ()).removesuffix(" {duration}")
+
+    @property
+    def _label(self) -> str:
+        return fill_wording(self._wording, [self.span], self.history.format_nodes, self.now_ns)

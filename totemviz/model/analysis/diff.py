@@ -1,0 +1,240 @@
+"""Side-by-side comparison of two runs or two nodes."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from functools import partial
+
+import msgspec
+
+from totemviz.events.events import WORLD, Event, Intervened
+from totemviz.events.state_table import Severity
+from totemviz.events.status import Part, State
+from totemviz.events.timeline import Timeline
+from totemviz.formatting import format_duration, format_seconds
+from totemviz.model.analysis.value_origins import UNKNOWN_VALUE, format_node_values
+from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.narration.formatting import format_guest, format_node_state, format_nodes
+from totemviz.model.narration.status_text import fill_wording
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.node import STARTUP_NS, NodeSnapshot
+from totemviz.protocols.totem import effects as totem
+from totemviz.units import SECOND
+
+MAX_NODE_PROBLEMS = 2
+
+
+class DiffRow(msgspec.Struct, frozen=True):
+    """One row of a comparison, with a `label` and the formatted values of the `first` and `second` run or node."""
+
+    label: str
+    first: str
+    second: str
+
+    @property
+    def differs(self) -> bool:
+        """Whether the two sides are known to have different values."""
+        return self.first != self.second and UNKNOWN_VALUE not in (self.first, self.second)
+
+
+class RunComparison(msgspec.Struct, frozen=True):
+    """The result of `compare_runs`, which compares two runs at one virtual time.
+
+    Attributes:
+        first_difference: The first event that differs, as it is in each run, or None if there is none. An entry
+            is None if that run has no more events. The event can be later than the compared time.
+        rows: The compared values, including those that are equal.
+    """
+
+    first_difference: tuple[Event | None, Event | None] | None
+    rows: tuple[DiffRow, ...]
+
+
+def find_first_difference(first: Timeline, second: Timeline) -> int | None:
+    """Return the ID of the first event that differs, or None if one run is a prefix of the other.
+
+    Event 0 is skipped, because it only holds the settings.
+    """
+    for index in range(1, min(len(first), len(second))):
+        if first[index] is not second[index] and first[index] != second[index]:
+            return index
+    return None
+
+
+def compare_runs(first: Cursor, second: Cursor, time_ns: int) -> RunComparison:
+    """Compare the guests' downtime, the memberships, the writes, and the nodes of two runs at a virtual time.
+
+    Each run is given by a cursor on its timeline. The cursors can be at any position, and they don't move. Both
+    runs must have been simulated up to `time_ns`.
+    """
+    states = [cursor.fork(cursor.timeline, cursor.timeline.position_at(time_ns)).state for cursor in (first, second)]
+    rows = []
+    for guest in sorted({*states[0].guests, *states[1].guests}):
+        first_text, second_text = (_format_downtime(state, guest, time_ns) for state in states)
+        if first_text or second_text:
+            rows.append(DiffRow(f"{format_guest(guest)} downtime", first_text or "none", second_text or "none"))
+    for label, format_value in _RUN_ROWS.items():
+        first_text, second_text = (
+            format_value(state, cursor.timeline, time_ns) for state, cursor in zip(states, (first, second), strict=True)
+        )
+        rows.append(DiffRow(label, first_text, second_text))
+    for nodeid in sorted({*states[0].nodes, *states[1].nodes}):
+        first_text, second_text = (_describe_node(state, nodeid, time_ns) for state in states)
+        rows.append(DiffRow(format_nodes(states[0], [nodeid]), first_text, second_text))
+    return RunComparison(_find_diverging_events(first.timeline, second.timeline, time_ns), tuple(rows))
+
+
+def list_extra_actions(run: Timeline, other: Timeline, time_ns: int) -> list[Event]:
+    """Return the actions of the user or the scenario up to `time_ns` that are in `run` but not in `other`."""
+    ours, theirs = (
+        [
+            ((event.time_ns, event.body.text), event)
+            for event in timeline[: timeline.position_at(time_ns) + 1]
+            if isinstance(event.body, Intervened)
+        ]
+        for timeline in (run, other)
+    )
+    extra = Counter((key for key, _ in ours)) - Counter((key for key, _ in theirs))
+    events = dict(ours)
+    return [events[key] for key in extra.elements()]
+
+
+def _find_diverging_events(first: Timeline, second: Timeline, time_ns: int) -> tuple[Event | None, Event | None] | None:
+    """Return the first events that differ. If only one run has another event by `time_ns`, the other entry is None."""
+    if (index := find_first_difference(first, second)) is not None:
+        return first[index], second[index]
+    index = min(len(first), len(second))
+    one, other = (run[index] if index <= run.position_at(time_ns) else None for run in (first, second))
+    return None if one is other is None else (one, other)
+
+
+def _describe_node(cluster: ClusterState, nodeid: int, now_ns: int) -> str:
+    node = cluster.nodes.get(nodeid)
+    if node is None:
+        return "–"
+    if node.is_powered_off:
+        return "offline"
+    name_nodes = partial(format_nodes, cluster)
+    problems = [span for span in cluster.spans.list_problems(now_ns) if span.node == nodeid]
+    faults = [span for span in problems if span.row.severity is Severity.FAULT]
+    texts = [fill_wording(span.row.text, [span], name_nodes, now_ns) for span in faults[:MAX_NODE_PROBLEMS]]
+    if texts or not node.ring_members:
+        return "; ".join(texts) or format_node_state(node)
+    quorum = "quorum" if node.quorate else "no quorum"
+    return f"{format_node_state(node)}, ring {node.ring_id} of {name_nodes(node.ring_members)}, {quorum}"
+
+
+def _format_downtime(state: ClusterState, name: str, now_ns: int) -> str:
+    """Format a guest's total downtime, rounded down as in the headline, or return an empty string if it had none."""
+    outages = [span for span in state.spans if span.state is State.GUEST_DOWN and span.status.name == name]
+    downtime_ns = sum(span.get_duration_ns(now_ns) for span in outages)
+    text = format_seconds(downtime_ns) if downtime_ns >= SECOND else format_duration(downtime_ns)
+    match state.spans.get_state(WORLD, Part.GUEST, name):
+        case State.GUEST_TWICE:
+            return f"{text if downtime_ns else 'none'}, but it runs twice"
+        case State.GUEST_DOWN:
+            return f"{text} so far"
+    return text if downtime_ns else ""
+
+
+def _format_membership_count(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
+    """Format the number of distinct memberships, without those in which a simulation's nodes first find each other."""
+    is_change: dict[object, bool] = {}
+    is_starting = state.is_simulated
+    for event in timeline[: state.event_id + 1]:
+        if isinstance(body := event.body, totem.MembershipInstalled):
+            is_starting &= event.time_ns < STARTUP_NS and not body.left
+            is_change.setdefault((body.ring_id, body.members), not is_starting)  # Every member reports it.
+    return str(sum(is_change.values()))
+
+
+def _format_longest_token_gap(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
+    """Format the longest time in which no node accepted a token, after the first token."""
+    longest = 0
+    before_ns = -1
+    for index in range(state.event_id + 1):
+        event = timeline[index]
+        if isinstance(event.body, totem.TokenReceived):
+            if before_ns >= 0:
+                longest = max(longest, event.time_ns - before_ns)
+            before_ns = event.time_ns
+    if before_ns >= 0:
+        longest = max(longest, now_ns - before_ns)  # The token might still be missing.
+    return format_duration(longest)
+
+
+def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
+    done = [write for write in state.writes.values() if write.finished_ns >= 0 and not write.failed]
+    failed = sum(write.failed for write in state.writes.values())
+    text = f"{len(done)} of {len(state.writes)} done" + (f", {failed} failed" if failed else "")
+    lost = state.files.lost_writes  # Only the latest ones are remembered, so they can't be counted.
+    return f"{text}, but {'writes were' if lost[1:] else 'a write was'} lost" if lost else text
+
+
+def _format_fenced_nodes(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
+    fenced = sorted({span.node for span in state.spans if span.state is State.FENCED})
+    text = format_nodes(state, fenced)
+    countdowns = (State.WATCHDOG_OVERDUE, State.WATCHDOG_EXPIRED)
+    if threatened := sorted({span.node for span in state.spans.list_current() if span.state in countdowns}):
+        text += f", {'and' if fenced else 'but'} the watchdog is counting down on {format_nodes(state, threatened)}"
+    return text
+
+
+def _format_write_latency(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
+    from statistics import median  # noqa: PLC0415 - slow to import and rarely needed
+
+    latencies_ns = [
+        write.finished_ns - write.started_ns
+        for write in state.writes.values()
+        if write.result is not None and not write.failed
+    ]
+    return (
+        f"{format_duration(round(median(latencies_ns)))}, at most {format_duration(max(latencies_ns))}"
+        if latencies_ns
+        else "–"
+    )
+
+
+_RUN_ROWS: dict[str, Callable[[ClusterState, Timeline, int], str]] = {
+    "fenced so far": _format_fenced_nodes,
+    "new memberships": _format_membership_count,
+    "longest time in which no node received a token": _format_longest_token_gap,
+    "your writes": _format_write_counts,
+    "median write latency": _format_write_latency,
+}
+
+
+def _format_members(state: ClusterState, node: NodeSnapshot) -> str:
+    if node.ring_members:
+        return format_nodes(state, node.ring_members)
+    if not state.is_simulated and node.state not in ("GATHER", "DOWN"):
+        return UNKNOWN_VALUE
+    return "not agreed yet" if node.state == "GATHER" else "–"
+
+
+def _format_worst_problem(state: ClusterState, nodeid: int) -> str:
+    for span in state.spans.list_problems(state.time_ns):
+        if span.node == nodeid:
+            return fill_wording(span.row.text, [span], partial(format_nodes, state), state.time_ns)
+    return "–"
+
+
+def compare_nodes(state: ClusterState, first: int, second: int) -> tuple[DiffRow, ...]:
+    """Compare the nodes with the IDs `first` and `second`, and return a row for each value, such as the quorum.
+
+    Rows with equal values are included.
+
+    Raises:
+        KeyError: One of the nodes doesn't exist.
+    """
+    nodes = (state.nodes[first], state.nodes[second])
+    values = format_node_values(state, first)
+    others = format_node_values(state, second)
+    members = DiffRow("members", *(_format_members(state, node) for node in nodes))
+    problems = [_format_worst_problem(state, nodeid) for nodeid in (first, second)]
+    return (
+        DiffRow("problem", *problems),  # A blocked corosync keeps its old values.
+        members,
+        *(DiffRow(label, value, others[label]) for label, value in values.items()),
+    )

@@ -1,0 +1,131 @@
+"""The index of a whole timeline, with its spans, its cards, and its time series."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from totemviz.events import events as ev
+from totemviz.events.incremental_index import IncrementalIndex
+from totemviz.events.status import Status
+from totemviz.events.timeline import Timeline
+from totemviz.formatting import join_with_and
+from totemviz.model.analysis.cards import Card, Incident, list_incidents
+from totemviz.model.analysis.measurements import MEASURED_EVENTS
+from totemviz.model.analysis.plot_series import PlotSeries
+from totemviz.model.state.spans import SpanLog
+from totemviz.protocols.totem.effects import Log
+
+MAX_NODES_WIDTH = 10
+"""On a card, several nodes whose labels need more characters than this are only counted."""
+
+_INDEXED_EVENTS = frozenset({Status, ev.Intervened, ev.NodeAdded, Log})
+
+
+class History(IncrementalIndex):
+    """An index of everything that the Timeline view shows about a run, including what lies after the cursor.
+
+    Create it with a timeline that has at least one event. Call `update` before the first query, and whenever the
+    timeline has grown.
+
+    Attributes:
+        start: The settings of the run.
+        names: The label of each node by its ID.
+        spans: The states of all parts.
+        series: The measurements for the plots.
+        log_event_ids: The event IDs of a recording's log lines.
+        measured_events: The events of a simulation that `measurements` reads.
+        end_ns: The virtual time up to which the history is known.
+    """
+
+    def __init__(self, timeline: Timeline) -> None:
+        self.timeline = timeline
+        super().__init__()
+
+    def _reset(self) -> None:
+        first = self.timeline[0].body  # In a file that was edited, this can be any event.
+        self.start = first if isinstance(first, ev.RunStarted) else ev.RunStarted("recorded", "", (), {})
+        self.names = {node.nodeid: node.letter or node.name for node in self.start.nodes}
+        self.spans = SpanLog()
+        self.series = PlotSeries(includes_open_waits=self.is_simulation)
+        self.log_event_ids: list[int] = []
+        self.measured_events: list[ev.Event] = []
+        self.end_ns = 0
+        self._incidents: list[Incident] = []
+        self._incidents_version = (-1, 0)
+
+    def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
+        handlers = self.series.handlers
+        for event in timeline.iter_range(first, end):
+            kind = type(event.body)
+            if kind in handlers:
+                handlers[kind](event, event.body)
+            if kind in _INDEXED_EVENTS:
+                self._add_event(event)
+            elif kind in MEASURED_EVENTS and self.is_simulation:
+                self.measured_events.append(event)
+        self.end_ns = max(self.end_ns, timeline[end - 1].time_ns)
+
+    def _add_event(self, event: ev.Event) -> None:
+        match event.body:
+            case ev.NodeAdded(info=info):
+                self.names.setdefault(info.nodeid, info.letter or info.name)
+            case Log() if not self.is_simulation:
+                self.log_event_ids.append(event.id)
+            case _:
+                self.spans.apply(event)
+
+    def update(self, now_ns: int = 0, budget: int | None = None) -> bool:
+        """Read the new events, or at most `budget` of them, and return whether the history is up to date.
+
+        `now_ns` is the time up to which a simulation has run, which can be after its last event.
+        """
+        is_complete = self.sync(self.timeline, len(self.timeline) if budget is None else budget)
+        if is_complete:
+            self.end_ns = max(self.end_ns, now_ns)
+        return is_complete
+
+    @property
+    def is_simulation(self) -> bool:
+        """Whether the run is simulated instead of recorded."""
+        return self.start.world == "simulated"
+
+    @property
+    def incidents(self) -> list[Incident]:
+        """The incidents so far, oldest first. They and their cards are replaced whenever a state changes."""
+        version = (self.spans.event_id, len(self.spans.list_problems(self.end_ns)))
+        if version != self._incidents_version:
+            self._incidents = list_incidents(self.spans, self.timeline, self.end_ns)
+            self._incidents_version = version
+        return self._incidents
+
+    @property
+    def cards(self) -> list[Card]:
+        """The cards of all incidents."""
+        return [card for incident in self.incidents for card in incident.cards]
+
+    @property
+    def has_problem(self) -> bool:
+        """Whether the run has had a fault or a warning so far. An injected fault alone isn't one."""
+        return any(card.is_problem for card in self.cards)
+
+    def find_incident(self, time_ns: int) -> Incident:
+        """Return the last incident that had begun by a virtual time, or else the first one, or one without cards."""
+        incidents = self.incidents or [Incident()]
+        begun = [incident for incident in incidents[1:] if incident.start_ns <= time_ns]
+        return begun[-1] if begun else incidents[0]
+
+    def describe(self, card: Card) -> str:
+        """Return the words of a card in one line, such as `C disk hangs`."""
+        return " ".join(card.describe(self.abbreviate_nodes, self.end_ns))
+
+    def format_nodes(self, nodeids: Collection[int]) -> str:
+        """Format node IDs for a sentence, as in `A, B and C`."""
+        return join_with_and(self._list_names(nodeids))
+
+    def abbreviate_nodes(self, nodeids: Collection[int], width: int = MAX_NODES_WIDTH) -> str:
+        """Format node IDs as `A B C`, or as `7 nodes` if several labels need more than `width` characters."""
+        text = " ".join(self._list_names(nodeids))
+        return text if len(nodeids) == 1 or len(text) <= width else f"{len(nodeids)} nodes"
+
+    def _list_names(self, nodeids: Collection[int]) -> list[str]:
+        return [self.names.get(nodeid, f"node {nodeid}") for nodeid in sorted(nodeids)]

@@ -1,0 +1,106 @@
+"""Figures that only the events of a simulation provide: the watchdogs' margins, and the durations of writes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from posixpath import dirname
+from statistics import median
+
+import msgspec
+
+from totemviz.events import events as ev
+from totemviz.protocols.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
+from totemviz.units import SECOND
+
+_WATCHDOG_EVENTS = (ev.WatchdogChanged, ev.NodeFenced, ev.NodePoweredOff)
+
+MEASURED_EVENTS = frozenset({*_WATCHDOG_EVENTS, ev.WriteStarted, ev.WriteFinished})
+"""The types of the events that this module reads."""
+
+
+class WriteTimes(msgspec.Struct, frozen=True):
+    """How long the writes to /etc/pve took, from the first fault on.
+
+    These are the writes that you or the scenario requested. If there are none, HA's own writes are measured instead.
+
+    Attributes:
+        by_ha: Whether these are HA's own writes.
+        since_s: The time from which HA's own writes are measured.
+        succeeded: The number of writes that succeeded.
+        failed: The number of requested writes that failed.
+        hanging: The number of writes that have been waiting for more than a second, and haven't returned yet.
+        median_s: The median duration of the successful writes, or None if there are none.
+        longest_s: The longest duration of a successful write, or None if there is none.
+        usual_s: The median duration of HA's writes before the first fault, or None for requested writes.
+    """
+
+    by_ha: bool
+    since_s: float
+    succeeded: int
+    failed: int
+    hanging: int
+    median_s: float | None
+    longest_s: float | None
+    usual_s: float | None
+
+
+def measure_watchdog_margins_s(events: Iterable[ev.Event], now_ns: int) -> dict[int, float]:
+    """Return the least time that each armed watchdog has had left until its expiry, by node ID, or 0 if it expired."""
+    expiries_ns: dict[int, int] = {}
+    margins_ns: dict[int, list[int]] = {}
+    for event in events:
+        if isinstance(event.body, _WATCHDOG_EVENTS) and event.node in expiries_ns:
+            margins_ns[event.node].append(expiries_ns.pop(event.node) - event.time_ns)
+        if isinstance(event.body, ev.WatchdogChanged) and event.body.reset_ns >= 0:
+            expiries_ns[event.node] = event.body.reset_ns - RESET_AFTER_EXPIRY_S * SECOND
+            margins_ns.setdefault(event.node, [])
+        if isinstance(event.body, ev.NodeFenced):
+            margins_ns[event.node] = [0]
+    for nodeid, expiry_ns in expiries_ns.items():
+        margins_ns[nodeid].append(expiry_ns - now_ns)
+    return {nodeid: max(0, min(each_ns)) / SECOND for nodeid, each_ns in margins_ns.items()}
+
+
+def measure_writes(events: Sequence[ev.Event], since_ns: int, now_ns: int, *, has_ha: bool) -> WriteTimes | None:
+    """Return the statistics of the requested writes, or else of HA's writes from `since_ns` on, or else None."""
+    finished = {event.body.write: event.body for event in events if isinstance(event.body, ev.WriteFinished)}
+    requested: dict[int, int] = {}
+    before: dict[int, int] = {}
+    after: dict[int, int] = {}
+    for event in events:
+        if not isinstance(event.body, ev.WriteStarted):
+            continue
+        if event.body.write > 0:
+            requested[event.body.write] = event.time_ns
+        elif has_ha and dirname(event.body.path) != "nodes":  # A new node creates its own directory there.
+            started_ns = before if event.time_ns < since_ns else after
+            started_ns[event.body.write] = event.time_ns
+    if requested:
+        return _summarize_writes(requested, finished, since_ns, now_ns)
+    if not after:
+        return None
+    return msgspec.structs.replace(
+        _summarize_writes(after, finished, since_ns, now_ns),
+        by_ha=True,
+        failed=0,  # HA's attempts to take a lock fail routinely.
+        usual_s=_summarize_writes(before, finished, 0, now_ns).median_s,
+    )
+
+
+def _summarize_writes(
+    started_ns: dict[int, int], finished: dict[int, ev.WriteFinished], since_ns: int, now_ns: int
+) -> WriteTimes:
+    """Return the statistics of the writes in `started_ns`. The keys of both dicts are the numbers of writes."""
+    ended = [finished[number] for number in started_ns if number in finished]
+    durations_s = [write.took_ns / SECOND for write in ended if write.result is not None and write.result >= 0]
+    waits_ns = [now_ns - time_ns for number, time_ns in started_ns.items() if number not in finished]
+    return WriteTimes(
+        by_ha=False,
+        since_s=since_ns / SECOND,
+        succeeded=len(durations_s),
+        failed=len(ended) - len(durations_s),
+        hanging=sum(wait_ns > SECOND for wait_ns in waits_ns),
+        median_s=median(durations_s) if durations_s else None,
+        longest_s=max(durations_s, default=None),
+        usual_s=None,
+    )

@@ -1,0 +1,443 @@
+"""The outcome of a simulation or a recording, as far as its spans show it.
+
+`totemviz.session.outcome` adds the figures that only a simulation can measure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator
+
+import msgspec
+
+from totemviz.events.status import Part, State
+from totemviz.events.timeline import Timeline
+from totemviz.formatting import format_count, format_duration, join_with_and, pluralize
+from totemviz.model.analysis.cards import list_incidents
+from totemviz.model.analysis.measurements import WriteTimes
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.narration.formatting import format_guests, format_sentence, list_node_labels, name_nodes
+from totemviz.model.narration.summary import summarize
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.guarantees import check_guarantees
+from totemviz.model.state.periods import group_by_state, list_periods
+from totemviz.model.state.spans import Span
+from totemviz.model.state.watchdog_timer import measure_time_to_reset_ns
+from totemviz.protocols.ha.daemon_base import ROUND_S
+from totemviz.units import SECOND
+
+MAX_LISTED_LETTERS = 8
+MAX_LISTED_STEPS = 40
+
+USUAL_WATCHDOG_MARGIN_S = 40
+"""A larger margin means that no watchdog update was delayed by more than one HA round."""
+
+_RACY_STATES = frozenset({State.CUT_ONE_WAY, State.LOSSY, State.JOIN_STORM})
+"""The states in which the wait for a working membership varies widely from run to run."""
+
+_ONE_WAY_CAUTION = (
+    "Real timing varies more than the simulator models, so a one-way cut of a minute can get the whole cluster fenced."
+)
+
+SMALL_WATCHDOG_MARGIN_S = 2 * ROUND_S
+"""The timing of a fault can cost one HA round at each end of an outage, so a smaller margin might not be enough."""
+
+GUARANTEE_NAMES = {
+    "same_order": "same order",
+    "same_files": "same files",
+    "nothing_lost": "nothing lost",
+    "one_owner": "one owner per VM",
+}
+
+
+class ChainStep(msgspec.Struct, frozen=True):
+    """One step of an incident, which the Timeline view shows as a card.
+
+    Attributes:
+        time_s: The time of its first occurrence.
+        kind: An identifier, such as `token_timeout`, `no_quorum`, or `fenced`.
+        text: The text of the card, in which simulated nodes have letters.
+        nodes: The host names of the affected nodes.
+        count: How often it occurred.
+    """
+
+    time_s: float
+    kind: str
+    text: str
+    nodes: tuple[str, ...]
+    count: int
+
+
+class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+    """What happened in a run, apart from the normal startup. Get it from `Run.finish` or `Recording.outcome`.
+
+    `print(outcome)` shows the same text as `totemviz run --headless`. Nodes are given by host name, and guests by their
+    HA ID, such as `vm:130`. The outcome of a recording has only what the recording shows, so an empty field doesn't
+    mean that nothing happened. Only a simulation has the fields from `has_ha` on.
+
+    Attributes:
+        not_modeled: The settings and changes that matter on a real cluster, but that the simulator has ignored.
+        summary: A few sentences that name the worst thing that happened, and its cause.
+        duration_s: The length of the run.
+        letters: The letter of each node, for all nodes.
+        states_s: For each notable state, such as `pmxcfs_blocked`, the total time that each node or guest was in it.
+            The worst state comes first.
+        inferred: The states in `states_s` that a recording only implies, at least once.
+        fenced: The nodes that their watchdog has reset.
+        removed: The nodes that were out of the membership at some time. A split without a larger side doesn't count.
+        without_quorum_s: The total time that a node was running without quorum, for each node that lacked it.
+        quorate: The nodes that have quorum at the end, except those that have yet to notice their removal.
+        inquorate: The nodes that are running without quorum at the end.
+        forming: The nodes that are still forming a membership at the end, so that their quorum is provisional.
+        offline: The nodes that have no power at the end, or haven't booted yet after being fenced.
+        without_corosync: The nodes that have power at the end, but on which corosync isn't running.
+        hanging: The nodes on which corosync is paused or blocked at the end.
+        without_pmxcfs: The nodes on which pmxcfs is blocked, has failed, or has stopped at the end.
+        pending_resets_s: The time left until a reset, for each node whose watchdog is counting down at the end.
+        downtime_s: The total time that each guest was down, up to the end of the run.
+        guests_down: The guests that are down at the end.
+        guarantees: The status of each guarantee at the end, as from `Recording.guarantees`.
+        chain: The steps of the incident, as from `Recording.chain`.
+        has_ha: Whether any guest is HA-managed. Otherwise, no node can be fenced.
+        kept_quorum: The nodes that have had quorum without interruption since the startup.
+        partitions: The members of each membership at the end. There are several if the cluster is split.
+        qdevice_votes_for: The nodes that have the QDevice's vote at the end, or None if there is no QDevice.
+        watchdog_margin_s: The least time that the watchdog of a surviving node had left before it would have expired.
+            It is about 50 s in a healthy cluster, and None if no node survived with an armed watchdog.
+        watchdog_margins_s: That time for each surviving node, and 0 for each node whose watchdog expired.
+        writes: How long writes to /etc/pve took, or None if there were none.
+        longest_token_wait_s: The longest time that a node waited for the token. Below the token timeout, this is
+            usually an idle pause. Above it, the node couldn't write for at least that long.
+        token_timeout_s: The token timeout at the end. If it differs between the nodes, this is the shortest one.
+        token_timeouts_s: The token timeout of each node at the end.
+    """
+
+    not_modeled: tuple[str, ...] = ()
+    summary: str
+    duration_s: float
+    letters: dict[str, str]
+    states_s: dict[str, dict[str, float]]
+    inferred: tuple[str, ...]
+    fenced: tuple[str, ...]
+    removed: tuple[str, ...]
+    without_quorum_s: dict[str, float]
+    quorate: tuple[str, ...]
+    inquorate: tuple[str, ...]
+    forming: tuple[str, ...]
+    offline: tuple[str, ...]
+    without_corosync: tuple[str, ...]
+    hanging: tuple[str, ...]
+    without_pmxcfs: tuple[str, ...]
+    pending_resets_s: dict[str, float]
+    downtime_s: dict[str, float]
+    guests_down: tuple[str, ...]
+    guarantees: dict[str, str]
+    chain: tuple[ChainStep, ...]
+    has_ha: bool | None = None
+    kept_quorum: tuple[str, ...] = ()
+    partitions: tuple[tuple[str, ...], ...] = ()
+    qdevice_votes_for: tuple[str, ...] | None = None
+    watchdog_margin_s: float | None = None
+    watchdog_margins_s: dict[str, float] = {}
+    writes: WriteTimes | None = None
+    longest_token_wait_s: float = 0
+    token_timeout_s: float = 0
+    token_timeouts_s: dict[str, float] = {}
+
+    def __str__(self) -> str:
+        return "\n".join(format_outcome(self))
+
+    __repr__ = __str__  # A notebook shows the result of `finish` in this way.
+
+
+def build_outcome(state: ClusterState, now_ns: int, timeline: Timeline, *, since_ns: int = 0) -> Outcome:
+    """Return what the spans of `state` show. The summary is empty if they show nothing notable.
+
+    Args:
+        state: The cluster state at the end of the run.
+        now_ns: The time at which the run ends.
+        timeline: The events of the run.
+        since_ns: The end of the startup. A state that began earlier doesn't count, unless it lasts until `now_ns`.
+    """
+    periods = [each for each in list_periods(state.spans, now_ns) if each.start_ns >= since_ns or each.end_ns is None]
+    groups = group_by_state(periods)
+
+    def total_s(*states: State) -> dict[str, float]:
+        return _sum_durations_s(state, (period for period in periods if period.state in states), now_ns)
+
+    def list_now(*states: State) -> tuple[str, ...]:
+        return _name_owners(state, (span for span in state.spans.list_current() if span.state in states))
+
+    return Outcome(
+        summary=" ".join(summarize(state.spans, periods, Phraser.with_host_names(state, now_ns))),
+        duration_s=now_ns / SECOND,
+        letters=_list_letters(state),
+        states_s={group[0].state.value: _sum_durations_s(state, group, now_ns) for group in groups},
+        inferred=tuple(group[0].state.value for group in groups if any(span.is_inferred for span in group)),
+        fenced=tuple(total_s(State.FENCED)),
+        removed=tuple(total_s(State.REMOVED)),
+        without_quorum_s=total_s(State.NO_QUORUM, State.AWAITING_QUORUM),
+        quorate=_list_quorate(state),
+        inquorate=list_now(State.NO_QUORUM, State.AWAITING_QUORUM),
+        forming=list_now(State.TOKEN_TIMEOUT, State.FORMING, State.SERVICES_SYNCING),
+        offline=list_now(State.OFF, State.FENCED, State.BOOT_STALLED),
+        without_corosync=list_now(State.COROSYNC_DOWN, State.COROSYNC_EXITED),
+        hanging=list_now(State.COROSYNC_PAUSED, State.COROSYNC_BLOCKED, State.FROZEN),
+        without_pmxcfs=list_now(State.PMXCFS_DOWN, State.PMXCFS_FAILED, State.PMXCFS_PAUSED, State.PMXCFS_BLOCKED),
+        pending_resets_s=_list_pending_resets_s(state, now_ns),
+        downtime_s=total_s(State.GUEST_DOWN),
+        guests_down=list_now(State.GUEST_DOWN),
+        guarantees=list_guarantees(state),
+        chain=list_chain(state, now_ns, timeline, since_ns=since_ns),
+    )
+
+
+def list_chain(state: ClusterState, now_ns: int, timeline: Timeline, *, since_ns: int = 0) -> tuple[ChainStep, ...]:
+    """Return the cards of all incidents from `since_ns` to `now_ns`, oldest first."""
+    cards = [card for incident in list_incidents(state.spans, timeline, now_ns) for card in incident.cards]
+    return tuple(
+        ChainStep(
+            time_s=card.time_ns / SECOND,
+            kind=card.kind,
+            text=" ".join(card.describe(lambda nodeids: " ".join(list_node_labels(state, nodeids)), now_ns)),
+            nodes=_name_owners(state, (span for span in card.spans if span.node)),
+            count=card.count,
+        )
+        for card in sorted(cards, key=lambda card: card.time_ns)
+        if card.spans[-1].start_ns >= since_ns
+    )
+
+
+def list_guarantees(state: ClusterState) -> dict[str, str]:
+    """Return the status of each guarantee, by its name."""
+    return {name.value: verdict.status.value for name, verdict in check_guarantees(state).items()}
+
+
+def _list_letters(state: ClusterState) -> dict[str, str]:
+    return {node.info.name: node.info.letter or node.info.name for _, node in sorted(state.nodes.items())}
+
+
+def _list_quorate(state: ClusterState) -> tuple[str, ...]:
+    names = []
+    for nodeid, node in sorted(state.nodes.items()):
+        if state.spans.get_state(nodeid, Part.QUORUM) not in (State.OK, State.QUORUM_FORCED):
+            continue
+        membership = state.spans.get_current(nodeid, Part.MEMBERSHIP)
+        is_removed = membership is not None and membership.state is State.REMOVED
+        has_yet_to_notice = is_removed and any(_has_removed(state, peer, nodeid) for peer in node.members)
+        if not has_yet_to_notice:
+            names.append(node.info.name)
+    return tuple(names)
+
+
+def _has_removed(state: ClusterState, peer: int, nodeid: int) -> bool:
+    return peer in state.nodes and nodeid not in state.nodes[peer].members
+
+
+def _list_pending_resets_s(state: ClusterState, now_ns: int) -> dict[str, float]:
+    return {
+        node.info.name: left_ns / SECOND
+        for nodeid, node in sorted(state.nodes.items())
+        if (left_ns := measure_time_to_reset_ns(state.spans, nodeid, now_ns)) is not None
+    }
+
+
+def _sum_durations_s(state: ClusterState, spans: Iterable[Span], now_ns: int) -> dict[str, float]:
+    totals_ns: dict[str, int] = {}
+    for span in sorted(spans, key=lambda span: span.key):
+        owner = _name_owner(state, span)
+        totals_ns[owner] = totals_ns.get(owner, 0) + span.get_duration_ns(now_ns)
+    return {owner: total_ns / SECOND for owner, total_ns in totals_ns.items()}
+
+
+def _name_owners(state: ClusterState, spans: Iterable[Span]) -> tuple[str, ...]:
+    ordered = sorted(spans, key=lambda span: span.key)
+    return tuple(dict.fromkeys(_name_owner(state, span) for span in ordered))
+
+
+def _name_owner(state: ClusterState, span: Span) -> str:
+    if span.node in state.nodes:
+        return state.nodes[span.node].info.name
+    return f"node {span.node}" if span.node else span.status.name or "cluster"
+
+
+def format_time(time_s: float) -> str:
+    """Format a duration, in whole seconds from 10 s on."""
+    return f"{time_s:.0f} s" if time_s >= 10 else format_duration(round(time_s * SECOND))
+
+
+def format_time_range(times_s: Iterable[float]) -> str:
+    """Format the shortest and the longest duration as `27 to 31 s`, or as `27 s` if they look the same."""
+    ordered_s = sorted(times_s)
+    shortest = format_time(ordered_s[0])
+    longest = format_time(ordered_s[-1])
+    if shortest == longest:
+        return shortest
+    if ordered_s[0] >= 1:
+        shortest = shortest.removesuffix(" s")
+    return f"{shortest} to {longest}"
+
+
+def join_clauses(clauses: Iterable[str]) -> str:
+    """Join one or more clauses as in `a, and b` or `a, b, and c`."""
+    *leading, last = clauses
+    return f"{', '.join(leading)}, and {last}" if leading else last
+
+
+def list_broken_guarantees(outcome: Outcome) -> tuple[str, ...]:
+    """Return the display names of the guarantees that are broken at the end of a run."""
+    return tuple(GUARANTEE_NAMES[name] for name, status in outcome.guarantees.items() if status == "broken")
+
+
+def describe_broken_guarantees(names: Collection[str]) -> str:
+    """Return a clause that says that the guarantees with these display names were broken."""
+    quoted = join_with_and(f"“{name}”" for name in names)
+    return f"the {pluralize(names, 'guarantee', 'guarantees')} {quoted} {pluralize(names, 'was', 'were')} broken"
+
+
+def describe_omissions(outcome: Outcome) -> list[str]:
+    """Return a line that lists what the simulator has ignored, or no line if it has ignored nothing."""
+    if not outcome.not_modeled:
+        return []
+    return [f"Not modeled: {join_with_and(outcome.not_modeled)}. A real cluster might behave differently."]
+
+
+def list_cautions(outcome: Outcome) -> list[tuple[str, str]]:
+    """Return (topic, sentence) for each way in which real runs of this fault were worse than simulated ones."""
+    has_survivors = len(outcome.fenced) < len(outcome.letters)
+    if outcome.has_ha and has_survivors and State.CUT_ONE_WAY in outcome.states_s:
+        return [("Caution", _ONE_WAY_CAUTION)]
+    return []
+
+
+def format_facts(facts: Iterable[tuple[str, str]]) -> Iterator[str]:
+    """Yield an indented line for each pair of a topic and its text, unless the text is empty."""
+    return (f"  {topic + ':':12}{text}" for topic, text in facts if text)
+
+
+def format_outcome(outcome: Outcome) -> Iterator[str]:
+    """Yield the lines that describe an outcome."""
+    yield from describe_omissions(outcome)
+    if outcome.summary:
+        yield outcome.summary
+    yield from format_facts((topic, " ".join(describe(outcome))) for topic, describe in _TOPICS.items())
+    yield from format_facts(list_cautions(outcome))
+    yield ""
+    yield from _format_chain(outcome)
+
+
+def _format_chain(outcome: Outcome) -> Iterator[str]:
+    if not outcome.chain:
+        yield f"The Timeline view shows no incident in {outcome.duration_s:g} s."
+        return
+    legend = [f"{letter} is {name}" for name, letter in outcome.letters.items() if letter != name]
+    if len(legend) > MAX_LISTED_LETTERS:
+        legend = [*legend[:2], "and so on"]
+    yield f"Timeline ({', '.join(legend)}):" if legend else "Timeline:"
+    for step in outcome.chain[:MAX_LISTED_STEPS]:
+        repeats = f" ({step.count} times)" if step.count > 1 else ""
+        yield f"{step.time_s:8.1f} s  {step.text}{repeats}"
+    if omitted := outcome.chain[MAX_LISTED_STEPS:]:
+        yield f"{'⋮':>10}  {format_count(len(omitted), 'more step')}"
+    yield f"{outcome.duration_s:8.1f} s  the run ends"
+
+
+def describe_closest_watchdog(outcome: Outcome, limit_s: float) -> str:
+    """Return a clause about the surviving node whose watchdog had the least time left, or "" if it had `limit_s`."""
+    margin_s = outcome.watchdog_margin_s
+    if margin_s is None or margin_s >= limit_s:
+        return ""
+    closest = next(name for name, each_s in outcome.watchdog_margins_s.items() if each_s == margin_s)
+    return f"the watchdog on {closest} came within {format_time(margin_s)} of expiring"
+
+
+def _describe_watchdogs(outcome: Outcome) -> Iterator[str]:
+    if pending := outcome.pending_resets_s:
+        due = format_time_range(pending.values())
+        yield f"The reset of {name_nodes(pending)} is due in {due}. Run for longer to see what happens."
+        return
+    margins_s = {name: each_s for name, each_s in outcome.watchdog_margins_s.items() if each_s > 0}
+    reduced_s = {name: each_s for name, each_s in margins_s.items() if each_s < USUAL_WATCHDOG_MARGIN_S}
+    shown_s = margins_s if outcome.fenced else reduced_s
+    if not shown_s:
+        return
+    yield f"{name_nodes(shown_s)} survived with a margin of {format_time_range(shown_s.values())}."
+    depends_on_luck = bool(reduced_s) and not _RACY_STATES.isdisjoint(outcome.states_s)
+    if depends_on_luck or min(shown_s.values()) < SMALL_WATCHDOG_MARGIN_S:
+        yield "With other timing, that might not be enough. Add --runs 10 to find out."
+
+
+def _describe_quorum(outcome: Outcome) -> Iterator[str]:
+    if lost_s := outcome.without_quorum_s:
+        yield f"{name_nodes(lost_s)} had no quorum for {format_time_range(lost_s.values())} in total."
+    if outcome.inquorate:
+        clauses = [f"{name_nodes(outcome.inquorate)} {pluralize(outcome.inquorate, 'has', 'have')} no quorum"]
+        if outcome.quorate:
+            clauses.insert(0, f"{name_nodes(outcome.quorate)} {pluralize(outcome.quorate, 'has', 'have')} quorum")
+        yield f"At the end, {join_clauses(clauses)}."
+    if outcome.forming:
+        yield "A new membership was still forming when the run ended."
+
+
+def _describe_qdevice(outcome: Outcome) -> Iterator[str]:
+    if lost_s := outcome.states_s.get("no_qdevice_vote"):
+        yield f"It didn't vote for {name_nodes(lost_s)} for {format_time_range(lost_s.values())}."
+    supported = outcome.qdevice_votes_for
+    if supported is not None and not outcome.forming:
+        yield f"At the end, it votes for {name_nodes(supported) if supported else 'no node'}."
+
+
+def _describe_guests(outcome: Outcome) -> Iterator[str]:
+    if down_s := {guest: time_s for guest, time_s in outcome.downtime_s.items() if time_s}:
+        yield f"{format_guests(down_s)} had {format_time_range(down_s.values())} of downtime."
+    if guests := outcome.guests_down:
+        yield f"At the end, {format_guests(guests)} {pluralize(guests, 'is', 'are')} still down."
+
+
+def _describe_writes(outcome: Outcome) -> Iterator[str]:
+    writes = outcome.writes
+    if writes is None:
+        return
+    if writes.median_s is not None and writes.longest_s is not None:
+        subject = "HA's successful writes to /etc/pve" if writes.by_ha else format_count(writes.succeeded, "write")
+        longest = f" (median), and at most {format_time(writes.longest_s)}" if writes.succeeded > 1 else ""
+        yield f"{subject} took {format_time(writes.median_s)}{longest}."
+    elif writes.by_ha:
+        yield f"From {writes.since_s:.1f} s on, none of HA's writes to /etc/pve succeeded."
+    if writes.failed:
+        yield f"{format_count(writes.failed, 'write')} failed."
+    if writes.hanging:
+        yield f"{format_count(writes.hanging, 'write')} hadn't returned when the run ended."
+
+
+def _describe_token(outcome: Outcome) -> Iterator[str]:
+    if not outcome.longest_token_wait_s:
+        return
+    wait = format_time(outcome.longest_token_wait_s)
+    if outcome.longest_token_wait_s < outcome.token_timeout_s:
+        yield f"The longest wait for the token, including idle pauses, was {wait}."
+    else:
+        yield f"A node waited up to {wait} for the token, and couldn't write meanwhile."
+    yield f"The token timeout is {format_time_range(outcome.token_timeouts_s.values())}."
+
+
+def _describe_ha(outcome: Outcome) -> Iterator[str]:
+    if outcome.has_ha is False and outcome.chain:
+        yield "No guest is HA-managed, so no node can be fenced."
+
+
+def _describe_guarantees(outcome: Outcome) -> Iterator[str]:
+    for status in ("broken", "pending", "holding"):
+        if names := [GUARANTEE_NAMES[name] for name, each in outcome.guarantees.items() if each == status]:
+            yield format_sentence(f"{status}: {', '.join(names)}")
+
+
+_TOPICS: dict[str, Callable[[Outcome], Iterator[str]]] = {
+    "Watchdogs": _describe_watchdogs,
+    "Quorum": _describe_quorum,
+    "QDevice": _describe_qdevice,
+    "Guests": _describe_guests,
+    "Writes": _describe_writes,
+    "Token": _describe_token,
+    "HA": _describe_ha,
+    "Guarantees": _describe_guarantees,
+}

@@ -1,0 +1,146 @@
+"""The causes of a packet, a message, or a write, found by following `Event.cause`.
+
+A timeout results from something that didn't happen, so `Event.cause` can't explain it. `why` uses spans for that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+
+from totemviz.events import events as ev
+from totemviz.events.timeline import Timeline
+from totemviz.model.narration.event_text import is_milestone
+from totemviz.protocols.corosync.effects import CpgDelivered
+from totemviz.protocols.pmxcfs import effects as pmxcfs
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem import wire
+from totemviz.units import SECOND
+
+MAX_CAUSES = 4_000
+MIN_ROUND_NS = 4 * SECOND
+MAX_SEARCHED_EVENTS = 20_000
+"""How far back to look for an earlier stage of a message."""
+
+MAX_ROUTINE_LAPS = 16
+"""Every event descends from a token visit, so a path through more laps without a milestone proves nothing."""
+
+
+def trace_causes(timeline: Timeline, event_id: int) -> list[ev.Event]:
+    """Return the events that led to an event, from the earliest to the event itself.
+
+    The list begins at an event without a cause, such as an intervention, or where the cluster was doing routine work.
+    """
+    event: ev.Event = timeline[event_id]
+    path = [event]
+    visited: list[int] = []
+    while len(path) < MAX_CAUSES and len(visited) <= MAX_ROUTINE_LAPS * len(set(visited)):
+        cause_id = _find_cause(timeline, event)
+        if not 0 <= cause_id < event.id or _is_previous_round(timeline[cause_id], event):
+            break
+        event = timeline[cause_id]
+        path.append(event)
+        if _is_idle(event.body):
+            break
+        if is_milestone(event):
+            visited.clear()
+        elif isinstance(event.body, totem.TokenReceived):
+            visited.append(event.node)
+    return path[::-1]
+
+
+def _is_previous_round(cause: ev.Event, event: ev.Event) -> bool:
+    """Return whether a cause has only scheduled the next round of a daemon, which would have run anyway."""
+    is_lasting = isinstance(cause.body, ev.Intervened | ev.ProcessBlocked)
+    return event.time_ns - cause.time_ns > MIN_ROUND_NS and not is_lasting
+
+
+def _is_idle(body: ev.Body) -> bool:
+    """Return whether an event shows that the LRM was healthy or the ring was idle, so nothing earlier is to blame."""
+    if isinstance(body, totem.TokenReleased):
+        return body.reason == totem.HOLD_TIME_OVER
+    return isinstance(body, ev.WatchdogFed)
+
+
+def _find_cause(timeline: Timeline, event: ev.Event) -> int:
+    for stage in _iter_earlier_stages(timeline, event):
+        return stage.id
+    if event.cause != ev.NO_CAUSE:
+        return event.cause
+    return getattr(event.body, "sent", ev.NO_CAUSE)
+
+
+def _iter_earlier_stages(timeline: Timeline, event: ev.Event) -> Iterator[ev.Event]:
+    """Yield the previous stage of a message, if that explains an event better than the token that triggered it."""
+    node = event.node
+    match event.body:
+        case totem.MessageOrdered(numbers=(*_, number)):
+            yield from _search(timeline, event, totem.MessageSubmitted, node, number=number)
+        case totem.PacketDelivered(source=sender, seq=seq) | CpgDelivered(nodeid=sender, seq=seq) if sender == node:
+            yield from _search(timeline, event, totem.MessageOrdered, node, seq=seq)
+        case pmxcfs.ChangeApplied(nodeid=sender, count=count) if _follows_shared_packet(timeline, event):
+            yield from _search(timeline, event, pmxcfs.ChangeQueued, sender, count=count)
+        case pmxcfs.FuseReply(call_id=call_id) if _follows_shared_packet(timeline, event):
+            yield from _search(timeline, event, ev.SystemCallMade, node, call_id=call_id)
+        case pmxcfs.ChangeQueued(call_id=call_id) if call_id:
+            yield from _search(timeline, event, ev.SystemCallMade, node, call_id=call_id)
+        case ev.SystemCallMade(write=write) if write > 0:
+            yield from _search(timeline, event, ev.WriteStarted, node, write=write)
+        case totem.RetransmitChecked(resent=resent, requested=requested, missing=missing):
+            seqs = {*resent, *requested, *dict(missing)}
+            if seqs:
+                yield from _iter_losses(timeline, event, seqs)
+
+
+def _search(timeline: Timeline, before: ev.Event, kind: type, node: int, **fields: object) -> Iterator[ev.Event]:
+    """Yield a node's earlier events whose bodies have a type and some field values, starting with the latest."""
+    for event in islice(timeline.iter_before(before.id), MAX_SEARCHED_EVENTS):
+        if type(event.body) is not kind or event.node != node:
+            continue
+        if all(getattr(event.body, name) == value for name, value in fields.items()):
+            yield event
+
+
+def _follows_shared_packet(timeline: Timeline, event: ev.Event) -> bool:
+    """Return whether an event results from a packet with several messages, whose last one can be another client's."""
+    delivery = timeline[max(0, event.cause)].body
+    if not isinstance(delivery, CpgDelivered):
+        return False
+    for ordered in _search(timeline, event, totem.MessageOrdered, delivery.nodeid, seq=delivery.seq):
+        assert isinstance(ordered.body, totem.MessageOrdered)
+        return len(ordered.body.numbers) > 1
+    return False
+
+
+def _iter_losses(timeline: Timeline, before: ev.Event, seqs: set[int]) -> Iterator[ev.Event]:
+    """Yield the drops of the messages with some sequence numbers, starting with the latest."""
+    for event in islice(timeline.iter_before(before.id), MAX_SEARCHED_EVENTS):
+        match event.body:
+            case totem.StateEntered(state="RECOVERY") if event.node == before.node:
+                return  # Each membership numbers its messages from 1.
+            case ev.DatagramDropped(kind="mcast", sent=sent) if sent >= 0:
+                if _read_seq(timeline[sent].body) in seqs:
+                    yield event
+
+
+def _read_seq(sent: ev.Body) -> int | None:
+    """Return the sequence number of a multicast, or None if a file that was edited has something else in its place."""
+    try:
+        return getattr(wire.decode(getattr(sent, "data", b"")), "seq", None)
+    except wire.WireError:
+        return None
+
+
+def find_last_event(timeline: Timeline, kind: str, node: int = 0, until: int | None = None) -> int | None:
+    """Return the ID of the latest event of a given kind, or None if there is none.
+
+    Args:
+        timeline: The timeline to search.
+        kind: The event kind in snake case, such as `node_fenced`.
+        node: The ID of the event's node, or 0 for any node.
+        until: The ID of the last event to consider, or None for the end of the timeline.
+    """
+    for event in timeline.iter_before(len(timeline) if until is None else until + 1):
+        if node in (0, event.node) and ev.get_event_kind(event.body) == kind:
+            return event.id
+    return None

@@ -1,0 +1,304 @@
+"""The "Explain why" command: what to explain, and its causes as lines of text.
+
+A state is explained by the ancestors of its span. Any other event is explained by `packet_causes`.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from itertools import takewhile
+from typing import NamedTuple, TypeAlias
+
+from totemviz.events import events as ev
+from totemviz.events.status import Part, State, Status
+from totemviz.events.timeline import Timeline
+from totemviz.formatting import format_duration
+from totemviz.model.analysis.cards import Card, Edge, list_outcomes, locate, skip_transition
+from totemviz.model.analysis.counterfactuals import ActionEffect
+from totemviz.model.analysis.history import History
+from totemviz.model.analysis.packet_causes import trace_causes
+from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.narration.event_text import describe_event, is_milestone
+from totemviz.model.narration.formatting import format_collapsed_steps, format_sentence
+from totemviz.model.narration.status_text import fill_wording
+from totemviz.model.state.causes import CauseGraph
+from totemviz.model.state.spans import Span
+from totemviz.units import MS, SECOND
+
+DIRECT_EFFECT_NS = SECOND
+"""For this long after an intervention, even a routine event that it caused is of interest."""
+
+SAME_MOMENT_NS = 10 * MS
+"""A new membership is reported by the first node that installs it, and the other nodes follow within this time."""
+
+SAME_LINE_NS = SECOND
+"""Nodes that reach a state within this time share a line of an explanation."""
+
+UNCOLLAPSED_FINAL_EVENTS = 3
+
+_SYMPTOMS: dict[type, Part] = {
+    ev.WatchdogWarned: Part.WATCHDOG,
+    ev.LrmStateChanged: Part.LOCK,
+    ev.WriteFinished: Part.CLIENT,
+}
+"""The events that can result from a part's state long after that state began."""
+
+
+class Change(NamedTuple):
+    """The start or the end of a span."""
+
+    span: Span
+    edge: Edge = Edge.START
+
+
+Topic: TypeAlias = Change | ev.Event
+
+
+class Reason(NamedTuple):
+    """One line of an explanation.
+
+    Attributes:
+        text: What happened, as a sentence.
+        event: The event at which it happened, or None for a remark about the previous line.
+        meaning: A sentence that teaches why this matters, or "".
+        card: The card that shows it, or None.
+    """
+
+    text: str
+    event: ev.Event | None = None
+    meaning: str = ""
+    card: Card | None = None
+
+
+# What to explain
+
+
+def choose_topic(history: History, cursor_id: ev.EventId, now_ns: int, picked_id: ev.EventId = -1) -> Topic:
+    """Return what a user who asks "why?" at the event `cursor_id` and the time `now_ns` most likely means.
+
+    This is the event that the user has picked or stepped to, or else the worst current problem, or else the result of
+    the latest incident or action. `history` must be up to date.
+    """
+    event: ev.Event = history.timeline[cursor_id]
+    own = find_topic(history, event)
+    is_at_change = isinstance(own, Change) and event.time_ns == now_ns
+    if cursor_id == picked_id or is_at_change:
+        return own
+    if now_ns - _find_action_time_ns(history.timeline, event) <= DIRECT_EFFECT_NS:
+        return own
+    cards = [card for card in history.find_incident(now_ns).cards if card.time_ns <= now_ns]
+    return _find_current_problem(cards, now_ns) or _find_result(history, cards, event) or event
+
+
+def find_topic(history: History, event: ev.Event) -> Topic:
+    """Return the change of a state that an event stands for, such as `fenced` for `NodeFenced`, or else the event."""
+    changes = [Change(span, card.edge) for card in history.cards for span in card.spans]
+    if type(event.body) in _SYMPTOMS:
+        return next((change for change in reversed(changes) if _is_symptom_of(change, event)), event)
+    simultaneous = [change for change in changes if 0 <= event.time_ns - locate(*change)[0] <= SAME_MOMENT_NS]
+    for change in simultaneous:
+        if locate(*change)[1] == event.id:
+            return change
+    related = [change for change in simultaneous if _is_report_of(change, event)]
+    return min(related, key=lambda change: _measure_distance(change, event), default=event)
+
+
+def _is_symptom_of(change: Change, event: ev.Event) -> bool:
+    span = change.span
+    if change.edge is Edge.END or (span.node, span.status.part) != (event.node, _SYMPTOMS[type(event.body)]):
+        return False
+    return span.start_ns <= event.time_ns <= (span.end_ns or event.time_ns)
+
+
+def _is_report_of(change: Change, event: ev.Event) -> bool:
+    """Return whether a change that happened at the time of an event is about the same thing."""
+    span = change.span
+    if isinstance(event.body, ev.GuestStarted | ev.GuestStopped):
+        return span.status.name == event.body.guest
+    if isinstance(event.body, ev.HaStateChanged) and span.status.name == event.body.name:
+        return True
+    is_related = event.node in (span.node, *span.status.peers)
+    return is_related and (isinstance(event.body, Status) or is_milestone(event))
+
+
+def _measure_distance(change: Change, event: ev.Event) -> tuple[bool, int]:
+    """Return a key that prefers the worst of the changes that were reported after an event."""
+    return locate(*change)[1] < event.id, change.span.rank
+
+
+def _find_action_time_ns(timeline: Timeline, event: ev.Event) -> float:
+    root = trace_causes(timeline, event.id)[0]
+    return root.time_ns if isinstance(root.body, ev.Intervened) else float("-inf")
+
+
+def _find_current_problem(cards: list[Card], now_ns: int) -> Change | None:
+    """Return the worst open problem, unless lasting damage, such as a lost write, is worse."""
+    problems = [span for card in cards if card.is_problem for span in card.spans if span.start_ns <= now_ns]
+    current = [span for span in problems if span.end_ns is None or span.end_ns > now_ns]
+    if not current:
+        return None
+    moments = [span for span in problems if span.row.is_moment]
+    return Change(min([*current, *moments], key=lambda span: (span.rank, -span.id)))
+
+
+def _find_result(history: History, cards: list[Card], current: ev.Event) -> Topic | None:
+    """Return the result of the latest action if nothing notable has followed it, or else the incident's outcome."""
+    actions = [span for span in history.spans if span.state is State.ACTION and span.id <= current.id]
+    if actions and all(card.last_ns < actions[-1].start_ns for card in cards):
+        return _find_reply(history.timeline, actions[-1], current)
+    if not cards:
+        return None
+    card = _choose_outcome(cards)
+    spans = [span for span in card.spans if locate(span, card.edge)[0] <= current.time_ns]
+    return Change(max(spans, key=lambda span: span.get_duration_ns(current.time_ns)), card.edge)
+
+
+def _choose_outcome(cards: list[Card]) -> Card:
+    """Return the worst outcome, or its effect on the user's writes, whose explanation includes that outcome."""
+    worst, *others = list_outcomes(cards) or cards[-1:]
+    for card in others:
+        if card.span.status.part is Part.CLIENT and worst in card.causes:
+            return card
+    return worst
+
+
+def _find_reply(timeline: Timeline, action: Span, current: ev.Event) -> Topic:
+    """Return the end of the write that an action began, or else the action."""
+    following = timeline.iter_range(action.id, current.id + 1)
+    for event in takewhile(lambda event: event.time_ns - action.start_ns <= DIRECT_EFFECT_NS, following):
+        if isinstance(event.body, ev.WriteFinished) and event.body.write > 0 and event.node == action.node:
+            return event
+    return Change(action)
+
+
+def find_root_action(history: History, topic: Topic) -> ev.Event | None:
+    """Return the earliest intervention that led to a topic, or None if there is none."""
+    if isinstance(topic, Change):
+        roots = [history.timeline[root] for root in topic.span.roots]
+    else:
+        roots = trace_causes(history.timeline, topic.id)[:1]
+    return next((root for root in roots if isinstance(root.body, ev.Intervened)), None)
+
+
+# The explanation
+
+
+def explain(
+    history: History, cursor: Cursor, topic: Topic, effects: Mapping[ev.EventId, ActionEffect] | None = None
+) -> list[Reason]:
+    """Return the causes of a topic in time order, including the topic itself.
+
+    Args:
+        history: The history of the run, which must be up to date.
+        cursor: Any cursor on the run's timeline. It doesn't move.
+        topic: The result of `choose_topic` or `find_topic`.
+        effects: The results of reruns, by the ID of the omitted action. An action that matters becomes a cause.
+    """
+    if not isinstance(topic, Change):
+        return list(_explain_event(cursor, topic))
+    effects = effects or {}
+    needed = [history.spans[action] for action, effect in effects.items() if effect.matters]
+    reasons = []
+    for group in _group_spans([*_list_causes(history, topic), *needed]):
+        first = group[0]
+        reasons.append(_describe_spans(history, cursor, group))
+        if first.id in effects:
+            reasons.append(Reason(effects[first.id].text))
+        if not first.causes and first.state is not State.ACTION:
+            reasons.append(Reason(f"No earlier cause is known. {first.row.hint}".strip()))
+    if topic.edge is Edge.END:
+        reasons.append(_describe_end(history, topic))
+    return reasons
+
+
+def find_card(history: History, change: Change) -> Card | None:
+    """Return the card that shows a change, or None."""
+    for card in history.cards:
+        if card.edge is change.edge and any(span.id == change.span.id for span in card.spans):
+            return card
+    return None
+
+
+def _list_causes(history: History, topic: Change) -> list[Span]:
+    """Return the topic's span, whatever ended it if that is asked, and their causes."""
+    targets = [topic.span]
+    graph = CauseGraph(history.spans)
+    if topic.edge is Edge.END:
+        for span in (topic.span, *graph.list_ancestors(topic.span)):
+            targets += [history.spans[repair] for repair in span.ended_by if repair < locate(*topic)[1]]
+    return [span for target in targets for span in (*graph.list_ancestors(target), target)]
+
+
+def _group_spans(spans: list[Span]) -> list[list[Span]]:
+    """Group the spans in which several nodes reach one state at about the same time. The groups are in time order."""
+    groups: defaultdict[State, list[list[Span]]] = defaultdict(list)
+    by_id = {span.id: span for span in spans}
+    for _, span in sorted(by_id.items()):
+        same = groups[span.state]
+        is_unique = "{detail}" in span.row.text
+        if is_unique or not same or span.start_ns - same[-1][0].start_ns > SAME_LINE_NS:
+            same.append([])
+        same[-1].append(span)
+    return sorted((group for same in groups.values() for group in same), key=lambda group: group[0].id)
+
+
+def _describe_spans(history: History, cursor: Cursor, spans: list[Span]) -> Reason:
+    first = spans[0]
+    event = history.timeline[first.id]
+    card = find_card(history, Change(skip_transition(history.spans, first)))
+    if first.state is State.ACTION:
+        return Reason(_to_sentence(history, describe_event(event, cursor.state)), event, card=card)
+    if card is not None and not first.row.is_moment:  # Otherwise, the other nodes would seem to be unaffected.
+        same = [span for span in card.spans if span.state is first.state]
+        spans = [*spans, *(span for span in same if abs(span.start_ns - first.start_ns) <= SAME_LINE_NS)]
+    text = fill_wording(first.row.text, spans, history.format_nodes, history.end_ns) or first.row.labels[-1]
+    if all(span.has_recovered for span in spans):
+        text += fill_wording(" (this lasts {duration})", spans, history.format_nodes, history.end_ns)
+    mark = "≈ " if first.is_inferred else ""
+    return Reason(mark + _to_sentence(history, text), event, first.row.meaning, card)
+
+
+def _describe_end(history: History, end: Change) -> Reason:
+    time_ns, event_id = locate(*end)
+    words = fill_wording(" ".join(end.span.row.end_card or ()), [end.span], history.format_nodes, time_ns)
+    text = f"{words} after {format_duration(end.span.get_duration_ns(time_ns))}"
+    return Reason(_to_sentence(history, text), history.timeline[event_id], card=find_card(history, end))
+
+
+def _to_sentence(history: History, text: str) -> str:
+    return format_sentence(text, history.names.values())
+
+
+def _explain_event(cursor: Cursor, event: ev.Event) -> Iterator[Reason]:
+    """Yield the causes of an event. Routine events, such as token hops, are only counted."""
+    path = trace_causes(cursor.timeline, event.id)
+    past = cursor.fork(cursor.timeline, path[0].id)
+    always_shown = {path[0].id, *(step.id for step in path[-UNCOLLAPSED_FINAL_EVENTS:])}
+    collapsed = 0
+    for step in path:
+        if step.id not in always_shown and not is_milestone(step):
+            collapsed += 1
+            continue
+        if collapsed:
+            yield Reason(f"⋮ {format_collapsed_steps(collapsed)}")
+            collapsed = 0
+        past.move_to(step.id)
+        yield Reason(describe_event(step, past.state, cursor.timeline), step)
+
+
+def explain_event(timeline: Timeline, event_id: ev.EventId) -> list[str]:
+    """Return lines of text that explain an event. They start with the root cause, and have times in seconds.
+
+    Raises:
+        IndexError: The timeline has no event with this ID.
+    """
+    history = History(timeline)
+    history.update()
+    cursor = Cursor(timeline)
+    cursor.move_to(0)
+    lines = []
+    for reason in explain(history, cursor, find_topic(history, timeline[event_id])):
+        stamp = "" if reason.event is None else f"{reason.event.time_ns / SECOND:12.6f} s"
+        lines.append(f"{stamp:14}  {reason.text}")
+    return lines

@@ -1,0 +1,159 @@
+"""Breakpoints, and the selection of an event range by time or condition.
+
+Breakpoints are edge-triggered. They pause playback when their condition changes from false to true, so resuming doesn't
+immediately pause again.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from totemviz.errors import UserError
+from totemviz.events.events import Event, RunStarted
+from totemviz.events.timeline import Timeline
+from totemviz.model.debugger.conditions import Condition, ConditionError, compile_condition
+from totemviz.model.debugger.cursor import Cursor
+
+
+class PauseReason(msgspec.Struct, frozen=True):
+    """The reason why playback paused.
+
+    Attributes:
+        text: The condition of the breakpoint, or another description of the reason.
+        time_ns: The virtual time of the pause, which can be between two events.
+    """
+
+    text: str
+    time_ns: int
+
+
+Breakpoints = dict[str, Condition]
+"""Breakpoint conditions, keyed by their source text."""
+
+
+def run_to_breakpoint(
+    breakpoints: Breakpoints, cursor: Cursor, target: int, begin_ns: int, until_ns: int | None = None
+) -> PauseReason | None:
+    """Advance the cursor one event at a time until it reaches `target` or a breakpoint triggers.
+
+    A breakpoint triggers when its condition changes from false to true.
+
+    Args:
+        breakpoints: The conditions to check, by their source text.
+        cursor: The cursor to move. It never moves backward.
+        target: The ID of the last event to apply.
+        begin_ns: The current virtual time. Conditions that are already true then don't trigger.
+        until_ns: If set, also check time-dependent conditions from the last event up to this virtual time.
+
+    Returns:
+        The text of the breakpoint that triggered and the time at which it did, or None if none did.
+    """
+    timed = [condition for condition in breakpoints.values() if condition.timed]
+    was_true = {text: condition.is_true(cursor.state, None, begin_ns) for text, condition in breakpoints.items()}
+    timeline = cursor.timeline
+    now_ns = begin_ns
+    while cursor.position < target:
+        event = timeline[cursor.position + 1]
+        if timed and event.time_ns > now_ns:
+            pause_reason = _find_timed_trigger(cursor, timed, was_true, now_ns, event.time_ns)
+            if pause_reason:
+                return pause_reason
+        cursor.move_to(event.id)
+        now_ns = max(now_ns, event.time_ns)
+        triggered = _find_event_trigger(breakpoints, cursor, was_true, event, now_ns)
+        if triggered is not None:
+            return PauseReason(triggered, now_ns)
+    if until_ns is not None and timed and until_ns > now_ns:
+        return _find_timed_trigger(cursor, timed, was_true, now_ns, until_ns)
+    return None
+
+
+def _find_event_trigger(
+    breakpoints: Breakpoints, cursor: Cursor, was_true: dict[str, bool], event: Event, now_ns: int
+) -> str | None:
+    """Return the text of the first breakpoint that an event has made true, or None, and update `was_true`."""
+    triggered = None
+    for text, condition in breakpoints.items():
+        is_true = condition.is_true(cursor.state, event, now_ns)
+        became_true = is_true and not was_true[text]
+        if became_true and triggered is None:
+            triggered = text
+        was_true[text] = is_true and condition.is_true(cursor.state, None, now_ns)
+    return triggered
+
+
+def select_event_range(timeline: Timeline, begin: str | None, until: str | None) -> tuple[Cursor, range]:
+    """Find the events between the `--from` and `--until` options.
+
+    Args:
+        timeline: The timeline to search.
+        begin: A time since the start of the run (`4.7s`), a time of day (`00:51:38`), or a breakpoint condition
+            (`node(2).state == GATHER`). None or "" means the first event.
+        until: The end, in the same format. The search for it starts at `begin`. None or "" means the last event.
+
+    Returns:
+        A cursor at the last selected event, and the range of selected event IDs.
+
+    Raises:
+        UserError: A condition is invalid or never becomes true.
+    """
+    cursor = Cursor(timeline)
+    first = _seek(cursor, "--from", begin) if begin else 0
+    if until:
+        _seek(cursor, "--until", until)
+    else:
+        cursor.move_to(len(timeline) - 1)
+    return cursor, range(first, cursor.position + 1)
+
+
+def get_wall_time_range(timeline: Timeline, event_ids: range) -> tuple[int, int]:
+    """Return the wall-clock times of the first and last event in a range, in Unix nanoseconds.
+
+    `event_ids` must not be empty.
+    """
+    started = timeline[0].body
+    start_ns = started.effective_epoch_ns if isinstance(started, RunStarted) else 0
+    return start_ns + timeline[event_ids.start].time_ns, start_ns + timeline[event_ids.stop - 1].time_ns
+
+
+def _seek(cursor: Cursor, option: str, condition_text: str) -> int:
+    """Advance the cursor until a condition is true, and return the ID of the first event there.
+
+    `option` is the name of the command-line option, for error messages.
+    """
+    started = cursor.timeline[0].body if len(cursor.timeline) else None
+    try:
+        condition = compile_condition(condition_text, started.nodes if isinstance(started, RunStarted) else ())
+    except ConditionError as error:
+        raise UserError(f"{option} {error}") from None
+    if (event_id := cursor.seek(condition)) is None:
+        raise UserError(
+            f"{option} {condition_text}: This point is never reached. Use an earlier time or another condition."
+        )
+    return event_id
+
+
+def _find_timed_trigger(
+    cursor: Cursor, conditions: list[Condition], was_true: dict[str, bool], begin_ns: int, end_ns: int
+) -> PauseReason | None:
+    """Find the first condition that the passage of time alone makes true before `end_ns`.
+
+    The exact time is found by bisection. Returns None if no condition becomes true.
+    """
+    earliest: PauseReason | None = None
+    for condition in conditions:
+        if was_true[condition.text]:
+            continue
+        low = begin_ns
+        high = end_ns - 1
+        if high < low or not condition.is_true(cursor.state, None, high):
+            continue
+        while low < high:
+            middle = (low + high) // 2
+            if condition.is_true(cursor.state, None, middle):
+                high = middle
+            else:
+                low = middle + 1
+        if earliest is None or low < earliest.time_ns:
+            earliest = PauseReason(condition.text, low)
+    return earliest

@@ -1,0 +1,99 @@
+"""Clauses and sentences about groups of spans, from which the headline and the summary are built."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Self
+
+from totemviz.events.status import State
+from totemviz.formatting import pluralize
+from totemviz.model.narration.formatting import format_sentence, name_nodes
+from totemviz.model.narration.status_text import fill_wording
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.spans import Span
+
+
+@dataclass(frozen=True)
+class Phraser:
+    """Puts groups of spans into words. All spans of a group have the same state.
+
+    Attributes:
+        names: The name of each node in the text, by node ID.
+        now_ns: The time of which the text speaks.
+        is_recorded: Whether the nodes come from a recording, which can miss some of them or their IDs.
+    """
+
+    names: Mapping[int, str]
+    now_ns: int
+    is_recorded: bool = False
+
+    @classmethod
+    def with_labels(cls, state: ClusterState, now_ns: int) -> Self:
+        """Return a phraser that names nodes as the views do."""
+        labels = {nodeid: node.info.letter or node.info.name for nodeid, node in state.nodes.items()}
+        return cls(labels, now_ns, state.is_recorded)
+
+    @classmethod
+    def with_host_names(cls, state: ClusterState, now_ns: int) -> Self:
+        """Return a phraser that uses the nodes' host names."""
+        return cls({nodeid: node.info.name for nodeid, node in state.nodes.items()}, now_ns, state.is_recorded)
+
+    def describe(self, group: Sequence[Span], *, follows: Sequence[Span] = ()) -> str:
+        """Return a clause, which is in the present tense if all spans are open.
+
+        `follows` is the group of the previous clause. If both clauses have the same subject, this one has a pronoun.
+        """
+        if all(span.end_ns is None for span in group):
+            return self._fill_clause(group[0].row.text, group, follows)
+        return self.describe_past(group, follows=follows)
+
+    def describe_past(self, group: Sequence[Span], *, follows: Sequence[Span] = ()) -> str:
+        """Return a clause in the past tense. It has a duration only if the end of every span is known."""
+        row = group[0].row
+        wording = row.past or row.text
+        is_instant = not any(span.get_duration_ns(self.now_ns) for span in group)
+        if is_instant or any(span.next_state in (None, State.UNKNOWN) for span in group):
+            wording = wording.replace(" for {duration}", "")
+        return self._fill_clause(wording, group, follows)
+
+    def describe_fully(self, group: Sequence[Span], *, follows: Sequence[Span] = ()) -> str:
+        """Return the clause of `describe`, with a note if the state has recurred or is only inferred."""
+        notes = []
+        if min(Counter(span.key for span in group).values()) > 1:
+            notes.append("more than once")
+        if any(span.is_inferred for span in group):
+            notes.append("inferred")
+        clause = self.describe(group, follows=follows)
+        return f"{clause} ({', '.join(notes)})" if notes else clause
+
+    def describe_timer(self, group: Sequence[Span]) -> str:
+        """Return a sentence about the group's running timer, or "" if it has none."""
+        return fill_wording(group[0].row.timer, group, self.name_nodes, self.now_ns)
+
+    def to_sentence(self, text: str) -> str:
+        """Capitalize text, unless it starts with a name, and add a period."""
+        return format_sentence(text, self.names.values())
+
+    def _fill_clause(self, wording: str, group: Sequence[Span], follows: Sequence[Span]) -> str:
+        nodes = {span.node for span in group}
+        has_same_subject = nodes == {span.node for span in follows} and follows[0].row.text.startswith("{who} ")
+        if has_same_subject and wording.startswith("{who} "):
+            wording = wording.replace("{who}", pluralize(nodes, "it", "they"), 1)
+        return fill_wording(wording, group, self.name_nodes, self.now_ns)
+
+    def name_nodes(self, nodeids: Collection[int]) -> str:
+        """Return the words for some nodes, such as `pve1 and pve2`."""
+        names = [self.names.get(nodeid, f"node {nodeid}") for nodeid in nodeids]
+        if self.is_recorded:
+            return name_nodes(sorted(names, key=_pad_numbers))
+        if len(nodeids) > 2 and self.names.keys() == set(nodeids):
+            return f"all {len(nodeids)} nodes"
+        return name_nodes(names)
+
+
+def _pad_numbers(name: str) -> str:
+    """Return a sort key that puts `pve2` before `pve10`."""
+    return re.sub("[0-9]+", lambda number: number[0].zfill(10), name)

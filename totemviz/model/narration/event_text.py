@@ -1,0 +1,368 @@
+"""The description, style, and importance of each type of event.
+
+Most descriptions are templates in `event_text.toml`. The more complex ones are functions in this module.
+`describe_event` explains a single event, whereas `totemviz.model.narration.headline` explains the overall situation.
+
+The descriptions follow the source code rather than popular articles. For example, aru means that every corosync has
+received a message into memory, not that it is delivered or on disk. A lost token doesn't show which node failed, and a
+writer waits only for its own node.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from functools import cache
+from posixpath import basename
+from typing import Any, Literal, NamedTuple, TypeAlias
+
+from totemviz.events import events as ev
+from totemviz.events.labels import PACKET_LABELS
+from totemviz.events.message_contents import Purpose, read_cpg_content
+from totemviz.events.multicast_dissector import (
+    PVE_PATH_PREFIX,
+    FileChange,
+    extract_file_change,
+    extract_recovered_message,
+    iter_file_changes,
+)
+from totemviz.events.timeline import Timeline
+from totemviz.formatting import format_count, format_duration, join_with_and
+from totemviz.model.narration import formatting
+from totemviz.model.narration.message_text import describe_message
+from totemviz.model.narration.templates import load_templates, render_template
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.token import is_duplicate_token
+from totemviz.protocols.corosync import effects as corosync
+from totemviz.protocols.pmxcfs import effects as pmxcfs
+from totemviz.protocols.pmxcfs.linux_errno import Errno
+from totemviz.protocols.pmxcfs.wire import DcdbMessageType
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem import wire
+from totemviz.sanitize import escape_controls
+
+MILESTONE_TIMERS = ("token loss", "consensus", "token warning", "token retransmit")
+
+
+ToneName: TypeAlias = Literal["text", "dim", "head", "problem", "data", "membership"]
+
+
+class EventStyle(NamedTuple):
+    """How an event is drawn in the event list.
+
+    Attributes:
+        tone: The color of the event's text, as a value of `totemviz.views.drawing.palette.Tone`.
+        is_token: Whether the event is about the token, in which case the name of its node has the token's color.
+    """
+
+    tone: ToneName = "text"
+    is_token: bool = False
+
+
+class EventDisplaySpec(NamedTuple):
+    """The entry of `load_event_texts` that says how one type of event is described and displayed.
+
+    `is_milestone` and `style` can also be functions that compute the value from the event's body.
+
+    Attributes:
+        description: A Jinja2 template, or a function that takes the body, the node's label, and the cluster state, and
+            returns the text.
+        is_milestone: Whether the event stays visible when routine steps of a causal chain are collapsed.
+        style: How the event list draws the event.
+    """
+
+    description: str | Callable[[Any, str, ClusterState], str]
+    is_milestone: bool | Callable[[Any], bool] = False
+    style: EventStyle | Callable[[Any], EventStyle] = EventStyle()
+
+
+def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | None = None) -> str:
+    """Return a one-line description of an event, such as `B has quorum`, without a final period.
+
+    If a recording only implies the event, the description ends with `(inferred)`.
+
+    Args:
+        event: The event to describe.
+        state: The cluster state, which supplies the node labels. Details that can change, such as a timeout, are given
+            only if it is the state just after the event.
+        timeline: The event's timeline, which is needed to say what a received or lost message was for, and
+            whether a received token is a duplicate.
+    """
+    description = load_event_texts()[type(event.body)].description
+    node = formatting.format_node(state, event.node)
+    if callable(description):
+        text = description(event.body, node, state)
+    else:
+        text = render_template(
+            description,
+            event.body,
+            state,
+            node=node,
+            packet=_name_packet(event.body, state, timeline),
+            is_current=_get_current_node(event.body, state) is not None,
+            is_inferred=event.inferred,
+            is_duplicate=timeline is not None and _brings_duplicate_token(event, timeline),
+        )
+    return f"{text} (inferred)" if event.inferred else text
+
+
+def _brings_duplicate_token(arrival: ev.Event, timeline: Timeline) -> bool:
+    """Return whether a node ignores the packet that it has just received, because it is a duplicate token."""
+    if not isinstance(arrival.body, ev.DatagramReceived):
+        return False
+    return arrival.id + 1 < len(timeline) and is_duplicate_token(timeline[arrival.id + 1].body)
+
+
+def _get_current_node(body: ev.Body, state: ClusterState) -> NodeSnapshot | None:
+    """Return the node on which an event happened, or None unless `state` is the state just after that event."""
+    event = state.last_event
+    return state.nodes.get(event.node) if event is not None and event.body is body else None
+
+
+def _name_packet(body: ev.Body, state: ClusterState, timeline: Timeline | None) -> str:
+    """Return a noun phrase for the packet that an event received, lost, or queued, or "" for any other event."""
+    if not isinstance(body, ev.DatagramReceived | ev.DatagramDropped | ev.DatagramQueued):
+        return ""
+    sent = timeline[body.sent].body if timeline is not None and 0 <= body.sent < len(timeline) else None
+    if body.kind == "mcast" and isinstance(sent, ev.DatagramSent):
+        return describe_message(state.deliveries.read_packet(sent.data))
+    return PACKET_LABELS.get(body.kind, f"a packet of type {body.kind}")
+
+
+def describe_intervention(event: ev.Event, state: ClusterState) -> str:
+    """Return a one-line description of an action of the user or the scenario, such as an injected fault.
+
+    Unlike `describe_event`, this omits the prefix "you:" or "scenario:". An event that isn't `Intervened` gets its
+    usual description. `state` supplies the node labels.
+    """
+    return (
+        _label_nodes_in_intervention(event.body, state)
+        if isinstance(event.body, ev.Intervened)
+        else describe_event(event, state)
+    )
+
+
+def is_milestone(event: ev.Event) -> bool:
+    """Return whether an event is important enough to stay visible when a chain of causes is shortened."""
+    milestone = load_event_texts()[type(event.body)].is_milestone
+    return milestone if isinstance(milestone, bool) else milestone(event.body)
+
+
+def get_event_style(event: ev.Event) -> EventStyle:
+    """Return the style in which the event list draws an event."""
+    style = load_event_texts()[type(event.body)].style
+    return style if isinstance(style, EventStyle) else style(event.body)
+
+
+def _describe_timeouts_changed(body: ev.TimeoutsChanged, node: str, state: ClusterState) -> str:
+    if not body.timeouts_ms:
+        return "the timeouts are no longer known, because a reload can change them"
+    where = "all nodes" if node == formatting.format_node(state, ev.WORLD) else node
+    values = f"token {body.timeouts_ms.get('token', 0)} ms, consensus {body.timeouts_ms.get('consensus', 0)} ms"
+    return f"the timeouts on {where} are now {values}"
+
+
+def _label_nodes_in_intervention(body: ev.Intervened, state: ClusterState) -> str:
+    return re.sub(r"node (\d+)", lambda match: formatting.format_node(state, int(match[1])), body.text)
+
+
+def _describe_intervened(body: ev.Intervened, _node: str, state: ClusterState) -> str:
+    text = _label_nodes_in_intervention(body, state)
+    return f"{'scenario' if body.is_scripted else 'you'}: {text}" if state.is_simulated else text
+
+
+def _describe_datagram_sent(body: ev.DatagramSent, node: str, state: ClusterState) -> str:
+    target = formatting.format_node(state, body.target)
+    with suppress(wire.WireError):
+        if body.kind == "memb_join" and isinstance(join := wire.decode(body.data), wire.Join) and join.is_leave:
+            return f"{node} sends a leave message to {target}"
+    if body.kind != "mcast":
+        return f"{node} sends {PACKET_LABELS.get(body.kind, f'a packet of type {body.kind}')} to {target}"
+    return _describe_multicast_sent(body.data, node, target, state)
+
+
+def _describe_multicast_sent(data: bytes, node: str, target: str, state: ClusterState) -> str:
+    contents = state.deliveries.read_packet(data)
+    if (old := extract_recovered_message(data)) is not None:
+        change = next(iter_file_changes(old), None)
+        resent = f"{node} resends message {old.seq} of the old membership {old.ring_id} to {target}"
+        return f"{resent}: {describe_message(contents) if change is None else _describe_file_change(change)}"
+    has_file_change = any(content.purpose is Purpose.FILE_CHANGE for content in contents)
+    if has_file_change and (change := extract_file_change(data)) is not None:
+        return f"{node} sends a change to {target}: {_describe_file_change(change)}"
+    if updates := [content.path or "the version" for content in contents if content.purpose is Purpose.SYNC_UPDATE]:
+        count = format_count(len(updates), "update")
+        return f"{node} is the leader, and sends {count} to {target}: {join_with_and(updates)}"
+    if versions := [content.version for content in contents if content.version >= 0]:
+        return f"{node} sends the index of its /etc/pve to {target}: version {versions[0]}"
+    return f"{node} sends {describe_message(contents)} to {target}"
+
+
+def _describe_file_change(change: FileChange) -> str:
+    path = f"{PVE_PATH_PREFIX}{change.path}"
+    match change.operation:
+        case DcdbMessageType.WRITE if change.size:
+            return f"write {format_count(change.size, 'byte')} to {path}"
+        case DcdbMessageType.WRITE:
+            return f"truncate {path}"
+        case DcdbMessageType.RENAME:
+            directory = f"{change.path.rpartition('/')[0]}/"
+            is_same_directory = change.target.rpartition("/")[0] == directory[:-1]
+            target = change.target.removeprefix(directory) if is_same_directory else f"{PVE_PATH_PREFIX}{change.target}"
+            return f"rename {path} to {target}"
+        case DcdbMessageType.MTIME:
+            return f"update the modification time of {path}"
+        case DcdbMessageType.MKDIR:
+            return f"create the directory {path}"
+    return f"{change.operation.name.lower()} {path}"
+
+
+def _describe_write_finished(body: ev.WriteFinished, node: str, state: ClusterState) -> str:
+    write = state.writes.get(body.write)
+    unnamed = "a write" if body.write > 0 else "a lock request or background write"
+    name = f"the write to {basename(write.path)}" if write else unnamed
+    if body.result is None:
+        took = format_duration(body.took_ns)
+        return f"{name} on {node} is aborted after {took}, because the host went down"
+    if body.result < 0:
+        after = f" after {format_duration(body.took_ns)}" if body.took_ns else ""
+        failed = f"{name} on {node} fails with {formatting.format_errno(body.result)}{after}"
+        return failed + _explain_write_error(body, node, state)
+    return f"{name} on {node} returns to the client after {format_duration(body.took_ns)}"
+
+
+def _explain_write_error(body: ev.WriteFinished, node: str, state: ClusterState) -> str:
+    """Return a suffix that explains why a write to /etc/pve has failed, or "" if `state` doesn't show that."""
+    current = _get_current_node(body, state)
+    if body.result == -Errno.EACCES and current is not None and current.quorate is False:
+        return f", because {node} has no quorum and /etc/pve is read-only"
+    if body.result in (-Errno.ENOTCONN, -Errno.ECONNABORTED):
+        return ", because pmxcfs isn't running"
+    return ""
+
+
+def _describe_retransmit_checked(body: totem.RetransmitChecked, node: str, state: ClusterState) -> str:
+    if state.is_from_logs:  # The line shows the list on the incoming token, which usually comes from an earlier node.
+        return f"{node} logs the token's retransmit list"
+    parts = []
+    if body.resent:
+        parts.append(f"resends {'messages' if body.resent[1:] else 'message'} {formatting.format_seqs(body.resent)}")
+    if body.requested:
+        parts.append(f"adds {formatting.format_seqs(body.requested)} to the retransmit list")
+    if body.missing:
+        seqs = formatting.format_seqs(seq for seq, _ in body.missing)
+        visits = max(count for _, count in body.missing)
+        progress = f" (visit {visits} of {formatting.get_miss_count(state)} before it requests a retransmit)"
+        will_request = visits != ev.UNKNOWN and "retransmit_list" not in state.missing_rules
+        parts.append(f"is missing {seqs}{progress if will_request else ''}")
+    return f"{node} {' and '.join(parts) or 'finds no retransmit request to answer'}"
+
+
+def _get_state_entered_style(body: totem.StateEntered) -> EventStyle:
+    return EventStyle("text" if body.state == "OPERATIONAL" else "membership")
+
+
+def _describe_membership_installed(body: totem.MembershipInstalled, node: str, state: ClusterState) -> str:
+    text = f"{node} installs membership {body.ring_id}" if body.ring_id.seq else f"{node} installs a membership"
+    joined = set(body.joined)
+    if len(body.members) == 1:
+        text += " alone"
+        joined.clear()
+    elif body.members:
+        text += f" with {formatting.format_nodes(state, body.members)}"
+    gone = set(body.left).difference(body.members, body.joined)
+    groups = {
+        "joined": joined,
+        "left": gone.difference(body.unannounced),
+        "dropped out": gone.intersection(body.unannounced),
+    }
+    changes = [f"{formatting.format_nodes(state, sorted(group))} {verb}" for verb, group in groups.items() if group]
+    return f"{text} ({', '.join(changes)})" if changes else text
+
+
+def _describe_cpg_confchg(body: corosync.CpgConfchg, node: str, state: ClusterState) -> str:
+    changes = [
+        f"{formatting.format_nodes(state, [member.nodeid for member in group])} {verb}"
+        for group, verb in ((body.joined, "joined"), (body.left, "left"))
+        if group
+    ]
+    return f"{node} reports the members of the CPG group {body.group}: {', '.join(changes) or 'unchanged'}"
+
+
+def _describe_cpg_delivered(body: corosync.CpgDelivered, node: str, state: ClusterState) -> str:
+    message = read_cpg_content(body.group, body.payload)
+    content = describe_message([message])
+    if message.purpose is Purpose.HA_LOCK:  # One packet often has the updates of two locks.
+        content = f"an update of {escape_controls(message.path.rpartition('/')[2])}"
+    sender = formatting.format_node(state, body.nodeid)
+    return f"{node} delivers {content} from {sender} to group {body.group} (seq {body.seq})"
+
+
+def _describe_quorum_changed(body: corosync.QuorumChanged, node: str, state: ClusterState) -> str:
+    counted = f" ({formatting.format_votes(body)})" if body.votes != ev.UNKNOWN else ""
+    return f"{node} has quorum{counted}" if body.quorate else f"{node} has no quorum{counted}"
+
+
+def _describe_change_applied(body: pmxcfs.ChangeApplied, node: str, state: ClusterState) -> str:
+    change = f"{body.operation} {body.path} from {formatting.format_node(state, body.nodeid)}"
+    if body.result < 0:
+        return f"{node} rejects {change}: {formatting.format_errno(body.result)}"
+    if body.entry is None and not body.gone:
+        return f"{node} applies {change}, which leaves /etc/pve unchanged"
+    return f"{node} applies {change}, which brings /etc/pve to version {body.version}"
+
+
+def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterState) -> str:
+    owner = body.agent_host
+    other = "the HA master's lock" if body.lock_name == "ha_manager_lock" else f"the lock {body.path}"
+    lock = f"{formatting.format_host(state, owner)}'s HA lock" if owner else other
+    return f"{node} finds that {lock} has expired"
+
+
+_DESCRIBED_IN_CODE: dict[type, EventDisplaySpec] = {
+    ev.Intervened: EventDisplaySpec(
+        _describe_intervened, is_milestone=True, style=lambda body: EventStyle("text" if body.is_scripted else "data")
+    ),
+    ev.TimeoutsChanged: EventDisplaySpec(_describe_timeouts_changed),
+    ev.DatagramSent: EventDisplaySpec(_describe_datagram_sent),
+    ev.WriteFinished: EventDisplaySpec(_describe_write_finished),
+    totem.RetransmitChecked: EventDisplaySpec(
+        _describe_retransmit_checked, is_milestone=lambda body: bool(body.resent or body.requested)
+    ),
+    totem.MembershipInstalled: EventDisplaySpec(
+        _describe_membership_installed, is_milestone=True, style=EventStyle("head")
+    ),
+    corosync.CpgConfchg: EventDisplaySpec(_describe_cpg_confchg),
+    corosync.CpgDelivered: EventDisplaySpec(_describe_cpg_delivered),
+    corosync.QuorumChanged: EventDisplaySpec(_describe_quorum_changed, is_milestone=True),
+    pmxcfs.ChangeApplied: EventDisplaySpec(_describe_change_applied),
+    pmxcfs.LockExpired: EventDisplaySpec(_describe_lock_expired, is_milestone=True),
+}
+
+_MILESTONE_TESTS: dict[type, Callable[[Any], bool]] = {
+    ev.DatagramQueued: lambda body: body.kind == "orf_token",
+    ev.TimerExpired: lambda body: body.timer in MILESTONE_TIMERS,
+    ev.WriteStarted: lambda body: body.write > 0,
+}
+
+_STYLE_CHOICES: dict[type, Callable[[Any], EventStyle]] = {
+    ev.DatagramQueued: lambda body: EventStyle("problem" if body.kind == "orf_token" else "dim"),
+    totem.StateEntered: _get_state_entered_style,
+}
+
+
+@cache
+def load_event_texts() -> dict[type, EventDisplaySpec]:
+    """Return the description and style of each type of event, from this module and from `event_text.toml`."""
+    specs = dict(_DESCRIBED_IN_CODE)
+    for kind, row in load_templates("event_text").items():
+        body_type = ev.BODY_BY_KIND[kind]
+        style = EventStyle(row.get("style", "text"), row.get("is_token", False))
+        specs[body_type] = EventDisplaySpec(
+            row["template"],
+            _MILESTONE_TESTS.get(body_type, row.get("milestone", False)),
+            _STYLE_CHOICES.get(body_type, style),
+        )
+    return specs

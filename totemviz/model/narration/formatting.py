@@ -1,0 +1,206 @@
+"""Formatters for node names, sequence numbers, votes, and errors.
+
+Node names and protocol limits come from the cluster state, so simulations and recordings are formatted the same way.
+For complete descriptions of events, see `totemviz.model.narration.event_text`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from totemviz.events.events import UNKNOWN
+from totemviz.formatting import (
+    format_count,
+    format_time_of_day,
+    join_with_and,
+)
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.multicasts import NO_ARU
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.protocols.corosync.effects import QuorumChanged
+from totemviz.protocols.pmxcfs.linux_errno import get_errno_name, strerror
+from totemviz.protocols.totem.config import TOTEM_KEYS
+
+DEFAULT_MISS_COUNT = TOTEM_KEYS["miss_count_const"].default or 5
+DEFAULT_WINDOW_SIZE = TOTEM_KEYS["window_size"].default or 50
+ALL_NODES = 0
+MAX_LISTED_NODES = 5
+"""Maximum number of nodes that are listed individually. Longer lists use ranges."""
+
+MAX_NAMED_GUESTS = 2
+"""The maximum number of guests that are listed by name. Larger groups are counted."""
+
+
+RULE_NAMES = {
+    "total_order": "total order",
+    "retransmit_list": "the retransmit list",
+    "second_aru_reading": "the second aru reading",
+    "token_resend": "token retransmission",
+    "token_timeout": "the token timeout",
+    "recovery": "recovery",
+    "state_transfer": "state transfer",
+    "quorum": "quorum",
+    "fencing": "fencing",
+}
+"""The name of each field of `totem.config.Rules`, in the form that follows the word "without"."""
+
+
+def format_wall_time(state: ClusterState, time_ns: int) -> str:
+    """Format a time since the start of the run as the UTC time of day, such as `03:04:05.678`.
+
+    `state` supplies the start time of the run. The offsets of the nodes' own clocks are ignored.
+    """
+    return format_time_of_day(time_ns + (state.run.epoch_ns if state.run is not None else 0))
+
+
+def format_node(state: ClusterState, nodeid: int) -> str:
+    """Return a node's label: its letter if it has one, and otherwise its name.
+
+    Node ID 0 gives `everybody`, and an unknown ID such as 7 gives `node 7`.
+    """
+    if nodeid == ALL_NODES:
+        return "everybody"
+    node = state.nodes.get(nodeid)
+    if node is None:
+        return f"node {nodeid}" if nodeid > 0 else "an unknown node"
+    return node.info.letter or node.info.name
+
+
+def format_guest(guest: str) -> str:
+    """Format an HA service ID for display. For example, `vm:130` becomes `VM 130`. Other text isn't changed."""
+    return guest.upper().replace(":", " ") if ":" in guest else guest
+
+
+def format_host(state: ClusterState, host_name: str) -> str:
+    """Return the label (such as `B`) of the node with this host name, or the host name itself if no node has it."""
+    for nodeid, node in state.nodes.items():
+        if node.info.name == host_name:
+            return format_node(state, nodeid)
+    return host_name
+
+
+def format_guests(resource_ids: Collection[str]) -> str:
+    """Format HA service IDs such as `vm:130` as `VM 130 and CT 131`, or as `3 guests` above `MAX_NAMED_GUESTS`."""
+    if len(resource_ids) > MAX_NAMED_GUESTS:
+        return f"{len(resource_ids)} guests"
+    return " and ".join(map(format_guest, resource_ids))
+
+
+def list_node_labels(state: ClusterState, nodeids: Collection[int]) -> list[str]:
+    """Return the letters or names of the nodes with the given IDs.
+
+    If there are more than `MAX_LISTED_NODES` IDs, the labels are sorted by ID, and three or more consecutive labels
+    are merged into a range such as `C–F`.
+    """
+    if len(nodeids) <= MAX_LISTED_NODES:
+        return [format_node(state, nodeid) for nodeid in nodeids]
+    runs: list[list[str]] = []
+    for label in (format_node(state, nodeid) for nodeid in sorted(nodeids)):
+        if runs and label == _find_next_label(runs[-1][-1]):
+            runs[-1].append(label)
+        else:
+            runs.append([label])
+    return [label for run in runs for label in (run if len(run) < 3 else [f"{run[0]}–{run[-1]}"])]
+
+
+def _find_next_label(label: str) -> str:
+    """Return the label that follows in a range, such as `D` after `C`, or `pve10` after `pve09`."""
+    stem = label.rstrip("0123456789")
+    if digits := label[len(stem) :]:
+        return f"{stem}{int(digits[:20]) + 1:0{len(digits)}}"
+    return chr(ord(label) + 1) if len(label) == 1 and label.isascii() else ""
+
+
+def name_nodes(names: Collection[str]) -> str:
+    """Return a phrase such as `pve1 and pve2`, or `7 nodes` if there are more than `MAX_LISTED_NODES` names."""
+    return join_with_and(names) if len(names) <= MAX_LISTED_NODES else f"{len(names)} nodes"
+
+
+def format_rules(rules: Iterable[str]) -> str:
+    """Format the names of fields of `totem.config.Rules` as a list, such as `recovery and state transfer`."""
+    return join_with_and(RULE_NAMES.get(rule, rule) for rule in rules)
+
+
+def format_nodes(state: ClusterState, nodeids: Collection[int]) -> str:
+    """Format node IDs as `A, B and C`, `A and C–F`, or `pve2 and nodes 1 and 3–7`. Return `nobody` if empty."""
+    unnamed = [nodeid for nodeid in nodeids if format_node(state, nodeid) == f"node {nodeid}"]
+    if len(unnamed) < 2:
+        return join_with_and(list_node_labels(state, nodeids))
+    numbers = join_with_and(label.replace("node ", "") for label in list_node_labels(state, unnamed))
+    named = list_node_labels(state, [nodeid for nodeid in nodeids if nodeid not in unnamed])
+    return join_with_and([*named, f"nodes {numbers}"])
+
+
+def format_seqs(seqs: Iterable[int]) -> str:
+    """Format ascending sequence numbers, as in `39`, `39 and 41`, or `39–44`. Return `none` if there are none."""
+    runs: list[list[int]] = []
+    for seq in seqs:
+        if runs and seq == runs[-1][1] + 1:
+            runs[-1][1] = seq
+        else:
+            runs.append([seq, seq])
+    return join_with_and((str(first) if first == last else f"{first}–{last}" for first, last in runs), if_empty="none")
+
+
+def format_aru(aru: int) -> str:
+    """Format a token's aru (all received up to) as a number, or as `none` for `NO_ARU` in a ring's first token."""
+    return "none" if aru == NO_ARU else str(aru)
+
+
+def format_votes(status: NodeSnapshot | QuorumChanged) -> str:
+    """Format a node's votes and quorum, as in `2 votes, 2 needed`. Return "" if they are unknown.
+
+    If a tie breaker or `wait_for_all` decided instead of the count, the text ends with `half needed` or `all needed`.
+    The expected votes are left out, because a node that has just started doesn't include the QDevice in them yet
+    (`votequorum.c`).
+    """
+    if status.votes == UNKNOWN:
+        return ""
+    # Otherwise, `wait_for_all` or a tie breaker decided.
+    is_decided_by_count = status.quorate == (status.votes >= status.quorum)
+    needed = str(status.quorum) if is_decided_by_count else "half" if status.quorate else "all"
+    return f"{format_count(status.votes, 'vote')}, {needed} needed"
+
+
+def format_errno(result: int) -> str:
+    """Describe a system call result, such as `Permission denied (EACCES)` for -13, or `ok` for success."""
+    if result >= 0:
+        return "ok"
+    return f"{strerror(result)} ({get_errno_name(result)})"
+
+
+def get_miss_count(state: ClusterState) -> int:
+    """Return corosync's `miss_count_const`, or its default if the run doesn't specify it.
+
+    This is the number of token visits for which a node must lack a message before it requests a retransmission.
+    """
+    return state.run.limits.get("miss_count_const", DEFAULT_MISS_COUNT) if state.run else DEFAULT_MISS_COUNT
+
+
+def get_window_size(state: ClusterState) -> int:
+    """Return `window_size`: the maximum number of messages that all nodes can send in one rotation."""
+    return state.run.limits.get("window_size", DEFAULT_WINDOW_SIZE) if state.run else DEFAULT_WINDOW_SIZE
+
+
+def format_pmxcfs_mode(node: NodeSnapshot) -> str:
+    """Return what pmxcfs is doing, such as `syncing`, or "" if that is unknown."""
+    names = {"START": "not in its CPG group", "LEAVE": "leaving its CPG group", "START_SYNC": "syncing"}
+    return names.get(node.dcdb_mode, node.dcdb_mode.lower().replace("_", " "))
+
+
+def format_node_state(node: NodeSnapshot) -> str:
+    """Return a node's corosync state in lowercase, such as `operational` or `down`, or `?` if it is unknown."""
+    return node.state.lower() if node.state else "?"
+
+
+def format_collapsed_steps(steps: int) -> str:
+    """Return the label for a number of hidden events in a chain of causes, such as `12 routine steps`."""
+    return "one routine step" if steps == 1 else f"{steps:,} routine steps"
+
+
+def format_sentence(text: str, names: Collection[str] = ()) -> str:
+    """Capitalize text and end it with one period. A first word that is in `names` or names a daemon keeps its case."""
+    text = text.removesuffix(".")
+    daemons = "corosync", "knet", "pmxcfs", "pve-ha-crm", "pve-ha-lrm", "sbd", "systemd", "watchdog-mux"
+    is_name = text.split(" ", 1)[0].rstrip(":,").removesuffix("'s") in (*names, *daemons)
+    return f"{text if is_name else text[:1].upper() + text[1:]}."

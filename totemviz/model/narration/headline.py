@@ -1,0 +1,231 @@
+"""The headline, which says what is happening at the cursor.
+
+While the user is stepping, it describes the current step. Otherwise, it describes the worst open states, or the outcome
+of the last incident, or else a healthy ring.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import NamedTuple
+
+from totemviz.events import events as ev
+from totemviz.events.status import Part, State
+from totemviz.formatting import join_with_and
+from totemviz.model.narration import membership_text, token_text, write_text
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.narration.event_text import describe_event
+from totemviz.model.narration.problem_text import describe_problems
+from totemviz.model.narration.summary import summarize
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.file_sync import is_state_transfer
+from totemviz.model.state.node import FORMING_STATES
+from totemviz.model.state.periods import collect_roots, group_by_state, list_periods
+from totemviz.model.state.spans import Span, SpanLog
+from totemviz.model.state.token import is_duplicate_token
+from totemviz.protocols.corosync.effects import QuorumChanged
+from totemviz.protocols.totem import effects as totem
+from totemviz.units import SECOND
+
+REPLY_NS = 3 * SECOND
+"""For how long the headline shows that a write or a command has failed."""
+
+RING_PARTS = frozenset({Part.HOST, Part.PMXCFS, Part.COROSYNC, Part.NETWORK, Part.TOKEN, Part.MEMBERSHIP, Part.CLIENT})
+"""The parts that the headline can mention in every lesson."""
+
+_REFUSALS = (State.WRITE_FAILED, State.COMMAND_FAILED, State.COMMAND_IGNORED, State.CONF_REJECTED)
+_HEADLINE_EVENTS = (ev.Intervened, ev.GuestStarted, ev.CaptureGap, QuorumChanged)
+_STAGE_EVENTS = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
+
+
+class Topics(NamedTuple):
+    """What the headline can mention. A lesson leaves out what it hasn't introduced.
+
+    Attributes:
+        steps: Whatever is over too quickly to read during playback, such as the position of the token.
+        stages: The four stages of a token visit, and the fields of the token.
+        copies: Why a node keeps or discards its copy of a lost message.
+        sync: How pmxcfs brings an outdated node up to date.
+        writes: The stages of a write to /etc/pve.
+        parts: The parts whose states count as problems.
+    """
+
+    steps: bool = True
+    stages: bool = True
+    copies: bool = True
+    sync: bool = True
+    writes: bool = True
+    parts: frozenset[Part] = frozenset(Part)
+
+
+ALL_TOPICS = Topics()
+
+
+def render_headline(state: ClusterState, now_ns: int = 0) -> str:
+    """Return the sentences of `list_sentences` as one paragraph."""
+    return " ".join(list_sentences(state, now_ns))
+
+
+def list_sentences(state: ClusterState, now_ns: int = 0, topics: Topics = ALL_TOPICS) -> list[str]:
+    """Return the sentences of the headline, with the most important one first.
+
+    Args:
+        state: The cluster state to describe.
+        now_ns: The current time, if it is later than the last event.
+        topics: What the sentences can mention.
+    """
+    if state.last_event is None:
+        return ["Nothing has happened yet.", "Step forward or run the simulation."]
+    sentences = _Narrator(state, state.last_event, max(now_ns, state.time_ns), topics).narrate()
+    if state.not_modeled:
+        return [*sentences, f"The simulator ignores {join_with_and(state.not_modeled)}."]
+    return sentences
+
+
+class _Narrator:
+    """Chooses the sentences for one moment. Each `describe` method returns an empty list if it has nothing to say."""
+
+    def __init__(self, state: ClusterState, event: ev.Event, now_ns: int, topics: Topics) -> None:
+        self._state = state
+        self._event = event
+        self._now_ns = now_ns
+        self._topics = topics
+        self._phraser = Phraser.with_labels(state, now_ns)
+        self._write = next(reversed(state.writes.values()), None) if topics.writes else None
+
+    def narrate(self) -> list[str]:
+        problems = [span for span in self._state.spans.list_problems(self._now_ns) if self._can_mention(span)]
+        sentences = describe_problems(self._state.spans, problems, self._phraser) if problems else []
+        if step := self._describe_step() or self._describe_refusal():
+            return step + sentences[:1]
+        if earlier := self._describe_worse_past(problems):
+            return sentences[:1] + earlier
+        return sentences or self._describe_activity() or self._describe_outcome() or self._describe_ring()
+
+    def _can_mention(self, span: Span) -> bool:
+        return span.status.part in self._topics.parts
+
+    # The current step
+
+    def _describe_step(self) -> list[str]:
+        state = self._state
+        if not self._topics.steps or self._now_ns > state.time_ns:
+            return []
+        if self._topics.writes and (sentences := write_text.describe_write_step(state)):
+            return sentences
+        body = self._event.body
+        if isinstance(body, _STAGE_EVENTS):
+            return self._describe_token_visit()
+        if isinstance(body, totem.StateEntered):
+            return membership_text.describe_membership_step(state, self._event.node)
+        if isinstance(body, totem.MembershipInstalled):
+            return membership_text.describe_new_membership(state, self._event.node)
+        is_transfer = self._topics.sync and is_state_transfer(body)
+        if is_transfer or _is_headline_event(self._event):
+            return [self._phraser.to_sentence(describe_event(self._event, state))]
+        return []
+
+    def _describe_token_visit(self) -> list[str]:
+        state = self._state
+        node = state.nodes.get(self._event.node)
+        if node is not None and node.state == "RECOVERY":
+            return membership_text.describe_membership_step(state, self._event.node)
+        has_read_aru = self._topics.copies and isinstance(self._event.body, totem.TokenReceived)
+        if has_read_aru and (decision := token_text.describe_copy_decision(state, self._event.node)):
+            return decision
+        if self._topics.stages and (stage := token_text.describe_token_stage(state)):
+            return stage
+        return token_text.describe_token_position(state, explains_holding=self._topics.stages)
+
+    def _describe_refusal(self) -> list[str]:
+        """Describe a request that has just failed, because the user is waiting for that answer."""
+        span = find_refusal(self._state.spans, self._now_ns)
+        if span is None:
+            return []
+        if span.state is State.WRITE_FAILED and self._write is not None and self._write.failed:
+            return write_text.describe_failed_write(self._state, self._write)
+        return [self._phraser.to_sentence(self._phraser.describe([span]))]
+
+    # After an incident
+
+    def _describe_worse_past(self, problems: list[Span]) -> list[str]:
+        """Describe the worst effect of a lasting fault if that effect is over, and no timer is running."""
+        if not problems or any(span.status.deadline_ns for span in problems):
+            return []
+        roots = collect_roots(problems)
+        incident = _list_last_incident(self._state, self._state.spans.event_id, self._topics.parts)
+        worse = [span for span in incident if span.rank < problems[0].rank and not roots.isdisjoint(span.roots)]
+        # The recovery of the guests is what ends an incident.
+        guests = [span for span in worse if span.state is State.GUEST_DOWN]
+        return [f"Earlier, {self._phraser.describe_fully(group)}." for group in group_by_state(guests or worse)[:1]]
+
+    def _describe_outcome(self) -> list[str]:
+        """Summarize the last incident, unless the user has moved on to a new write."""
+        arguments = (self._state, self._state.spans.event_id, self._topics.parts)
+        end_ns = max((span.end_ns or 0 for span in _list_last_incident(*arguments)), default=0)
+        action = self._state.last_intervention
+        is_user_action = action is not None and isinstance(action.body, ev.Intervened) and not action.body.is_scripted
+        has_new_write = self._write is not None and end_ns < self._state.last_intervention_ns <= self._write.started_ns
+        if is_user_action and has_new_write:
+            return []
+        return list(_summarize_last_incident(*arguments))
+
+    # A healthy cluster
+
+    def _describe_activity(self) -> list[str]:
+        """Describe something that is in progress, but isn't a problem."""
+        state = self._state
+        if forming := [node for node in state.nodes.values() if node.state in FORMING_STATES]:
+            latest = max(forming, key=lambda node: node.state_since_ns)
+            return membership_text.describe_membership_step(state, latest.info.nodeid)
+        if state.token.status == "lost":
+            return token_text.describe_token_position(state, explains_holding=False)
+        if self._topics.sync and (sync := membership_text.describe_file_sync(state, self._now_ns)):
+            return sync
+        if self._write is not None and self._write.finished_ns < 0:
+            return write_text.describe_pending_write(state, self._write)
+        return []
+
+    def _describe_ring(self) -> list[str]:
+        state = self._state
+        sentences = token_text.describe_token_position(state, explains_holding=self._topics.stages)
+        if sentences and not self._topics.steps:
+            sentences = ["The token is circulating."]
+        if self._write is not None:
+            sentences += write_text.describe_pending_write(state, self._write)
+        return sentences or membership_text.describe_latest_membership(state)
+
+
+def find_refusal(spans: SpanLog, now_ns: int) -> Span | None:
+    """Return the failure of a write or a command if it is recent and no intervention has followed, or else None."""
+    for span in reversed(spans):
+        if span.state is State.ACTION or now_ns - span.start_ns >= REPLY_NS:
+            break
+        if span.state in _REFUSALS:
+            return span
+    return None
+
+
+def _is_headline_event(event: ev.Event) -> bool:
+    """Return whether a step that ends at an event shows the event's own description."""
+    if isinstance(event.body, ev.DatagramDropped):
+        return event.body.kind in ("mcast", "orf_token")
+    return isinstance(event.body, _HEADLINE_EVENTS) or is_duplicate_token(event.body)
+
+
+# These functions read all spans, which rarely change between frames. `version` is the log's `event_id`.
+
+
+@lru_cache(maxsize=1)
+def _list_last_incident(state: ClusterState, version: int, parts: frozenset[Part]) -> list[Span]:
+    """Return the periods of `parts` that have ended since the last intervention that had an effect."""
+    periods = [period for period in list_periods(state.spans, state.time_ns) if period.row.past]
+    roots = (state.spans[root] for root in collect_roots(periods))
+    since_ns = max((root.start_ns for root in roots if root.state is State.ACTION), default=0)
+    recent = (period for period in periods if period.end_ns is not None and period.end_ns >= since_ns)
+    return [period for period in recent if period.status.part in parts]
+
+
+@lru_cache(maxsize=1)
+def _summarize_last_incident(state: ClusterState, version: int, parts: frozenset[Part]) -> list[str]:
+    return summarize(state.spans, _list_last_incident(state, version, parts), Phraser.with_labels(state, state.time_ns))

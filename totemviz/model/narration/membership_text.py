@@ -1,0 +1,104 @@
+"""The sentences about the steps of a membership change, and about the synchronization of /etc/pve that follows it."""
+
+from __future__ import annotations
+
+from totemviz.model.narration.formatting import format_node, format_nodes
+from totemviz.model.narration.token_text import name_messages
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.protocols.totem.states import GatherReason
+
+_ANSWERS_JOIN = "{node} received a join message and answers with its own"
+_FINDS_OTHER_MEMBERSHIP = "{node} heard from a node in another membership"
+
+_GATHER_CLAUSES = {
+    GatherReason.TOKEN_LOST_OPERATIONAL.text: "the token timed out, so {node} starts to form a new membership",
+    GatherReason.INTERFACE_CHANGE.text: "{node} has just started and is looking for other nodes",
+    GatherReason.JOIN_OPERATIONAL.text: _ANSWERS_JOIN,
+    GatherReason.JOIN_COMMIT.text: _ANSWERS_JOIN,
+    GatherReason.JOIN_RECOVERY.text: _ANSWERS_JOIN,
+    GatherReason.MERGE_JOIN.text: _ANSWERS_JOIN,
+    GatherReason.MERGE_OPERATIONAL.text: _FINDS_OTHER_MEMBERSHIP,
+    GatherReason.MERGE_GATHER.text: _FINDS_OTHER_MEMBERSHIP,
+    GatherReason.FOREIGN_MESSAGE_OPERATIONAL.text: _FINDS_OTHER_MEMBERSHIP,
+    GatherReason.FOREIGN_MESSAGE_GATHER.text: _FINDS_OTHER_MEMBERSHIP,
+}
+"""Why a node has entered the gather state, by the reason that corosync logs."""
+
+
+def describe_membership_step(state: ClusterState, nodeid: int) -> list[str]:
+    """Describe the phase of a membership change that a node has just entered, with the main sentence first."""
+    node = state.nodes[nodeid]
+    match node.state:
+        case "GATHER":
+            clause = _explain_gather(state, node)
+            return [f"Gather: {clause}.", "The nodes exchange join messages until they agree on who is online."]
+        case "COMMIT":
+            clause = f"{format_node(state, nodeid)} accepts {_name_membership(state, node.ring_members)}"
+            return [f"Commit: {clause}.", "The commit token makes two laps to find out which messages each node has."]
+        case "RECOVERY":
+            return _describe_recovery(state, node)
+    return describe_new_membership(state, nodeid)
+
+
+def _explain_gather(state: ClusterState, node: NodeSnapshot) -> str:
+    name = format_node(state, node.info.nodeid)
+    excluded = sorted(node.added_to_sets.intersection(node.failed))
+    if excluded and node.state_text == GatherReason.CONSENSUS_TIMEOUT.text:
+        return f"the consensus timeout expired, so {name} excludes {format_nodes(state, excluded)}"
+    if excluded:
+        return f"{name} now excludes {format_nodes(state, excluded)} from the next membership"
+    return _GATHER_CLAUSES.get(node.state_text, "{node} starts to form a new membership").format(node=name)
+
+
+def _describe_recovery(state: ClusterState, node: NodeSnapshot) -> list[str]:
+    name = format_node(state, node.info.nodeid)
+    if "recovery" in state.missing_rules:
+        return [f"Recovery: {name} doesn't resend old messages, because that rule is disabled."]
+    purpose = "The new membership takes effect when no member is missing a message."
+    if resent := state.multicasts.list_recovery_resends(node.info.nodeid, node.ring_id):
+        return [f"Recovery: {name} resends old {name_messages(resent)}.", purpose]
+    return [f"Recovery: {name} checks whether any member is missing old messages.", purpose]
+
+
+def describe_new_membership(state: ClusterState, nodeid: int) -> list[str]:
+    """Describe the membership that a node has just installed."""
+    members = state.nodes[nodeid].members
+    missing = sorted(state.nodes.keys() - members)
+    without = f", without {format_nodes(state, missing)}" if missing and len(members) > 1 else ""
+    return [f"{format_node(state, nodeid)} is now in {_name_membership(state, members)}{without}."]
+
+
+def _name_membership(state: ClusterState, members: tuple[int, ...]) -> str:
+    if not members:  # A recording might not list them.
+        return "a membership"
+    if len(members) == 1:
+        return "a membership by itself"
+    return f"a membership of {format_nodes(state, sorted(members))}"
+
+
+def describe_file_sync(state: ClusterState, now_ns: int) -> list[str]:
+    """Say how pmxcfs brings a node up to date. The list is empty unless it is doing that, or has just done so."""
+    syncs = (state.find_file_sync(nodeid, now_ns) for nodeid in state.nodes)
+    sync = next(filter(None, syncs), None)
+    if sync is None:
+        return []
+    if not sync.leader:
+        return ["The nodes compare their versions of /etc/pve."]
+    leader = f"pmxcfs on {format_node(state, sync.leader)} is the leader"
+    if "state_transfer" in state.missing_rules:
+        return [f"{leader}, but it sends nothing, because state transfer is off."]
+    best = sync.versions.get(sync.leader)
+    outdated = [nodeid for nodeid, version in sorted(sync.versions.items()) if version != best]
+    receivers = f" to {format_nodes(state, outdated)}" if best and outdated else ""
+    verb = "has sent" if sync.finished_ns >= 0 else "sends"
+    return [f"{leader}, and {verb} what differs{receivers}."]
+
+
+def describe_latest_membership(state: ClusterState) -> list[str]:
+    """Name the members of the newest membership. This is all that logs show of a healthy ring."""
+    nodes = [node for node in state.nodes.values() if node.members]
+    if not nodes:
+        return ["No membership is known at this point."]
+    latest = max(nodes, key=lambda node: node.state_since_ns)
+    return [f"The latest known membership consists of {format_nodes(state, latest.members)}."]

@@ -1,0 +1,63 @@
+"""Names for multicast messages, which say what each message is for."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from totemviz.events.labels import PURPOSE_LABELS
+from totemviz.events.message_contents import MessageContent, Purpose
+from totemviz.model.narration.watched_value_text import format_value
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.watched_line import WatchedLine
+from totemviz.sanitize import escape_controls
+
+_OPERATION_VERBS = {"truncate": "clear", "mtime": "touch"}
+
+
+def select_main_content(contents: Sequence[MessageContent]) -> MessageContent:
+    """Return the content that names a multicast: its last change to a file, or else its first content."""
+    return next((content for content in reversed(contents) if content.purpose is Purpose.FILE_CHANGE), contents[0])
+
+
+def label_message(state: ClusterState, contents: Sequence[MessageContent]) -> tuple[str, ...]:
+    """Return the labels for a multicast with these contents, from the longest to the shortest.
+
+    Examples are `memory: 4096`, `clear 100.conf`, and `HA lock`. A label can contain untrusted text.
+    """
+    content = select_main_content(contents)
+    if content.version >= 0:
+        return f"file index: version {content.version}", f"version {content.version}"
+    if names := [each.path for each in contents if each.purpose is Purpose.SYNC_UPDATE and each.path]:
+        return f"update: {', '.join(names)}", PURPOSE_LABELS[Purpose.SYNC_UPDATE][0]
+    if content.purpose is not Purpose.FILE_CHANGE:
+        return (PURPOSE_LABELS[content.purpose][0],)
+    return _label_file_change(content, state.files.watched)
+
+
+def _label_file_change(content: MessageContent, watched: WatchedLine | None) -> tuple[str, ...]:
+    name = content.file.rpartition("/")[2]
+    verb = _OPERATION_VERBS.get(content.operation, content.operation)
+    line = ""
+    is_watched = watched is not None and watched.matches(content.file)
+    if content.operation == "write" and not content.offset and not content.is_secret:
+        line = format_value((watched if watched and is_watched else WatchedLine(content.file)).select(content.data))
+    if content.is_temporary:  # The content reaches the file itself only with a later rename.
+        longest = f"temp file: {line}" if line and is_watched else f"{verb} temp file for {name}"
+        return longest, f"{verb} temp file", f"{verb} temp"
+    if content.operation == "rename" and content.path.startswith(f"{content.file}.tmp."):
+        return f"rename temp file to {name}", "rename temp file", "rename temp"
+    if line:
+        return (line,) if is_watched else (f"{name}: {line}", f"write {name}", name)
+    can_be_directory = content.operation in ("mkdir", "delete", "rename")
+    return (f"{verb} {name}", verb) if can_be_directory else (f"{verb} {name}", f"{verb} file", verb)
+
+
+def describe_message(contents: Sequence[MessageContent]) -> str:
+    """Return a noun phrase for a multicast with these contents, such as `an HA status update`."""
+    content = select_main_content(contents)
+    if content.purpose is Purpose.FILE_CHANGE:
+        name = escape_controls(content.file.rpartition("/")[2])
+        phrase = f"a change to the temporary file for {name}" if content.is_temporary else f"a change to {name}"
+    else:
+        phrase = PURPOSE_LABELS[content.purpose][1]
+    return phrase if content.is_complete and content.purpose is not Purpose.FRAGMENT else f"part of {phrase}"

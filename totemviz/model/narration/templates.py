@@ -1,0 +1,103 @@
+"""Render the Jinja2 templates that describe events.
+
+The templates are in `event_text.toml`. Each one renders to a single line. A line break in a template counts as one
+space, and Jinja2's `{%-` and `-%}` remove that space.
+
+A template's variables are the attributes of the object that it describes, and `cluster`, the state of the cluster.
+In addition to Jinja2's built-in filters, templates can use these:
+
+    Filter                    Input                      Example
+    node                      node ID                    B
+    nodes                     node IDs                   A, B and C
+    endpoint                  node ID, 0, or "qnetd"     B
+    host                      host name                  B
+    guest                     HA resource ID             VM 130
+    duration                  nanoseconds                3.65 s
+    clock_skew                nanoseconds                is 5 min ahead
+    percent                   number from 0 to 100       2.5 %
+    ranges                    sequence numbers           39–44 and 47
+    aru                       a token's aru              39
+    errno                     system call result         Permission denied (EACCES)
+    gather_reason             corosync's log text        the token timed out
+    disk_fault                name of a disk fault       hangs
+    rule_names                names of rules             recovery and state transfer
+    quantity("byte")          count or collection        12 bytes
+    pluralize("has", "have")  count or collection        have
+"""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Callable, Sized
+from pathlib import Path
+from typing import Any
+
+from totemviz.events.events import UNKNOWN
+from totemviz.events.labels import DISK_FAULT_LABELS, GATHER_REASONS
+from totemviz.formatting import format_clock_skew, format_count, format_duration, format_percent
+from totemviz.model.narration import formatting
+from totemviz.model.narration.formatting import format_host
+from totemviz.model.state.cluster import ClusterState
+from totemviz.templating import TemplateEngine
+from totemviz.units import MS
+
+
+def load_templates(name: str) -> dict[str, dict[str, Any]]:
+    """Read the template file `NAME.toml` in this package, and return its tables by name.
+
+    `name` is, for example, `event_text`. Each table has a Jinja2 `template` and optional other keys.
+    """
+    return tomllib.loads(Path(__file__).with_name(f"{name}.toml").read_text(encoding="utf-8"))
+
+
+def render_template(source: str, subject: object, cluster: ClusterState, **overrides: object) -> str:
+    """Render a Jinja2 template with the attributes of `subject` as its variables, and return one line of text.
+
+    Args:
+        source: The text of a template from one of the package's own files. Never pass text from a user's file.
+        subject: The event body that the template describes.
+        cluster: The state of the cluster, which provides node labels and timeouts.
+        **overrides: Variables that are added to the attributes of `subject`, or that replace them.
+    """
+    return ENGINE.describe(source, subject, cluster=cluster, **overrides)
+
+
+def _format_endpoint(cluster: ClusterState, nodeid: int | str) -> str:
+    return formatting.format_node(cluster, nodeid) if nodeid and isinstance(nodeid, int) else "the QDevice"
+
+
+def _count(items: int | Sized) -> int:
+    return items if isinstance(items, int) else len(items)
+
+
+def _bind_cluster(function: Callable[..., object]) -> Callable[..., object]:
+    """Turn a function whose first parameter is the cluster state into a context filter."""
+    return lambda variables, *arguments: function(variables["cluster"], *arguments)
+
+
+ENGINE = TemplateEngine(
+    filters={
+        "aru": formatting.format_aru,
+        "clock_skew": format_clock_skew,
+        "disk_fault": lambda fault: DISK_FAULT_LABELS.get(fault, fault),
+        "duration": format_duration,
+        "errno": formatting.format_errno,
+        "gather_reason": lambda log_text: GATHER_REASONS.get(log_text, log_text),
+        "guest": formatting.format_guest,
+        "percent": format_percent,
+        "pluralize": lambda items, singular, plural: singular if _count(items) == 1 else plural,
+        "rule_names": formatting.format_rules,
+        "quantity": lambda items, noun: format_count(_count(items), noun),
+        "ranges": formatting.format_seqs,
+    },
+    context_filters={
+        "endpoint": _bind_cluster(_format_endpoint),
+        "host": _bind_cluster(format_host),
+        "node": _bind_cluster(formatting.format_node),
+        "nodes": _bind_cluster(formatting.format_nodes),
+    },
+    globals={
+        "MS": MS,
+        "UNKNOWN": UNKNOWN,
+    },
+)

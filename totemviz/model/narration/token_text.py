@@ -1,0 +1,209 @@
+"""The sentences about the token: where it is, and what a node did in each of the four stages of a visit.
+
+Each function returns the main sentence first. That sentence makes sense alone, and usually fits into 76 columns.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from totemviz.events.events import UNKNOWN
+from totemviz.formatting import format_count, pluralize
+from totemviz.model.narration.formatting import format_node, format_nodes, format_seqs, get_miss_count, get_window_size
+from totemviz.model.narration.message_text import describe_message
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
+from totemviz.model.state.token import TokenVisit
+from totemviz.protocols.totem import effects as totem
+
+
+def describe_token_stage(state: ClusterState) -> list[str]:
+    """Describe the stage that a node has just completed. The list is empty unless a node is processing the token."""
+    visit = state.visit
+    if state.token.status != "at" or visit is None or visit.received is None:
+        return []
+    if visit.passed:
+        return _describe_pass(state, visit, visit.received, visit.passed)
+    if visit.multicast:
+        return _describe_multicast(state, visit, visit.multicast)
+    if visit.checked:
+        return _describe_retransmit_check(state, visit.node, visit.checked)
+    return _describe_arrival(state, visit.node, visit.received)
+
+
+def _describe_arrival(state: ClusterState, nodeid: int, token: totem.TokenReceived) -> list[str]:
+    node = format_node(state, nodeid)
+    if token.is_behind:
+        return [
+            f"{node} receives the token and sees that it is missing a message.",
+            f"The token's seq is {token.seq}, but {node} only has messages up to {token.my_aru}.",
+        ]
+    return [f"{node} receives the token, so {_describe_right_to_send(state, nodeid)}."]
+
+
+def _describe_retransmit_check(state: ClusterState, nodeid: int, check: totem.RetransmitChecked) -> list[str]:
+    node = format_node(state, nodeid)
+    if check.resent:
+        return [f"{node} finds a retransmit request and resends {name_messages(check.resent)}."]
+    if check.requested:
+        return [
+            f"{node} adds {name_messages(check.requested)} to the token's retransmit list (rtr).",
+            "The next node that has a copy will resend it.",
+        ]
+    if not check.missing:
+        return [f"{node} has nothing to retransmit."]
+    seq, visits = check.missing[0]
+    if "retransmit_list" in state.missing_rules:
+        return [f"{node} is missing message {seq} but doesn't request it."]
+    progress = "" if visits == UNKNOWN else f" ({visits} so far)"
+    return [
+        f"{node} is missing message {seq} but doesn't request it yet.",
+        f"It might just be late, so {node} waits for {get_miss_count(state)} token visits{progress}.",
+    ]
+
+
+def _describe_multicast(state: ClusterState, visit: TokenVisit, multicast: totem.MessagesMulticast) -> list[str]:
+    node = format_node(state, visit.node)
+    if multicast.count:
+        sent = f"{node} multicasts {name_messages(multicast.seqs)} to all {name_peer(state, visit.node)}s."
+        details = describe_full_window(state, multicast.queued) or _describe_contents(state, visit.node, multicast.seqs)
+        return [sent, *details]
+    if multicast.queued > 0:
+        blocked = f"{node} can't send, because the flow control window is full."
+        return [blocked, *describe_full_window(state, multicast.queued)]
+    if visit.sent_count:
+        return [f"{node} has nothing new to send."]
+    return [f"{node} has nothing to send."]
+
+
+def describe_full_window(state: ClusterState, queued: int) -> list[str]:
+    """Explain why `queued` messages are left in a send queue after a token visit. The list is empty if none are."""
+    if queued <= 0:
+        return []
+    return [
+        f"Flow control makes {format_count(queued, 'message')} wait for a later lap.",
+        f"Together, the nodes can send {format_count(get_window_size(state), 'message')} per lap.",
+    ]
+
+
+def _describe_contents(state: ClusterState, nodeid: int, seqs: Sequence[int]) -> list[str]:
+    ring_id = state.nodes[nodeid].ring_id
+    messages = (state.deliveries.find_message(ring_id, seq) for seq in seqs)
+    contents = [content for message in filter(None, messages) for content in message.contents]
+    if not contents:
+        return []
+    return [f"{pluralize(seqs, 'It carries', 'They include')} {describe_message(contents)}."]
+
+
+def _describe_pass(
+    state: ClusterState, visit: TokenVisit, received: totem.TokenReceived, passed: totem.TokenPassed
+) -> list[str]:
+    node = format_node(state, visit.node)
+    if passed.successor == visit.node:
+        return [f"{node} is alone in its ring, so it passes the token to itself."]
+    request = f", with a request for {format_seqs(passed.rtr)}" if passed.rtr else ""
+    sentence = f"{node} updates the token and passes it to {_name_successor(state, passed.successor)}{request}."
+    return [sentence, *_explain_aru(state, visit, received, passed)]
+
+
+def _explain_aru(
+    state: ClusterState, visit: TokenVisit, received: totem.TokenReceived, passed: totem.TokenPassed
+) -> list[str]:
+    """Explain why a visit has raised the token's aru, lowered it, or left it low."""
+    aru = passed.aru
+    if aru == passed.seq > received.seq:
+        return [f"The sender raises aru to {aru}. Any node that lacks message {aru} lowers it again."]
+    is_held_back = aru < passed.seq and state.multicasts.get_aru(passed.aru_addr, received.ring_id) == aru
+    if not is_held_back:
+        return []
+    lagging = format_node(state, passed.aru_addr)
+    if passed.aru_addr == visit.node and aru < received.aru:
+        return [f"{lagging} lowers aru to {aru}, because it is missing message {aru + 1}."]
+    return [f"aru stays at {aru} until {lagging} has message {aru + 1}."]
+
+
+def describe_copy_decision(state: ClusterState, nodeid: int) -> list[str]:
+    """Explain why a node that has just received the token keeps or discards its copy of a message that was lost.
+
+    The list is empty if the token's aru decides nothing about such a message.
+    """
+    readings = state.nodes[nodeid].aru_readings
+    message = find_message_at_stake(state, state.nodes[nodeid].members)
+    if readings is None or message is None or not readings.discarded_before < message.seq <= readings.latest:
+        return []
+    node = format_node(state, nodeid)
+    is_second_reading = readings.previous >= message.seq
+    covering_aru = f"an aru that covers message {message.seq}"
+    match get_copy_status(state, nodeid, message.seq):
+        case CopyStatus.KEPT if not is_second_reading:
+            decision = f"{node} has read {covering_aru} only once, so it keeps its copy."
+            reason = "A node that lacks the message might not have had the token yet."
+        case CopyStatus.DISCARDED if is_second_reading:
+            decision = f"{node} reads {covering_aru} for the second time in a row, so it discards its copy."
+            reason = "Every member had the token between the two readings, and none lowered the aru."
+        case CopyStatus.DISCARDED:
+            decision = f"{node} discards its copy of message {message.seq} after only one aru reading."
+            reason = "It can no longer resend that message."
+        case _:
+            return []
+    if lacking := sorted(message.lost | message.requested_by):
+        return [decision, f"{format_nodes(state, lacking)} still {pluralize(lacking, 'lacks', 'lack')} that message."]
+    return [decision, reason]
+
+
+def describe_token_position(state: ClusterState, *, explains_holding: bool) -> list[str]:
+    """Say where the token is. The list is empty if there is no token, or if a recording doesn't show it.
+
+    Args:
+        state: The cluster state.
+        explains_holding: Whether to say why an idle ring holds the token, which a lesson might not have introduced.
+    """
+    token = state.token
+    node = format_node(state, token.node)
+    target = _name_successor(state, token.target)
+    match token.status:
+        case "held" if explains_holding:
+            return [_describe_hold(state)]
+        case "at" | "held":
+            return [f"{node} has the token, so {_describe_right_to_send(state, token.node)}."]
+        case "waiting":
+            return [f"The token has reached {node}, but corosync hasn't read it yet."]
+        case "flying":
+            return [f"{node} has passed the token on to {target}."]
+        case "lost" if token.target:
+            return [f"The token was lost on its way from {node} to {target}."]
+        case "lost":
+            return [f"The token was lost when corosync on {node} stopped."]
+    return []
+
+
+def _describe_hold(state: ClusterState) -> str:
+    token = state.token
+    holder = format_node(state, token.node)
+    if senders := token.hold_cancelers:
+        have = pluralize(senders, "has", "have")
+        return f"{format_nodes(state, senders)} {have} something to send, so {holder} will release the token."
+    return f"The ring is idle, so {holder} holds the token for a moment between laps."
+
+
+def _describe_right_to_send(state: ClusterState, nodeid: int) -> str:
+    scope = " in its ring" if _lacks_members(state, nodeid) else ""
+    return f"only {format_node(state, nodeid)} can send{scope}"
+
+
+def _name_successor(state: ClusterState, nodeid: int) -> str:
+    return "the next node" if nodeid == UNKNOWN else format_node(state, nodeid)
+
+
+def _lacks_members(state: ClusterState, nodeid: int) -> bool:
+    return 0 < len(state.nodes[nodeid].members) < len(state.nodes)
+
+
+def name_peer(state: ClusterState, nodeid: int) -> str:
+    """Return `node`, or `member` if some nodes are outside the membership of the node with the ID `nodeid`."""
+    return "member" if _lacks_members(state, nodeid) else "node"
+
+
+def name_messages(seqs: Sequence[int]) -> str:
+    """Return a phrase such as `message 39` or `messages 39–44` for ascending sequence numbers."""
+    return f"{pluralize(seqs, 'message', 'messages')} {format_seqs(seqs)}"

@@ -1,0 +1,43 @@
+"""The text for the values of the watched line, and the sentence that says which nodes have which value."""
+
+from __future__ import annotations
+
+from totemviz.model.narration.formatting import format_nodes
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue
+from totemviz.model.state.watched_values import read_watched_value
+from totemviz.protocols.ha.file_formats import CRM_COMMANDS_PATH
+
+_EMPTY_QUEUE_WORDINGS = {CRM_COMMANDS_PATH: ("no unread HA requests", "no requests", "none")}
+"""The wordings for files that their reader empties, so that a write to them doesn't seem to be lost."""
+
+
+def format_value(value: WatchedValue) -> str:
+    """Return a text such as `memory: 4096` or `onboot: 1 removed`, or "" if the file has no content or is unknown."""
+    if value.presence is Presence.BINARY_FILE:
+        return "(binary data)"
+    if value.is_removed_resource:  # The guest itself still exists.
+        return f"{value.text.replace(' ', '')} not in HA"
+    return f"{value.text} removed" if value.presence is Presence.REMOVED else value.text
+
+
+def list_absence_wordings(line: WatchedLine, presence: Presence) -> tuple[str, ...]:
+    """Return the wordings for a file that is missing, is empty, or is a directory."""
+    if presence is Presence.NO_FILE:  # Without the name, the previously watched file would seem to have been deleted.
+        return f"no {line.file_name}", "no such file", "no file"
+    if presence is Presence.DIRECTORY:
+        return "a directory", "directory"
+    return _EMPTY_QUEUE_WORDINGS.get(line.path, ("the file is empty", "empty file", "empty"))
+
+
+def describe_watched_values(state: ClusterState) -> list[str]:
+    """Return a sentence such as "A and C have memory: 4096, but B has memory: 8192," unless no node has the line."""
+    holders: dict[str, list[int]] = {}
+    for nodeid in sorted(state.nodes):
+        if text := format_value(read_watched_value(state, nodeid)):
+            holders.setdefault(text, []).append(nodeid)
+    clauses = [
+        f"{format_nodes(state, nodeids)} {'have' if len(nodeids) > 1 else 'has'} {text}"
+        for text, nodeids in holders.items()
+    ]
+    return [f"{', but '.join(clauses)}."] if clauses else []

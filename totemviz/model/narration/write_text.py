@@ -1,0 +1,213 @@
+"""The sentences that follow a write to /etc/pve from the client to the disks.
+
+Each step has a main sentence that says what happened, and usually a second one that says why it matters.
+"""
+
+from __future__ import annotations
+
+from posixpath import basename
+from typing import NamedTuple
+
+from totemviz.events.events import DiskWrittenBack
+from totemviz.formatting import format_duration, pluralize
+from totemviz.model.narration.formatting import format_errno, format_host, format_node, format_nodes
+from totemviz.model.narration.token_text import describe_full_window, name_peer
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.durability import is_only_cached, is_safe_everywhere
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage
+from totemviz.protocols.pmxcfs.linux_errno import Errno
+
+_WRITE_NAMES = {
+    "write": "The write to",
+    "delete": "The deletion of",
+    "rename": "The renaming of",
+    "mkdir": "The creation of",
+}
+
+_OPERATION_VERBS = {
+    "create": "creates",
+    "delete": "deletes",
+    "mkdir": "creates the directory",
+    "mtime": "updates the modification time of",
+    "rename": "renames",
+    "truncate": "empties",
+    "write": "writes the new content to",
+}
+
+
+class _Step(NamedTuple):
+    """A stage that one operation (`change`) of a write has reached on a node."""
+
+    state: ClusterState
+    write: WriteProgress
+    change: FileOperationProgress
+    node: NodeSnapshot
+
+    @property
+    def place(self) -> str:
+        return format_node(self.state, self.node.info.nodeid)
+
+    @property
+    def is_at_origin(self) -> bool:
+        return self.node.info.nodeid == self.write.node
+
+    @property
+    def age(self) -> str:
+        return format_duration(self.state.time_ns - self.write.started_ns)
+
+
+def describe_write_step(state: ClusterState) -> list[str]:
+    """Describe the stage that a write reached with the latest event. The list is empty if no write advanced."""
+    record = state.write_step
+    if record is None:
+        return []
+    write = state.writes[record.write]
+    if record.stage is WriteStage.FINISHED and write.failed:
+        return describe_failed_write(state, write)
+    if not write.changes:
+        return []
+    step = _Step(state, write, write.changes[record.change], state.nodes[record.node])
+    return _DESCRIBERS[record.stage](step)
+
+
+def _describe_call(step: _Step) -> list[str]:
+    call = f"The client on {step.place} {_describe_operation(step.write, step.change)}."
+    return [call, "FUSE passes the call to pmxcfs. Each call needs its own message."]
+
+
+def _describe_queueing(step: _Step) -> list[str]:
+    queued = f"pmxcfs on {step.place} hands the change to corosync through CPG."
+    if step.change is step.write.changes[0]:  # A new write is first shown at this stage.
+        queued = _describe_call(step)[0]
+    if step.node.state != "OPERATIONAL":
+        return [queued, "The change waits in the send queue for a new membership."]
+    if step.state.token.node == step.write.node and step.state.token.status in ("at", "held"):
+        return [queued, f"{step.place}'s turn is over, so the change waits in the send queue for the next lap."]
+    return [queued, "The change waits in the send queue for the token."]
+
+
+def _describe_sending(step: _Step) -> list[str]:
+    peer = name_peer(step.state, step.write.node)
+    sent = f"{step.place} has the token and multicasts message {step.change.seq} to all {peer}s."
+    changes = step.state.write_tracker.find_changes_in_packet(step.node.ring_id, step.change.seq)
+    effect = f"carries {len(changes)} changes" if len(changes) > 1 else _describe_operation(step.write, step.change)
+    return [sent, *(describe_full_window(step.state, step.node.queue) or [f"The message {effect}."])]
+
+
+def _describe_delivery(step: _Step) -> list[str]:
+    delivered = f"corosync on {step.place} delivers message {step.change.seq} to pmxcfs."
+    if "total_order" in step.state.missing_rules:
+        return [delivered, "The rule of total order is off, so each node delivers messages as they arrive."]
+    if step.is_at_origin:
+        return [delivered, "Even the sender waits for its own message, which preserves the order."]
+    return [delivered, f"Every {name_peer(step.state, step.write.node)} delivers the messages in the same order."]
+
+
+def _describe_applying(step: _Step) -> list[str]:
+    result = step.change.result or 0
+    if result < 0:
+        return [f"pmxcfs on {step.place} rejects message {step.change.seq}: {format_errno(result)}."]
+    return [f"pmxcfs on {step.place} applies message {step.change.seq} to memdb, its database in RAM."]
+
+
+def _describe_caching(step: _Step) -> list[str]:
+    others = sorted(step.change.applied.keys() - {step.write.node})
+    if step.is_at_origin or not others:
+        return [
+            f"SQLite on {step.place} writes the change to config.db, but only to the page cache.",
+            "The page cache is in RAM, so a power failure would still lose this copy.",
+        ]
+    subject = f"{format_nodes(step.state, others)} {pluralize(others, 'has', 'have')}"
+    return [f"{subject} also applied message {step.change.seq}.", "Each node writes it to its own config.db."]
+
+
+def _describe_fsync(step: _Step) -> list[str]:
+    call = f"SQLite on {step.place} calls fsync, and pmxcfs waits for the disk."
+    if step.node.only_wal_header_written:
+        return [call, "This fsync only starts a new write-ahead log. It doesn't make the change durable."]
+    if step.node.ignores_fsync:
+        return [call, "This disk ignores fsync, so the change will stay in RAM."]
+    return [call, "The change will be durable there when fsync returns."]
+
+
+def _describe_flush(step: _Step) -> list[str]:
+    write = step.write
+    is_complete = write.finished_ns >= 0 and not write.failed and step.change is write.changes[-1]
+    if is_complete and is_safe_everywhere(step.state, step.change):
+        return [f"{_name_write(write)} is now safe on every node.", f"It took {step.age} to reach every disk."]
+    durable = f"Message {step.change.seq} is now durable on {format_nodes(step.state, sorted(step.change.durable))}."
+    event = step.state.last_event
+    if event is not None and isinstance(event.body, DiskWrittenBack):
+        return [durable, f"Linux flushed the page cache {step.age} after the client's first call."]
+    return [durable, "fsync returned, so the change will survive a power failure."]
+
+
+def _describe_success(step: _Step) -> list[str]:
+    sentences = [f"The client on {step.place} gets its OK after {step.age}."]
+    behind = [nodeid for nodeid in step.node.members if nodeid not in step.change.applied]
+    if behind:
+        sentences.append(f"pmxcfs doesn't wait for {format_nodes(step.state, behind)}.")
+    if not step.change.durable:
+        sentences.append("The change isn't on any disk yet.")
+    elif is_safe_everywhere(step.state, step.change):
+        sentences.append("The change is now safe on every node.")
+    return sentences
+
+
+_DESCRIBERS = {
+    WriteStage.CALLED: _describe_call,
+    WriteStage.QUEUED: _describe_queueing,
+    WriteStage.SENT: _describe_sending,
+    WriteStage.DELIVERED: _describe_delivery,
+    WriteStage.APPLIED: _describe_applying,
+    WriteStage.CACHED: _describe_caching,
+    WriteStage.SYNCING: _describe_fsync,
+    WriteStage.DURABLE: _describe_flush,
+    WriteStage.FINISHED: _describe_success,
+}
+
+
+def describe_failed_write(state: ClusterState, write: WriteProgress) -> list[str]:
+    """Say how a write has failed, and what became of its change."""
+    subject = f"{_name_write(write)} on {format_node(state, write.node)}"
+    if write.result is None:
+        failure = f"{subject} was aborted, because the node went offline."
+    else:
+        failure = f"{subject} failed: {format_errno(write.result)}."
+    if write.result == -Errno.EEXIST and (guest := state.files.find_competing_guest(write)):
+        return [failure, f"VMID {guest.vmid} is already in use on {format_host(state, guest.node)}."]
+    if write.is_only_temporary:
+        return [failure, f"The write reached only a temporary file, so it didn't change {basename(write.path)}."]
+    if any(change.seq >= 0 and change.result is None for change in write.list_effective_changes()):
+        return [failure, "The change had already been sent, so other nodes might still apply it."]
+    return [failure]
+
+
+def describe_pending_write(state: ClusterState, write: WriteProgress) -> list[str]:
+    """Say what a write is waiting for. The list is empty if it has failed, is lost, or has reached a disk."""
+    if write.failed or not write.changes:
+        return []
+    subject = f"{_name_write(write)} on {format_node(state, write.node)}"
+    change = write.changes[-1]
+    if write.finished_ns < 0:
+        is_queued = change.submitted_ns >= 0 and change.seq < 0
+        return [f"{subject} waits in the send queue." if is_queued else f"{subject} hasn't returned yet."]
+    is_cached = any(is_only_cached(change, node) for node in state.nodes.values())
+    if is_cached and not change.durable:
+        return [f"{subject} stays in RAM until Linux flushes it."]
+    return []
+
+
+def _name_write(write: WriteProgress) -> str:
+    return f"{_WRITE_NAMES[write.operation]} {basename(write.path)}"
+
+
+def _describe_operation(write: WriteProgress, change: FileOperationProgress) -> str:
+    """Return a verb with its object, such as `renames the temporary file to 100.conf`."""
+    verb = _OPERATION_VERBS.get(change.operation, "changes")
+    if not write.uses_temporary_file(change):
+        return f"{verb} {basename(change.path or write.path)}"
+    if change.operation == "rename":
+        return f"renames the temporary file to {basename(write.path)}"
+    return f"{verb} a temporary file for {basename(write.path)}"

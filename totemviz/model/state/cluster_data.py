@@ -1,0 +1,197 @@
+"""The fields of the cluster state, and the queries on them. `totemviz.model.state.cluster` fills them from events."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from totemviz.events import events as ev
+from totemviz.model.state.deliveries import DeliveryLog
+from totemviz.model.state.file_sync import RECENT_SYNC_NS, FileSync
+from totemviz.model.state.files import FileTracker
+from totemviz.model.state.guest import GuestSnapshot
+from totemviz.model.state.multicasts import MulticastTracker
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.spans import SpanLog
+from totemviz.model.state.token import InFlightPacket, TokenPosition, TokenVisit
+from totemviz.model.state.writes import WriteProgress, WriteStageRecord, WriteTracker
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem import wire
+
+
+@dataclass(eq=False, repr=False)
+class ClusterData:
+    """What is known about the cluster at one point in time.
+
+    This class has the fields and the queries. To fill them from events, use the subclass `ClusterState`.
+    """
+
+    # The run
+
+    last_event: ev.Event | None = None
+    event_id: int = -1
+    """The ID of the last event."""
+    time_ns: int = 0
+    """The virtual time of the last event."""
+    run: ev.RunStarted | None = None
+    is_simulated: bool = False
+    is_from_logs: bool = False
+    """Whether the state was read from logs alone, which show neither the token nor the messages."""
+    are_timeouts_assumed: bool = False
+    """Whether the recording doesn't state the timeouts in `run`."""
+    not_modeled: tuple[str, ...] = ()
+    """The settings and changes that the simulation has ignored so far."""
+    missing_rules: tuple[str, ...] = ()
+    """The rules that the simulation runs without, by their names in `totem.config.Rules`."""
+    last_intervention: ev.Event | None = None
+    is_script_modified: bool = False
+    """Whether the run has both scripted and user interventions."""
+
+    # The parts of the cluster
+
+    nodes: dict[int, NodeSnapshot] = field(default_factory=dict)
+    guests: dict[str, GuestSnapshot] = field(default_factory=dict)
+    """The guests, by service ID, such as `vm:130`."""
+    qdevice: ev.QnetdConnectionsChanged | None = None
+    """The latest status of the QNetd host, or None if the cluster has no QDevice."""
+    spans: SpanLog = field(default_factory=SpanLog)
+    """The states that the parts have reported so far."""
+
+    # The network
+
+    links: dict[tuple[int, int], ev.LinkChanged] = field(default_factory=dict)
+    """The latest change of each link that was ever changed, by (source node ID, target node ID)."""
+    host_links: dict[tuple[int, int, int], ev.Event] = field(default_factory=dict)
+    """The latest change of each knet link, by (node ID, peer's node ID, link number)."""
+    best_links: dict[tuple[int, int], int] = field(default_factory=dict)
+    """The number of the knet link that carries the traffic, by (node ID, peer's node ID)."""
+    packets_in_flight: dict[tuple[int, int], InFlightPacket] = field(default_factory=dict)
+    """The packets that haven't arrived yet, by (ID of the sending event, target node ID)."""
+    joins: dict[int, wire.Join] = field(default_factory=dict)
+    """The most recent join messages, by the ID of the event that sent them."""
+    queued_joins: dict[tuple[int, int], wire.Join] = field(default_factory=dict)
+    """The join messages that wait in a socket, with the same keys as `packets_in_flight`."""
+
+    # The token and the messages
+
+    token: TokenPosition = field(default_factory=TokenPosition)
+    """The position of the token that moved last."""
+    tokens: dict[totem.RingId, TokenPosition] = field(default_factory=dict)
+    """The position of each ring's token. A partitioned cluster has several rings."""
+    visit: TokenVisit | None = None
+    """The most recent token visit."""
+    multicasts: MulticastTracker = field(default_factory=MulticastTracker)
+    deliveries: DeliveryLog = field(default_factory=DeliveryLog)
+    has_uninferred_deliveries: bool = False
+    """In a capture, whether a node isn't known to have the latest multicast yet."""
+    latest_membership: totem.MembershipInstalled | None = None
+
+    # The files
+
+    write_tracker: WriteTracker = field(default_factory=WriteTracker)
+    files: FileTracker = field(default_factory=FileTracker)
+    file_syncs: dict[totem.RingId, FileSync] = field(default_factory=dict)
+    """The latest synchronization of /etc/pve in each ring."""
+
+    @property
+    def last_intervention_ns(self) -> int:
+        """The virtual time of the latest intervention, or -1 if there was none."""
+        return -1 if self.last_intervention is None else self.last_intervention.time_ns
+
+    def find_scripted_cause(self, event: ev.Event) -> ev.Event | None:
+        """Return the latest intervention if the scenario scripted it and `event` is its immediate effect, else None."""
+        cause = self.last_intervention
+        if cause is None or (cause.id, cause.time_ns) != (event.cause, event.time_ns):
+            return None
+        return cause if isinstance(cause.body, ev.Intervened) and cause.body.is_scripted else None
+
+    @property
+    def cut_links(self) -> dict[tuple[int, int], ev.LinkChanged]:
+        """The latest change of each link that is cut or loses packets, by (source node ID, target node ID).
+
+        Links to and from the QDevice are left out.
+        """
+        return {pair: link for pair, link in self.links.items() if 0 not in pair and (link.cut or link.loss_percent)}
+
+    @property
+    def current_token(self) -> totem.TokenReceived | totem.TokenPassed | None:
+        """The latest observation of the token that moved last, with its seq, aru, and other fields.
+
+        This is None if there is no token or none was seen.
+        """
+        if self.visit is None or self.token.status == "none":
+            return None
+        return self.visit.passed or self.visit.received
+
+    @property
+    def has_pmxcfs(self) -> bool:
+        """Whether the nodes are known to have /etc/pve. The nodes of other stacks, such as Pacemaker, don't."""
+        return self.run is None or self.run.has_pmxcfs
+
+    @property
+    def is_recorded(self) -> bool:
+        """Whether the events come from logs or captures instead of a simulation."""
+        return self.run is not None and self.run.world == "recorded"
+
+    @property
+    def has_times(self) -> bool:
+        """Whether the times of the events mean anything. A log without timestamps has only the order of its lines."""
+        return not self.is_from_logs or bool(self.run and self.run.epoch_ns)
+
+    @property
+    def write_step(self) -> WriteStageRecord | None:
+        """The stage that a write reached with the latest event, or None if that event didn't advance a write."""
+        step = self.write_tracker.last_step
+        return step if step is not None and step.event_id == self.event_id else None
+
+    @property
+    def writes(self) -> dict[int, WriteProgress]:
+        """The writes to /etc/pve that the user or the scenario has started, by their number, which counts from 1."""
+        return self.write_tracker.writes
+
+    def find_file_sync(self, nodeid: int, now_ns: int) -> FileSync | None:
+        """Return the synchronization of /etc/pve in which a node takes part, or None if there is nothing to catch up.
+
+        A synchronization also counts for a moment after its end, because it is often over within a millisecond.
+        """
+        node = self.nodes[nodeid]
+        sync = self.file_syncs.get(node.ring_id) if node.ring_id and node.state == "OPERATIONAL" else None
+        if sync is None or nodeid not in sync.participants or 0 <= sync.finished_ns < now_ns - RECENT_SYNC_NS:
+            return None
+        if self.is_simulated and not all(self.nodes[each].pmxcfs_alive for each in sync.participants):
+            return None
+        return sync if sync.has_differences else None
+
+    def get_or_add_node(self, event: ev.Event) -> NodeSnapshot:
+        """Return the node on which an event happened, adding the node if it is new."""
+        node = self.nodes.get(event.node)
+        if node is None:  # A recording can mention a node that its `RunStarted` event doesn't list.
+            node = self.add_node(ev.NodeInfo(event.node, f"node{event.node}"))
+        return node
+
+    def add_node(self, info: ev.NodeInfo) -> NodeSnapshot:
+        """Add a node with the cluster's token timeout, and return it."""
+        token_ms = self.run.timeouts_ms.get("token", 0) if self.run else 0
+        self.nodes[info.nodeid] = NodeSnapshot(info, token_ms, disk=info.disk)
+        return self.nodes[info.nodeid]
+
+    def clear_token(self) -> None:
+        """Record that the token that moved last no longer exists, or that a recording no longer shows it."""
+        self.token = TokenPosition(since_ns=self.time_ns)
+
+    def move_token(self, position: TokenPosition) -> None:
+        """Set `token` to a new position, and also the entry in `tokens` for the ring of `position.node`, if any."""
+        self.token = position
+        node = self.nodes.get(position.node)
+        if node is not None and node.ring_id is not None:
+            self.tokens[node.ring_id] = position
+
+    def get_timeout_ms(self, nodeid: int, key: str) -> int:
+        """Return the timeout that is in effect on a node, or 0 if it is unknown or only assumed.
+
+        `key` is the name of the timeout in corosync.conf, such as `token` or `consensus`.
+        """
+        if self.are_timeouts_assumed:
+            return 0
+        node = self.nodes.get(nodeid)
+        node_timeouts_ms = node.own_timeouts_ms if node is not None else {}
+        return (node_timeouts_ms or (self.run.timeouts_ms if self.run is not None else {})).get(key, 0)

@@ -1,0 +1,320 @@
+"""What each node has delivered, in the order in which it did so: messages, and the configurations between them.
+
+The order comes from the `PacketDelivered` events, never from sequence numbers, because a simulation can switch the
+ordering rule off. A capture has no such events. Real corosync delivers every message up to its aru, so the deliveries
+in a capture are inferred from that.
+
+Memory is bounded. Each node keeps its latest deliveries, and also its latest file changes and configurations, which a
+burst of internal messages would otherwise push out.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections import deque
+from collections.abc import Iterable
+from typing import NamedTuple
+
+import msgspec
+
+from totemviz.events.message_contents import ContentReader, MessageContent, Purpose
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import ConfigurationChange, PacketDelivered, RingId
+
+MAX_RECENT_DELIVERIES = 48
+MAX_NOTABLE_DELIVERIES = 24
+MAX_SENT_MESSAGES = 2048
+"""The number of sent messages to remember. A message that is delivered later than that has an unknown content."""
+
+
+class Membership(msgspec.Struct, frozen=True, gc=False):
+    """One lifetime of a ring. After a power failure, a ring ID can be used again.
+
+    Attributes:
+        event_id: The ID of the event in which the first node installed the membership, or -1 if that wasn't seen.
+        members: The node IDs, which are empty if they are unknown.
+    """
+
+    event_id: int
+    ring_id: RingId
+    members: tuple[int, ...]
+
+
+class Message(msgspec.Struct, frozen=True, gc=False, eq=False):
+    """A multicast, which all nodes that deliver it share.
+
+    Attributes:
+        membership: The membership in which the message got its sequence number `seq`.
+        sender: The ID of the node that sent it first.
+        contents: What it carries. Corosync packs several small messages into one multicast.
+    """
+
+    membership: Membership
+    seq: int
+    sender: int
+    contents: tuple[MessageContent, ...]
+
+    @property
+    def file_changes(self) -> list[MessageContent]:
+        """The contents that change a file in /etc/pve, apart from locks and the status files of the HA services."""
+        return [content for content in self.contents if content.purpose is Purpose.FILE_CHANGE]
+
+
+class Configuration(msgspec.Struct, frozen=True, gc=False):
+    """A membership change, which Totem delivers between two messages.
+
+    Attributes:
+        membership: The membership that a regular configuration begins, or that a transitional one ends. It is None
+            for the first transitional configuration of a node.
+        is_transitional: Whether this is the transitional configuration, which precedes the regular one.
+        members: The node IDs. A transitional configuration lists only the nodes that share the previous membership.
+        left: In a transitional configuration, the other nodes of the previous membership.
+    """
+
+    membership: Membership | None
+    is_transitional: bool
+    members: tuple[int, ...]
+    left: tuple[int, ...] = ()
+
+
+class Delivery(NamedTuple):
+    """An entry in a node's log. `number` counts the node's deliveries, so a jump shows that entries were dropped."""
+
+    number: int
+    item: Message | Configuration
+
+
+class OrderConflict(NamedTuple):
+    """The proof that two nodes disagree on the order: `node` delivered `message` where `other_node` had `other`."""
+
+    node: int
+    message: Message
+    other_node: int
+    other: Message
+
+
+class _NodeLog:
+    """The deliveries of one node.
+
+    Attributes:
+        highest_seq: The highest sequence number that the node has delivered in `membership`.
+        last_received: The `Delivery.number` of the latest message that reached the node's pmxcfs.
+    """
+
+    __slots__ = ("count", "highest_seq", "last_received", "membership", "notable", "recent")
+
+    def __init__(self) -> None:
+        self.count = self.highest_seq = self.last_received = 0
+        self.membership: Membership | None = None
+        self.recent: deque[Delivery] = deque(maxlen=MAX_RECENT_DELIVERIES)
+        self.notable: deque[Delivery] = deque(maxlen=MAX_NOTABLE_DELIVERIES)
+
+    def copy(self) -> _NodeLog:
+        clone = _NodeLog()
+        clone.count = self.count
+        clone.highest_seq = self.highest_seq
+        clone.membership = self.membership
+        clone.recent = self.recent.copy()
+        clone.notable = self.notable.copy()
+        clone.last_received = self.last_received
+        return clone
+
+    def append(self, item: Message | Configuration, is_notable: bool) -> None:
+        self.count += 1
+        delivery = Delivery(self.count, item)
+        self.recent.append(delivery)
+        if is_notable:
+            self.notable.append(delivery)
+
+
+class DeliveryLog:
+    """The latest deliveries of every node. `ClusterState` calls the `record_*` methods as it applies events.
+
+    Attributes:
+        conflict: The first disagreement about the order of messages, or None if there has been none.
+        latest_sent: The multicast that was sent last, not counting retransmissions, or None.
+    """
+
+    def __init__(self) -> None:
+        self.conflict: OrderConflict | None = None
+        self.latest_sent: Message | None = None
+        self._logs: dict[int, _NodeLog] = {}
+        self._memberships: dict[RingId, Membership] = {}
+        self._sent: dict[tuple[RingId, int], tuple[Message, ...]] = {}
+        """The messages by ring and sequence number. If a ring has two tokens, two messages can share a number."""
+        self._reader = ContentReader()
+        self._is_order_irregular = False
+
+    def copy(self) -> DeliveryLog:
+        """Return an independent copy of the log."""
+        clone = copy.copy(self)
+        clone._logs = {nodeid: log.copy() for nodeid, log in self._logs.items()}
+        clone._memberships = dict(self._memberships)
+        clone._sent = dict(self._sent)
+        clone._reader = self._reader.copy()
+        return clone
+
+    def list_deliveries(self, nodeid: int) -> list[Delivery]:
+        """Return the deliveries of a node that are still remembered, from the oldest to the latest."""
+        log = self._logs.get(nodeid)
+        if log is None or not log.recent:
+            return []
+        return [*(delivery for delivery in log.notable if delivery.number < log.recent[0].number), *log.recent]
+
+    def find_oldest_notable(self, nodeid: int) -> Delivery | None:
+        """Return a node's oldest remembered file change or configuration, or None if it has forgotten none."""
+        log = self._logs.get(nodeid)
+        if log is None or len(log.notable) < MAX_NOTABLE_DELIVERIES:
+            return None
+        return min(log.notable[0], log.recent[0], key=lambda delivery: delivery.number)
+
+    def get_latest(self, nodeid: int) -> Delivery | None:
+        """Return a node's latest delivery, or None if it has none."""
+        log = self._logs.get(nodeid)
+        return log.recent[-1] if log is not None and log.recent else None
+
+    def get_membership(self, nodeid: int) -> Membership | None:
+        """Return the membership whose messages a node delivers, or None if its corosync has none."""
+        log = self._logs.get(nodeid)
+        return None if log is None else log.membership
+
+    def get_highest_seq(self, nodeid: int) -> int:
+        """Return the highest sequence number that a node has delivered in its membership, or 0."""
+        return self._logs[nodeid].highest_seq if nodeid in self._logs else 0
+
+    def find_message(self, ring_id: RingId | None, seq: int, sender: int = 0) -> Message | None:
+        """Return the message with a sequence number in a ring, or None if it wasn't seen or has been forgotten."""
+        for message in () if ring_id is None else self._sent.get((ring_id, seq), ()):
+            if sender in (0, message.sender):
+                return message
+        return None
+
+    def read_packet(self, datagram: bytes) -> tuple[MessageContent, ...]:
+        """Return the contents of an encoded multicast, or of the old message that it resends in recovery."""
+        packet = _decode_multicast(datagram)
+        if packet is None:
+            return (MessageContent(Purpose.UNREADABLE),)
+        message = self.find_message(packet.ring_id, packet.seq, packet.system_from)
+        return ContentReader().read(packet) if message is None else message.contents
+
+    def record_sent(self, datagram: bytes) -> Message | None:
+        """Remember an encoded multicast, and return it as a `Message`. If it is invalid or resent, return None."""
+        packet = _decode_multicast(datagram)
+        if packet is None or self.find_message(packet.ring_id, packet.seq, packet.system_from) is not None:
+            return None
+        ring_id = packet.ring_id
+        seq = packet.seq
+        self.latest_sent = self._add_message(ring_id, seq, packet.system_from, self._reader.read(packet))
+        return self.latest_sent
+
+    def _add_message(self, ring_id: RingId, seq: int, sender: int, contents: tuple[MessageContent, ...]) -> Message:
+        membership = self._memberships.get(ring_id) or Membership(-1, ring_id, ())
+        message = Message(membership, seq, sender, contents)
+        if len(self._sent) >= MAX_SENT_MESSAGES:
+            self._sent = dict([*self._sent.items()][MAX_SENT_MESSAGES // 2 :])
+        self._sent[ring_id, seq] = (*self._sent.get((ring_id, seq), ()), message)
+        return message
+
+    def _find_or_add_log(self, nodeid: int) -> _NodeLog:
+        if nodeid not in self._logs:
+            self._logs[nodeid] = _NodeLog()
+        return self._logs[nodeid]
+
+    def record_delivered(self, nodeid: int, body: PacketDelivered, *, has_receiver: bool) -> None:
+        """Append a message to a node's log, and check its place against the logs of the other nodes.
+
+        `has_receiver` says whether the node's pmxcfs is in its group.
+        """
+        message = self.find_message(body.ring_id, body.seq, body.source) or self._add_message(
+            body.ring_id, body.seq, body.source, (MessageContent(Purpose.UNREADABLE),)
+        )
+        log = self._find_or_add_log(nodeid)
+        # As long as all nodes deliver unique numbers in ascending order, they can't disagree.
+        if body.seq <= log.highest_seq or len(self._sent[body.ring_id, body.seq]) > 1:
+            self._is_order_irregular = True
+        if self._is_order_irregular and self.conflict is None:
+            self.conflict = self._find_conflict(nodeid, message)
+        log.highest_seq = max(log.highest_seq, body.seq)
+        log.append(message, bool(message.file_changes))
+        if has_receiver:
+            log.last_received = log.count
+
+    def record_received(self, nodeid: int) -> None:
+        """Record that a node's pmxcfs has received the latest message."""
+        log = self._find_or_add_log(nodeid)
+        log.last_received = log.count
+
+    def record_discarded(self, nodeid: int, number: int) -> None:
+        """Record that a node's pmxcfs has exited without reading the delivery `number` and the later ones."""
+        self._logs[nodeid].last_received = number - 1
+
+    def list_unreceived(self, nodeid: int, backlog_start: int | None = None) -> list[Message]:
+        """Return the changes to /etc/pve that a simulated node has delivered since its pmxcfs was last in its group.
+
+        If `backlog_start` is given, the list starts at the delivery with that number instead.
+        """
+        start = backlog_start or self._logs.get(nodeid, _NodeLog()).last_received + 1
+        items = (item for number, item in self.list_deliveries(nodeid) if number >= start)
+        return [item for item in items if isinstance(item, Message) and any(each.operation for each in item.contents)]
+
+    def _find_conflict(self, nodeid: int, message: Message) -> OrderConflict | None:
+        earlier = set(self._list_messages(nodeid))
+        for other_node in self._logs.keys() - {nodeid}:
+            has_delivered = False
+            for other in self._list_messages(other_node):
+                is_rival = other is not message and (other.membership, other.seq) == (message.membership, message.seq)
+                if is_rival or (has_delivered and other in earlier):
+                    return OrderConflict(nodeid, message, other_node, other)
+                has_delivered |= other is message
+        return None
+
+    def _list_messages(self, nodeid: int) -> Iterable[Message]:
+        return (item for _, item in self.list_deliveries(nodeid) if isinstance(item, Message))
+
+    def record_configuration(self, event_id: int, nodeid: int, body: ConfigurationChange) -> None:
+        """Append a configuration to a node's log. After a regular one, the node delivers the new ring's messages."""
+        log = self._find_or_add_log(nodeid)
+        if body.transitional:
+            log.append(Configuration(log.membership, True, body.members, body.left), is_notable=True)
+            return
+        if body.ring_id not in self._memberships:
+            self._memberships[body.ring_id] = Membership(event_id, body.ring_id, body.members)
+        log.membership = self._memberships[body.ring_id]
+        log.highest_seq = 0
+        log.append(Configuration(log.membership, False, body.members), is_notable=True)
+        self._forget_old_memberships()
+
+    def remove_node(self, nodeid: int) -> None:
+        """Record that a node's corosync has stopped. Its log is kept."""
+        if self.get_membership(nodeid) is not None:
+            self._logs[nodeid].membership = None
+            self._forget_old_memberships()
+
+    def _forget_old_memberships(self) -> None:
+        in_use = {log.membership.ring_id for log in self._logs.values() if log.membership is not None}
+        if self._memberships.keys() - in_use:  # After a power failure, a ring ID can be used again.
+            self._memberships = {ring_id: each for ring_id, each in self._memberships.items() if ring_id in in_use}
+            self._sent = {key: messages for key, messages in self._sent.items() if key[0] in in_use}
+
+    def infer_deliveries(self, nodeid: int, ring_id: RingId, aru: int) -> list[Message]:
+        """Append to a node's log the captured messages of its ring up to the sequence number `aru`, and return them."""
+        log = self._find_or_add_log(nodeid)
+        if log.membership is None or log.membership.ring_id != ring_id or aru <= log.highest_seq:
+            return []
+        seqs = range(max(log.highest_seq, aru - MAX_SENT_MESSAGES) + 1, aru + 1)
+        messages = [message for seq in seqs if (message := self.find_message(ring_id, seq))]
+        for message in messages:
+            log.append(message, bool(message.file_changes))
+            log.highest_seq = message.seq
+        return messages
+
+
+def _decode_multicast(datagram: bytes) -> wire.Mcast | None:
+    """Return the multicast in a packet. If recovery has wrapped a message of the old ring, return that message."""
+    try:
+        packet = wire.decode(datagram)
+        if isinstance(packet, wire.Mcast) and packet.encapsulated == wire.ENCAPSULATED:
+            packet = wire.decode(packet.payload)
+    except wire.WireError:
+        return None  # A timeline that was loaded from a file can contain invalid packets.
+    return packet if isinstance(packet, wire.Mcast) else None

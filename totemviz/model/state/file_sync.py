@@ -1,0 +1,121 @@
+"""The progress of the synchronization with which pmxcfs makes /etc/pve equal on all members of its group.
+
+Each member multicasts the version of its tree. The member with the highest version becomes the leader, and multicasts
+the entries that differ on any member (`dcdb.c: dcdb_process_state_update`). All of this is read from the messages, so
+it works for captures too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from enum import StrEnum, auto
+from typing import NamedTuple
+
+from totemviz.events.events import UNKNOWN, Body
+from totemviz.events.message_contents import MessageContent, Purpose
+from totemviz.model.state.deliveries import Membership, Message
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.protocols.pmxcfs.effects import ChangeCommitted, DfsmModeChanged
+from totemviz.units import SECOND
+
+MAX_NAMED_UPDATES = 16
+RECENT_SYNC_NS = SECOND
+SYNC_PURPOSES = frozenset({Purpose.SYNC_START, Purpose.SYNC_STATE, Purpose.SYNC_UPDATE, Purpose.SYNC_COMPLETE})
+
+
+class TreeVersion(NamedTuple):
+    """The version of a member's /etc/pve, and the Unix time of its last change. Both can be `UNKNOWN`."""
+
+    version: int
+    mtime: int
+
+
+class SyncRole(StrEnum):
+    """How the tree of a participant compares with that of the leader. `UPDATED` means that it was older at first."""
+
+    LEADER = auto()
+    EQUAL = auto()
+    OLDER = auto()
+    UPDATED = auto()
+
+
+class FileSync(NamedTuple):
+    """One synchronization, as far as its messages have been sent.
+
+    Attributes:
+        participants: The IDs of the nodes in the pmxcfs group. For a capture, these are all members of the ring.
+        versions: The version that each participant has announced so far, by node ID.
+        leader: The ID of the node whose tree all others adopt, or 0 if that isn't decided or known yet.
+        updates: The names of the first entries that the leader has sent. The root entry holds only the version, and is
+            left out.
+        update_count: The number of entries that the leader has sent, without the root.
+        finished_ns: The time at which the leader sent its last update, or -1.
+    """
+
+    membership: Membership
+    participants: tuple[int, ...]
+    versions: Mapping[int, TreeVersion]
+    leader: int = 0
+    updates: tuple[str, ...] = ()
+    update_count: int = 0
+    finished_ns: int = -1
+
+    @property
+    def has_differences(self) -> bool:
+        """Whether the messages so far show that the trees of the participants weren't equal."""
+        return self.update_count > 0 or len({each for each in self.versions.values() if each.version >= 0}) > 1
+
+    def might_have_updated(self, node: NodeSnapshot) -> bool:
+        """Return whether a node was sent a newer tree, but nothing shows whether it has adopted that tree."""
+        own = self.versions.get(node.info.nodeid)
+        best = self.versions.get(self.leader)
+        return self.finished_ns >= 0 and not node.dcdb_mode and own not in (None, best)
+
+    def find_role(self, node: NodeSnapshot, *, is_simulated: bool) -> SyncRole | None:
+        """Return the role of a node that has announced its version, or None if the leader's version isn't known."""
+        best = self.versions.get(self.leader)
+        if node.info.nodeid == self.leader:
+            return SyncRole.LEADER
+        if best is None or best.version < 0:
+            return None
+        if self.versions[node.info.nodeid] == best:
+            return SyncRole.EQUAL
+        is_behind = is_simulated and node.version < best.version  # The leader might leave during the sync.
+        is_updated = self.finished_ns >= 0 and node.dcdb_mode == "SYNCED" and not is_behind
+        return SyncRole.UPDATED if is_updated else SyncRole.OLDER
+
+
+def is_state_transfer(body: Body) -> bool:
+    """Return whether an event says that a node has found its files outdated, or has adopted those of the leader."""
+    if isinstance(body, ChangeCommitted):
+        return bool(body.rows)
+    return isinstance(body, DfsmModeChanged) and body.mode == "UPDATE"
+
+
+def advance_sync(sync: FileSync | None, message: Message, group: Collection[int], time_ns: int) -> FileSync | None:
+    """Return a synchronization after one more multicast of its membership, which was sent at `time_ns`.
+
+    `sync` is None if none has begun. `group` has the IDs of the nodes in the pmxcfs group as the sender knows it, or
+    is empty if that is unknown.
+    """
+    for content in message.contents:
+        if content.purpose is Purpose.SYNC_START:
+            sync = FileSync(message.membership, tuple(sorted(group or message.membership.members)), {})
+        elif sync is not None and content.is_complete:
+            sync = _add_content(sync, message.sender, content, time_ns)
+    return sync
+
+
+def _add_content(sync: FileSync, sender: int, content: MessageContent, time_ns: int) -> FileSync:
+    if content.purpose is Purpose.SYNC_STATE:
+        versions = {**sync.versions, sender: TreeVersion(content.version, content.mtime)}
+        is_decided = versions.keys() >= set(sync.participants) and min(versions.values()).version != UNKNOWN
+        # In a tie, `max` returns the lowest node ID (`dcdb.c: dcdb_select_leader`).
+        leader = max(sorted(versions), key=versions.__getitem__) if is_decided and sync.participants else 0
+        return sync._replace(versions=versions, leader=leader)
+    if content.purpose is Purpose.SYNC_UPDATE and content.path:
+        updates = (*sync.updates, content.path)[:MAX_NAMED_UPDATES]
+        return sync._replace(leader=sender, updates=updates, update_count=sync.update_count + 1)
+    if content.purpose is Purpose.SYNC_COMPLETE:
+        return sync._replace(leader=sender, participants=tuple(sorted(sync.versions)), finished_ns=time_ns)
+    return sync

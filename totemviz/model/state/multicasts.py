@@ -1,0 +1,422 @@
+"""The delivery state of each multicast message: who sent it, who received it, and who missed it.
+
+A node *has* a message when Totem has delivered it there (the `packet_delivered` event). Delivery is in total order, so
+the node then also has all earlier messages. This is what ✓ means in both the ring diagram and the table of writes.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Collection
+
+import msgspec
+
+from totemviz.events import events as ev
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import RingId
+
+NodeSet = frozenset[int]
+MessageKey = tuple[RingId, int]
+NO_NODES: NodeSet = frozenset()
+PRUNE_MARGIN = 8
+"""The number of extra messages that can accumulate before old messages are pruned."""
+
+NO_ARU = 0xFFFFFFFF
+"""The placeholder aru in the first token of a ring (`totemsrp.c: orf_token_send_initial`)."""
+
+
+class MulticastProgress(msgspec.Struct):
+    """The progress of one multicast message toward each member of the ring.
+
+    For a recording, only captured packets are known, and `delivered` stays empty.
+
+    All sets contain node IDs.
+
+    Attributes:
+        ring_id: The ring in which the message was first sent.
+        seq: The message's sequence number in that ring.
+        origin: The node that first sent the message.
+        source: The node that sent the message most recently.
+        send_event_ids: The IDs of all events that sent the message.
+        sent_ns: The time of the latest transmission.
+        hop: The ring's count of token hops at the latest transmission.
+        recipients: The nodes that lacked the message when it was last sent.
+        is_user_write: Whether the message carries a write that the user started.
+        in_flight: The nodes whose copy is still in flight.
+        lost: The nodes whose copy was lost.
+        received: The nodes that received a copy.
+        delivered: The nodes on which Totem delivered the message.
+        requested_by: The nodes that requested a retransmission through the token.
+        missed_by: The nodes that have ever lost or requested the message.
+        recovery_seq: The sequence number under which recovery resends the message in a new ring, or 0.
+        provisional: The nodes that received the message during recovery. They lose it again if the new ring fails to
+            form.
+    """
+
+    ring_id: RingId
+    seq: int
+    origin: int
+    source: int
+    send_event_ids: tuple[int, ...]
+    sent_ns: int
+    hop: int
+    recipients: NodeSet
+    is_user_write: bool = False
+    in_flight: NodeSet = NO_NODES
+    lost: NodeSet = NO_NODES
+    received: NodeSet = NO_NODES
+    delivered: NodeSet = NO_NODES
+    requested_by: NodeSet = NO_NODES
+    missed_by: NodeSet = NO_NODES
+    recovery_seq: int = 0
+    provisional: NodeSet = NO_NODES
+
+
+class ReceiveState(msgspec.Struct):
+    """How far one node has received the messages of its ring.
+
+    Attributes:
+        ring_id: The node's ring. While a new ring is forming, this is still the old ring.
+        aru: The node is known to have every message up to this sequence number.
+        first_seq: The sequence number of the ring's first new message. Lower numbers were used by recovery.
+        previous: The ring ID and final aru of the node's previous ring, if there was one.
+        token_aru: The aru that was on the token when the node last received it.
+    """
+
+    ring_id: RingId
+    aru: int
+    first_seq: int
+    previous: MessageKey | None = None
+    token_aru: int = 0
+
+
+class MulticastTracker:
+    """Tracks the most recent multicast messages and those that haven't reached every node yet.
+
+    The constructor takes `simulated`, which is false for a recording, in which packets in flight are unknown.
+    `ClusterState` calls the `record_*` methods as it applies events.
+
+    Attributes:
+        messages: The tracked messages, by (ring ID, sequence number).
+        hops: The number of times that the token was received, by ring.
+        receive_states: How far each node has received the messages, by node ID.
+        safe: For each ring, the sequence number up to which the members know that all of them have every message.
+    """
+
+    def __init__(self, simulated: bool = True) -> None:
+        self.simulated = simulated
+        self.messages: dict[MessageKey, MulticastProgress] = {}
+        self.hops: dict[RingId, int] = {}
+        self.receive_states: dict[int, ReceiveState] = {}
+        self.safe: dict[RingId, int] = {}
+        self._prune_threshold = PRUNE_MARGIN
+        self._by_event: dict[int, MulticastProgress] = {}
+        self._recovery_resends: dict[int, tuple[RingId, int]] = {}
+        """The forming ring and the sender's node ID, by the ID of each event that resent a message in recovery."""
+
+    def copy(self) -> MulticastTracker:
+        """Return an independent copy of the tracker."""
+        clone = MulticastTracker(self.simulated)
+        clone.messages = {key: copy.copy(message) for key, message in self.messages.items()}
+        clone.hops = dict(self.hops)
+        clone._prune_threshold = self._prune_threshold
+        clone.safe = dict(self.safe)
+        clone.receive_states = {
+            nodeid: copy.copy(receive_state) for nodeid, receive_state in self.receive_states.items()
+        }
+        clone._by_event = {
+            event_id: clone.messages[message.ring_id, message.seq] for event_id, message in self._by_event.items()
+        }
+        clone._recovery_resends = dict(self._recovery_resends)
+        return clone
+
+    def count_hops_since_sent(self, message: MulticastProgress) -> int:
+        """Return how many times the ring's token was received since the message was last sent."""
+        return self.hops.get(message.ring_id, 0) - message.hop
+
+    def find_by_event(self, send_event_id: int) -> MulticastProgress | None:
+        """Return the message that a `DatagramSent` event sent, or None if it isn't tracked."""
+        return self._by_event.get(send_event_id)
+
+    def list_lacking_nodes(self) -> list[int]:
+        """Return the IDs of the nodes that lost or requested a message of their ring, and haven't received it since."""
+        return sorted(
+            {
+                nodeid
+                for message in self.messages.values()
+                for nodeid in message.lost | message.requested_by
+                if nodeid in self.receive_states and self.receive_states[nodeid].ring_id == message.ring_id
+            }
+        )
+
+    def list_recovery_resends(self, nodeid: int, new_ring_id: RingId | None) -> tuple[int, ...]:
+        """Return the sorted sequence numbers of the old ring's messages that a node has resent in recovery.
+
+        `new_ring_id` is the ring that is forming. If it is None, the result is empty.
+        """
+        resends = (event_id for event_id, each in self._recovery_resends.items() if each == (new_ring_id, nodeid))
+        return tuple(sorted({self._by_event[event_id].seq for event_id in resends}))
+
+    def get_aru(self, nodeid: int, ring_id: RingId | None, at_least: int = ev.UNKNOWN) -> int:
+        """Return the sequence number up to which a node has every message of a ring (its "all received up to" value).
+
+        Returns `UNKNOWN` unless the ring is the node's current or previous ring. To save time, pass an earlier result
+        as `at_least`.
+        """
+        receive_state = self.receive_states.get(nodeid)
+        if (
+            receive_state is None
+            or ring_id is None
+            or ring_id not in (receive_state.ring_id, receive_state.previous and receive_state.previous[0])
+        ):
+            return ev.UNKNOWN
+        aru = (
+            receive_state.aru
+            if receive_state.ring_id == ring_id or receive_state.previous is None
+            else receive_state.previous[1]
+        )
+        aru = max(aru, at_least, self.safe.get(ring_id, ev.UNKNOWN))
+        while (next_message := self.messages.get((ring_id, aru + 1))) is not None and nodeid in next_message.received:
+            aru += 1
+        return aru
+
+    def find_gaps(self, nodeid: int) -> tuple[tuple[int, ...], tuple[int, ...]]:
+        """Return the sequence numbers of the messages that a node has missed, and of those that wait behind them."""
+        receive_state = self.receive_states.get(nodeid)
+        aru = ev.UNKNOWN if receive_state is None else self.get_aru(nodeid, receive_state.ring_id)
+        if receive_state is None or aru < 0:
+            return (), ()
+        missing = []
+        waiting = []
+        for (ring_id, seq), message in self.messages.items():
+            if ring_id != receive_state.ring_id or seq <= aru or nodeid in message.delivered:
+                continue
+            is_resent = len(message.send_event_ids) > 1 and nodeid in message.in_flight
+            if nodeid in message.received:
+                waiting.append(seq)
+            elif is_resent or nodeid in message.lost or nodeid in message.requested_by:
+                missing.append(seq)
+        return tuple(sorted(missing)), tuple(sorted(waiting))
+
+    def install_ring(self, nodeid: int, ring_id: RingId, aru: int) -> None:
+        """Record that a node has joined a new ring, and forget the rings that have no members left.
+
+        `aru` is the sequence number up to which the node has all messages of the new ring, or `UNKNOWN`. Nothing
+        changes if the node is already in that ring.
+        """
+        old = self.receive_states.get(nodeid)
+        if old is not None and old.ring_id == ring_id:
+            return
+        if self.simulated:  # A ring ID can be reused after a power failure, and the new ring must start empty.
+            self._forget_old_rings()
+        previous = (old.ring_id, old.aru) if old is not None else None
+        for message in self.messages.values():
+            message.provisional -= {nodeid}
+        self.receive_states[nodeid] = ReceiveState(ring_id, aru, max(aru, 0) + 1, previous)
+        self._forget_old_rings()
+
+    def remove_node(self, nodeid: int) -> None:
+        """Forget what a node has received, because its corosync has stopped."""
+        self.receive_states.pop(nodeid, None)
+
+    def record_token(self, nodeid: int, ring_id: RingId, aru: int) -> None:
+        """Record that a node received a ring's token with the given `aru` field, and update `hops` and `safe`.
+
+        Messages are safe up to the lower of the aru values that one node saw in two consecutive token visits
+        (`totemsrp.c: messages_free`).
+        """
+        self.hops[ring_id] = self.hops.get(ring_id, 0) + 1
+        if (receive_state := self.receive_states.get(nodeid)) is not None:
+            aru = 0 if aru == NO_ARU else aru
+            if (safe := min(aru, receive_state.token_aru)) > self.safe.get(ring_id, 0):
+                self.safe[ring_id] = safe
+            receive_state.token_aru = aru
+
+    def advance_aru(self, nodeid: int, ring_id: RingId | None, aru: int) -> None:
+        """Record that a node has every message of a ring up to the sequence number `aru`.
+
+        Nothing changes if the node is in another ring or is already known to have more.
+        """
+        receive_state = self.receive_states.get(nodeid)
+        if receive_state is not None and receive_state.ring_id == ring_id and receive_state.aru < aru:
+            receive_state.aru = aru
+
+    def _prune(self) -> None:
+        """Forget messages that every node has, except each ring's latest user write and latest other message."""
+        latest = {(message.ring_id, message.is_user_write): message for message in self.messages.values()}
+        lowest_aru: dict[RingId, int] = {}
+        for receive_state in self.receive_states.values():
+            if receive_state.aru >= 0:
+                lowest_aru[receive_state.ring_id] = min(
+                    receive_state.aru, lowest_aru.get(receive_state.ring_id, receive_state.aru)
+                )
+        for message in [*self.messages.values()]:
+            is_pending = bool(message.in_flight or message.lost or message.requested_by)
+            is_pending |= message.seq > lowest_aru.get(message.ring_id, message.seq)
+            if (
+                not is_pending
+                and message is not latest[message.ring_id, message.is_user_write]
+                and self.count_hops_since_sent(message) > 1
+            ):
+                self._forget(message)
+        self._prune_threshold = 2 * len(self.messages) + PRUNE_MARGIN
+
+    def _forget(self, message: MulticastProgress) -> None:
+        del self.messages[message.ring_id, message.seq]
+        for event_id in message.send_event_ids:
+            del self._by_event[event_id]
+            self._recovery_resends.pop(event_id, None)
+
+    def _forget_old_rings(self) -> None:
+        """Forget the messages of rings that no longer exist, except those that recovery resent."""
+        receive_states = self.receive_states.values()
+        rings = {receive_state.ring_id for receive_state in receive_states}
+        previous_rings = {
+            receive_state.previous[0] for receive_state in receive_states if receive_state.previous is not None
+        }
+        for message in [*self.messages.values()]:
+            if message.ring_id not in rings and not (message.recovery_seq and message.ring_id in previous_rings):
+                self._forget(message)
+        self.hops = {ring_id: hops for ring_id, hops in self.hops.items() if ring_id in rings}
+        self.safe = {ring_id: safe for ring_id, safe in self.safe.items() if ring_id in rings}
+
+    def add_message(self, event: ev.Event, key: MessageKey, members: Collection[int], is_user_write: bool) -> None:
+        """Start tracking a message that was just given its sequence number.
+
+        An existing message with the same key is replaced, because a ring ID can be reused after a power failure.
+
+        Args:
+            event: The event in which the sender assigned the number. It provides the sender and the time.
+            key: The ring ID and the sequence number.
+            members: The node IDs of the ring's members.
+            is_user_write: Whether the message carries a write that the user started.
+        """
+        if key in self.messages:
+            self._forget(self.messages[key])
+        if len(self.messages) >= self._prune_threshold:
+            self._prune()
+        others = frozenset(members) - {event.node}
+        message = MulticastProgress(
+            *key, event.node, event.node, (), event.time_ns, self.hops.get(key[0], 0), others, is_user_write
+        )
+        message.received = frozenset((event.node,))
+        message.in_flight = others if self.simulated else NO_NODES
+        self.messages[key] = message
+
+    def record_sent(self, event: ev.Event, body: ev.DatagramSent, members: Collection[int]) -> None:
+        """Record that a node multicast a message: for the first time, as a retransmission, or in recovery.
+
+        `body` is the body of `event`, and `members` has the node IDs in the sender's ring. Other types of packets and
+        invalid packets are ignored.
+        """
+        recovery_seq = 0
+        recovery_ring = None
+        try:
+            packet = wire.decode(body.data)
+            if isinstance(packet, wire.Mcast) and packet.encapsulated == wire.ENCAPSULATED:
+                recovery_seq = packet.seq
+                recovery_ring = packet.ring_id
+                packet = wire.decode(packet.payload)
+        except wire.WireError:
+            return  # A timeline that was loaded from a file can contain invalid packets.
+        if not isinstance(packet, wire.Mcast):
+            return
+        key = packet.ring_id, packet.seq
+        if key not in self.messages:  # A recording has no `MessageOrdered` events.
+            self.add_message(event, key, members, is_user_write=False)
+        message = self.messages[key]
+        if message.send_event_ids:
+            message.source = event.node
+            message.sent_ns = event.time_ns
+            message.hop = self.hops.get(key[0], 0)
+            lacking = (message.recipients | {message.origin}) - message.received
+            message.in_flight = lacking if self.simulated else NO_NODES
+            message.lost = message.requested_by = NO_NODES
+            # In recovery, every node that has the message resends it. Only the first transmission shows who lacked it.
+            if not message.recovery_seq:
+                message.recipients = lacking
+                message.recovery_seq = recovery_seq
+        message.send_event_ids = (*message.send_event_ids, event.id)
+        self._by_event[event.id] = message
+        if recovery_ring is not None:
+            self._recovery_resends[event.id] = recovery_ring, event.node
+
+    def record_received(self, event: ev.Event, send_event_id: int, ring_id: RingId | None, state: str) -> None:
+        """Record that a node read its copy of a message. A message that isn't tracked is ignored.
+
+        In a simulation, the copy counts as lost if the node isn't in the message's ring, or is in a state that doesn't
+        accept it. A message that recovery resent is accepted only in `RECOVERY`, and any other message only in
+        `OPERATIONAL` or `GATHER` (see the mcast rows in `totemviz.protocols.totem`).
+
+        Args:
+            event: The event in which the node read the packet.
+            send_event_id: The ID of the event that sent the packet. If it is negative, `event.cause` is used.
+            ring_id: The ring of the receiving node, or None if it has none.
+            state: The Totem state of the receiving node, such as `OPERATIONAL`.
+        """
+        message = self._by_event.get(send_event_id if send_event_id >= 0 else event.cause)
+        if message is None:
+            return
+        recovery_ring, _ = self._recovery_resends.get(send_event_id, (None, 0))
+        accepting_states = ("RECOVERY",) if recovery_ring is not None else ("OPERATIONAL", "GATHER")
+        if self.simulated and (ring_id != (recovery_ring or message.ring_id) or state not in accepting_states):
+            self.record_lost(event.node, send_event_id)
+            return
+        if recovery_ring is not None and event.node not in message.received:
+            message.provisional |= {event.node}
+        message.received |= {event.node}
+        message.in_flight -= {event.node}
+        message.lost -= {event.node}
+        message.requested_by -= {event.node}
+
+    def discard_provisional(self, nodeid: int) -> None:
+        """Mark the messages that a node received during an unfinished recovery as lost on that node.
+
+        Call this when the node enters the gather state, because the new ring has then failed to form.
+        """
+        for message in self.messages.values():
+            if nodeid in message.provisional:
+                message.provisional -= {nodeid}
+                message.received -= {nodeid}
+                message.lost |= {nodeid}
+
+    def record_queued(self, event: ev.Event, send_event_id: int) -> None:
+        """Record that a message arrived at the event's node, which is blocked, and is waiting in its socket.
+
+        `send_event_id` is the ID of the event that sent the message. A message that isn't tracked is ignored.
+        """
+        if (message := self._by_event.get(send_event_id)) is not None:
+            message.in_flight -= {event.node}
+
+    def record_lost(self, target: int, send_event_id: int) -> None:
+        """Record that a message was lost on its way to the node with the ID `target`.
+
+        `send_event_id` is the ID of the event that sent the message. Nothing changes unless the message was in flight
+        to that node, or was waiting in its socket.
+        """
+        message = self._by_event.get(send_event_id)
+        if message is not None and self.simulated and target in message.recipients - message.received:
+            message.in_flight -= {target}
+            message.lost |= {target}
+            message.missed_by |= {target}
+
+    def record_retransmit_request(self, nodeid: int, ring_id: RingId | None, seqs: Collection[int]) -> None:
+        """Record that a node requested the retransmission of a ring's messages with the sequence numbers `seqs`.
+
+        If `ring_id` is None, nothing is recorded.
+        """
+        for seq in seqs:
+            if ring_id is not None and (message := self.messages.get((ring_id, seq))) is not None:
+                message.requested_by |= {nodeid}
+                message.missed_by |= {nodeid}
+
+    def record_delivered(self, nodeid: int, ring_id: RingId, seq: int, *, is_ordered: bool = True) -> None:
+        """Record that Totem delivered the message `seq` of a ring on a node.
+
+        This implies that the node has all earlier messages, unless `is_ordered` is false (for example, because the
+        total order rule is disabled).
+        """
+        if is_ordered:
+            self.advance_aru(nodeid, ring_id, seq)
+        if (message := self.messages.get((ring_id, seq))) is not None:
+            message.delivered |= {nodeid}

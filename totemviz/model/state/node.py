@@ -1,0 +1,173 @@
+"""The protocol state of one node at a point in a timeline. The node's faults are in the spans."""
+
+from __future__ import annotations
+
+import msgspec
+
+from totemviz.events.events import UNKNOWN, NodeInfo
+from totemviz.model.state.token import AruReadings
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem import wire
+from totemviz.units import MS, SECOND
+
+STARTUP_NS = 5 * SECOND
+"""The time within which the nodes of a new simulation find each other."""
+
+FORMING_STATES = ("GATHER", "COMMIT", "RECOVERY")
+"""The states that a node goes through while a membership forms, in order."""
+
+JOINED_MODES = ("START_SYNC", "UPDATE", "SYNCED")
+"""The values of `dcdb_mode` while pmxcfs is in its CPG group."""
+
+
+class NodeSnapshot(msgspec.Struct):
+    """The state of one node at a point in a timeline.
+
+    A time of -1 means that something hasn't happened, or that a timer isn't running. What a recording doesn't show is
+    `UNKNOWN`, None, or empty. Copies of a node share the values of its fields, so never change a value in place.
+    """
+
+    info: NodeInfo
+    token_ms: int
+    own_timeouts_ms: dict[str, int] = {}
+    """The node's timeouts if they differ from those of the cluster."""
+
+    # The host
+
+    is_added: bool = False
+    """Whether the node was added during the run."""
+    is_powered_off: bool = False
+    corosync_alive: bool = False
+    pmxcfs_alive: bool = False
+    clock_ahead_ns: int = 0
+    """How far the wall clock is ahead. This is negative if the clock is behind."""
+
+    # The membership
+
+    state: str = ""
+    """A Totem state such as `OPERATIONAL`, or `STARTING` or `DOWN`."""
+    state_text: str = ""
+    """The reason why the node entered its state."""
+    state_since_ns: int = 0
+    is_inferred: bool = False
+    """Whether a recording shows the node's state only through another node's membership."""
+    ring_id: totem.RingId | None = None
+    members: tuple[int, ...] = ()
+    """The node IDs in the membership that the node installed last."""
+    members_ring_id: totem.RingId | None = None
+    """The ring ID that belongs to `members`. After a commit, `ring_id` is newer, even if that attempt fails."""
+    proc: tuple[int, ...] = ()
+    """The nodes that this node knew when it last entered gather."""
+    failed: tuple[int, ...] = ()
+    """The nodes that it considered failed at that time."""
+    added_to_sets: frozenset[int] = frozenset()
+    """The nodes that it added to `proc` or `failed` at that time."""
+    answered: frozenset[int] = frozenset()
+    """The nodes that have sent a join message with exactly this node's `proc` and `failed` lists."""
+    answered_before_join: tuple[int, frozenset[int]] | None = None
+    """The ID of the event in which the node last read such a join, and the value that `answered` had before it."""
+    consensus_deadline_ns: int = -1
+    commit_token: wire.CommitToken | None = None
+    """The commit token that this node last sent, until the new ring has formed or failed."""
+
+    # The token and the messages
+
+    last_token: totem.TokenReceived | totem.TokenPassed | None = None
+    """The token as this node last received or passed it in its current ring."""
+    last_token_ns: int = -1
+    token_armed_ns: int = -1
+    """When the token timer was last started. A running timer keeps its deadline if `token_ms` changes."""
+    token_deadline_ns: int = -1
+    aru_readings: AruReadings | None = None
+    aru: int = UNKNOWN
+    """The sequence number up to which the node has received all messages."""
+    seq: int = UNKNOWN
+    """The highest sequence number that the node has seen."""
+    queue: int = UNKNOWN
+    """The number of messages that are waiting for the token."""
+    sent_last_visit: int = 0
+    """The number of messages that the node sent or resent in its last complete token visit. It is part of the fcc."""
+
+    # Quorum
+
+    quorate: bool | None = None
+    quorum_ring_id: totem.RingId | None = None
+    """The ID of the membership for which the node last calculated quorum."""
+    votes: int = UNKNOWN
+    expected_votes: int = UNKNOWN
+    quorum: int = UNKNOWN
+    """The number of votes that quorum requires."""
+    qdevice_vote: str = ""
+    """The `vote` of the latest `QdeviceVoted` event, or `asked` while the node waits for an answer."""
+    qdevice_votes: int = 0
+    """The number of votes in the QDevice's latest answer."""
+
+    # pmxcfs and the disk
+
+    dcdb_mode: str = ""
+    """The mode in which pmxcfs replicates /etc/pve. It is `DISCONNECTED` from the exit of corosync until a retry."""
+    version: int = UNKNOWN
+    """The version of /etc/pve in memory."""
+    committed_version: int = UNKNOWN
+    """The version that pmxcfs has written to config.db, if only in the page cache."""
+    durable_version: int = UNKNOWN
+    """The version that is safely on disk."""
+    disk: str = ""
+    """The name of the disk profile."""
+    ignores_fsync: bool = False
+    fsync_since_ns: int = -1
+    last_fsync_ns: int = -1
+    """How long the last fsync took."""
+    wal_bytes: int = 0
+    """How much of SQLite's write-ahead log is in use. A checkpoint empties the log."""
+    only_wal_header_written: bool = False
+    """Whether the latest disk write was the header of that log. Syncing it makes no change durable (`wal.c`)."""
+
+    # High availability
+
+    lrm_state: str = ""
+    crm_state: str = ""
+    crm_since_ns: int = 0
+    ha_lock_renewed_ns: int = -1
+
+    @property
+    def ring_members(self) -> tuple[int, ...]:
+        """The node IDs in the node's ring. In the commit and recovery states, these are the members of the new ring.
+
+        The result is empty in the gather state, and if corosync isn't running or its state is unknown.
+        """
+        if self.state in ("COMMIT", "RECOVERY"):
+            return tuple(nodeid for nodeid in self.proc if nodeid not in self.failed)
+        return self.members if self.state == "OPERATIONAL" else ()
+
+    @property
+    def replicates_files(self) -> bool:
+        """Whether pmxcfs is in its CPG group, so that it gets the changes to /etc/pve."""
+        return self.corosync_alive and self.dcdb_mode in JOINED_MODES
+
+    def enter(self, state: str, reason: str, time_ns: int) -> None:
+        """Set the state of corosync."""
+        self.state = state
+        self.state_text = reason
+        self.state_since_ns = time_ns
+        self.is_inferred = False
+
+    def arm_token_timer(self, time_ns: int) -> None:
+        """Restart the token timeout."""
+        self.token_armed_ns = time_ns
+        self.token_deadline_ns = time_ns + self.token_ms * MS
+
+    def forget_membership(self) -> None:
+        """Clear the membership and its timers, because corosync has stopped or a recording no longer shows it."""
+        self.members = ()
+        self.commit_token = None
+        self.aru_readings = None
+        self.token_deadline_ns = -1
+
+    def forget_token(self) -> None:
+        """Clear what the node's token visits have shown, because a recording no longer has them."""
+        self.last_token = None
+        self.aru_readings = None
+        self.token_deadline_ns = -1
+        self.seq = UNKNOWN
+        self.aru = UNKNOWN

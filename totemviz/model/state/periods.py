@@ -1,0 +1,72 @@
+"""Queries for what has gone wrong in a run, and for how long."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from totemviz.events.events import EventId
+from totemviz.events.state_table import Severity
+from totemviz.events.status import Part, State
+from totemviz.model.state.spans import Span, SpanLog
+
+
+def list_periods(spans: SpanLog, now_ns: int) -> list[Span]:
+    """Return the notable spans other than interventions, oldest first.
+
+    A part begins a new span if only its peers change. Such spans are joined, and keep the first one's ID and causes.
+    """
+    periods: dict[EventId, Span] = {}
+    continued: dict[EventId | None, Span] = {}
+    for span in spans:
+        if span.is_neutral or span.state is State.ACTION:
+            continue
+        period = span
+        if first := continued.pop(span.id, None):
+            status = replace(first.status, peers=tuple(sorted({*first.status.peers, *span.status.peers})))
+            period = replace(first, status=status, end_ns=span.end_ns, end_id=span.end_id, next_state=span.next_state)
+        periods[period.id] = period
+        if span.next_state is span.state:
+            continued[span.end_id] = period
+    return [period for period in periods.values() if period.is_notable(now_ns) and not _is_interim(period)]
+
+
+def _is_interim(span: Span) -> bool:
+    """Return whether a part was in a state only between two simultaneous interventions."""
+    return span.next_state is not None and span.end_ns == span.start_ns and span.status.action is not None
+
+
+def is_part_of(span: Span, period: Span) -> bool:
+    """Return whether `span` is one of the spans that `list_periods` has joined into `period`."""
+    if span.state is not period.state or span.key != period.key:
+        return False
+    if period.end_ns is None:
+        return span.id >= period.id
+    return span.id == period.id or period.id < span.id < (period.end_id or 0)
+
+
+def is_serious(span: Span) -> bool:
+    """Return whether a span is a fault, or affects one of the user's own writes or commands."""
+    if span.status.part is Part.CLIENT:
+        return span.row.severity in (Severity.FAULT, Severity.WARNING)
+    return span.row.severity is Severity.FAULT
+
+
+def group_by_state(spans: Iterable[Span]) -> list[list[Span]]:
+    """Return a list of spans for each state that occurs, with the worst state first."""
+    groups: dict[State, list[Span]] = {}
+    for span in sorted(spans, key=lambda span: (span.rank, span.id)):
+        groups.setdefault(span.state, []).append(span)
+    return list(groups.values())
+
+
+def collect_roots(spans: Iterable[Span]) -> set[EventId]:
+    """Return the IDs of the spans at which the causes of any of `spans` begin."""
+    return {root for span in spans for root in span.roots}
+
+
+def has_single_fault(log: SpanLog, spans: Iterable[Span]) -> bool:
+    """Return whether one intervention has led to all of `spans`. Otherwise, their causes are only likely."""
+    roots = collect_roots(spans)
+    return len(roots) == 1 and log[roots.pop()].state is State.ACTION

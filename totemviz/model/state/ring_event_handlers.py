@@ -1,0 +1,229 @@
+"""Updates the cluster state for events about the token, messages, and packets."""
+
+from __future__ import annotations
+
+import msgspec
+
+from totemviz.events import events as ev
+from totemviz.model.state import kept_copies, membership_event_handlers
+from totemviz.model.state.cluster_data import ClusterData
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.token import InFlightPacket, TokenPosition, TokenVisit
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.seq import seq_lt
+
+# Token and messages
+
+
+def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenReceived) -> None:
+    """Record that the token has reached the event's node, start a new `state.visit`, and restart the token timeout."""
+    node = state.get_or_add_node(event)
+    state.visit = TokenVisit(event.node, event.time_ns, 1, body)
+    state.move_token(TokenPosition("at", event.node, 0, event.time_ns))
+    state.multicasts.record_token(event.node, body.ring_id, body.aru)
+    kept_copies.record_reading(state, node, body)
+    node.arm_token_timer(event.time_ns)
+    if event.inferred and node.seq == ev.UNKNOWN:  # The first token in a capture might be a duplicate.
+        node.token_deadline_ns = -1
+    node.seq = body.seq
+    node.aru = body.my_aru
+    node.last_token = body
+    node.last_token_ns = event.time_ns
+
+
+def on_token_ignored(state: ClusterData, event: ev.Event, body: totem.TokenIgnored) -> None:
+    """Record the copies of messages that the event's node discarded, although it ignored the token."""
+    kept_copies.record_ignored_token(state.get_or_add_node(event), body)
+
+
+def _get_current_visit(state: ClusterData, event: ev.Event) -> TokenVisit | None:
+    visit = state.visit
+    return visit if visit is not None and visit.node == event.node else None
+
+
+def on_retransmit_checked(state: ClusterData, event: ev.Event, body: totem.RetransmitChecked) -> None:
+    """Record stage 2 of a token visit in `state.visit`, and the retransmissions that the event's node requested."""
+    if body.requested:
+        state.multicasts.record_retransmit_request(event.node, state.get_or_add_node(event).ring_id, body.requested)
+    if visit := _get_current_visit(state, event):
+        visit.checked = body
+        visit.stage = 2
+
+
+def on_message_submitted(state: ClusterData, event: ev.Event, body: totem.MessageSubmitted) -> None:
+    """Count a new message in the node's send queue, and advance the write that it carries, if any."""
+    node = state.get_or_add_node(event)
+    node.queue = max(node.queue, 0) + 1
+    state.write_tracker.record_submitted(event, body)
+
+
+def on_message_ordered(state: ClusterData, event: ev.Event, body: totem.MessageOrdered) -> None:
+    """Record that the event's node gave a message its sequence number, and start tracking the message's delivery.
+
+    A message that is sent during recovery isn't tracked separately, because it only wraps a message of the old ring.
+    """
+    node = state.get_or_add_node(event)
+    state.write_tracker.record_ordered(event, body, node.ring_id)
+    # In recovery, a new message only wraps a message of the old ring.
+    if node.ring_id is not None and node.state != "RECOVERY":
+        is_user_write = bool(state.write_tracker.find_changes_in_packet(node.ring_id, body.seq))
+        state.multicasts.add_message(event, (node.ring_id, body.seq), node.members, is_user_write)
+
+
+def on_packet_delivered(state: ClusterData, event: ev.Event, body: totem.PacketDelivered) -> None:
+    """Record that Totem delivered a message on the event's node, and advance any write that the message carries.
+
+    Messages are also delivered between token visits, so this also raises the node's `aru` and `seq` to the message's
+    sequence number.
+    """
+    node = state.get_or_add_node(event)
+    # A node that left recovery too early delivers new messages although it still lacks older ones.
+    has_gap = node.aru + 1 < body.seq and state.is_simulated and node.aru >= 0 and body.ring_id == node.ring_id
+    is_ordered = not has_gap and "total_order" not in state.missing_rules
+    state.multicasts.record_delivered(event.node, body.ring_id, body.seq, is_ordered=is_ordered)
+    if state.writes:
+        state.write_tracker.record_delivered(event, body, has_receiver=node.replicates_files)
+    if body.ring_id != node.ring_id or node.aru < 0:
+        return
+    if is_ordered and seq_lt(node.aru, body.seq):
+        node.aru = body.seq
+    if seq_lt(node.seq, body.seq):
+        node.seq = body.seq
+
+
+def on_messages_multicast(state: ClusterData, event: ev.Event, body: totem.MessagesMulticast) -> None:
+    """Record stage 3 of a token visit, in which the event's node sends messages, and the new length of its queue."""
+    node = state.get_or_add_node(event)
+    node.queue = body.queued
+    if body.count:
+        state.write_tracker.record_multicast(event, body, node.ring_id)
+    if visit := _get_current_visit(state, event):
+        visit.multicast = body
+        visit.stage = 3
+
+
+def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed) -> None:
+    """Record stage 4 of a token visit, in which the event's node passes the token on or, on an idle ring, holds it."""
+    node = state.get_or_add_node(event)
+    if event.inferred and event.cause == ev.NO_CAUSE and node.token_deadline_ns >= 0:
+        node.arm_token_timer(event.time_ns)  # The capture doesn't show the token's arrival.
+        state.move_token(TokenPosition("at", event.node, 0, event.time_ns))
+    node.aru = body.my_aru
+    node.seq = body.seq
+    node.last_token = body
+    node.last_token_ns = event.time_ns
+    state.multicasts.advance_aru(event.node, node.ring_id, body.my_aru)
+    if visit := _get_current_visit(state, event):
+        node.sent_last_visit = visit.sent_count
+        visit.passed = body
+        visit.stage = 4
+    if body.held:
+        state.move_token(TokenPosition("held", event.node, body.successor, event.time_ns))
+
+
+# Packets
+
+
+def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent) -> None:
+    """Record that the node sent a packet, and update the token or the message that the packet carries."""
+    if state.is_simulated:  # A recording doesn't show which packets are still in flight.
+        for target in (body.target,) if body.target else state.nodes:
+            if target != event.node:
+                packet = InFlightPacket(event.node, target, event.id, body.kind, event.time_ns)
+                state.packets_in_flight[event.id, target] = packet
+    match body.kind:
+        case "orf_token":
+            position = _find_token(state, event.node)
+            # A node that has yet to read the token can only resend an old one.
+            if position.node == event.node and position.status != "waiting":
+                state.move_token(TokenPosition("flying", event.node, body.target, event.time_ns))
+        case "mcast":
+            state.multicasts.record_sent(event, body, state.get_or_add_node(event).members)
+        case "memb_join" | "memb_commit_token":
+            membership_event_handlers.record_membership_packet(state, event, body)
+        case "token_hold_cancel":
+            _record_hold_cancel(state, state.get_or_add_node(event))
+
+
+def _record_hold_cancel(state: ClusterData, sender: NodeSnapshot) -> None:
+    token = state.token
+    if token.status == "held" and state.nodes[token.node].ring_id == sender.ring_id:
+        senders = sorted({*token.hold_cancelers, sender.info.nodeid})
+        state.token = msgspec.structs.replace(token, hold_cancelers=tuple(senders))
+
+
+def on_datagram_received(state: ClusterData, event: ev.Event, body: ev.DatagramReceived) -> None:
+    """Record that the node has read a packet."""
+    state.packets_in_flight.pop((body.sent, event.node), None)
+    if body.kind == "mcast":
+        node = state.get_or_add_node(event)
+        state.multicasts.record_received(event, body.sent, node.ring_id, node.state)
+    elif body.kind == "memb_join":
+        membership_event_handlers.record_join_read(state, event, body)
+
+
+def on_datagram_queued(state: ClusterData, event: ev.Event, body: ev.DatagramQueued) -> None:
+    """Record that a packet has arrived at the node, and waits in the socket until corosync can read it."""
+    state.packets_in_flight.pop((body.sent, event.node), None)
+    if body.kind == "mcast":
+        state.multicasts.record_queued(event, body.sent)
+    elif body.kind == "memb_join" and body.sent in state.joins:
+        state.queued_joins[body.sent, event.node] = state.joins[body.sent]
+    elif body.kind == "orf_token" and _is_token_in_flight(state, body.source, event.node):
+        state.move_token(TokenPosition("waiting", event.node, 0, event.time_ns))
+
+
+def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDropped) -> None:
+    """Record that a packet is gone, and mark the token or the message in it as lost."""
+    was_in_flight = state.packets_in_flight.pop((body.sent, body.target), None) is not None
+    state.queued_joins.pop((body.sent, body.target), None)
+    if body.target in state.nodes:
+        membership_event_handlers.record_socket_flush(state.nodes[body.target], event)
+    if body.kind == "mcast":
+        state.multicasts.record_lost(body.target, body.sent)
+    elif body.kind == "orf_token":
+        position = _find_token(state, body.source)
+        # A corosync that resumes can discard what has waited in its socket.
+        is_discarded = position.status == "waiting" and position.node == body.target and not was_in_flight
+        is_last_copy = _is_token_in_flight(state, body.source, body.target) and not _has_copy(state, body)
+        if is_discarded or is_last_copy:
+            state.move_token(TokenPosition("lost", body.source, body.target, event.time_ns))
+
+
+def _has_copy(state: ClusterData, drop: ev.DatagramDropped) -> bool:
+    """Return whether another copy of a dropped token is in flight. A token from an earlier lap can't replace it."""
+    route = (drop.kind, drop.source, drop.target)
+    tokens = (each for each in state.packets_in_flight.values() if (each.kind, each.source, each.target) == route)
+    return any(token.since_ns >= state.nodes[drop.source].last_token_ns for token in tokens)
+
+
+def _find_token(state: ClusterData, nodeid: int) -> TokenPosition:
+    """Return the position of the token of a node's membership, or else of the token that moved last."""
+    node = state.nodes.get(nodeid)
+    if state.token.node == nodeid or node is None or node.ring_id is None or node.state != "OPERATIONAL":
+        return state.token
+    return state.tokens.get(node.ring_id, state.token)
+
+
+def _is_token_in_flight(state: ClusterData, source: int, target: int) -> bool:
+    position = _find_token(state, source)
+    return position.status == "flying" and position.target == target
+
+
+# The limits of a recording
+
+
+def on_capture_gap(state: ClusterData, event: ev.Event, body: ev.CaptureGap) -> None:
+    """Forget the token and its timers, so that the missing packets don't look like a stopped token."""
+    state.tokens.clear()
+    state.clear_token()
+    for node in state.nodes.values():
+        node.forget_token()
+
+
+def on_source_ended(state: ClusterData, event: ev.Event, body: ev.SourceEnded) -> None:
+    """Forget the node's token timer, and the token too if no other node shows it."""
+    state.get_or_add_node(event).forget_token()
+    if not any(node.last_token for node in state.nodes.values()):
+        state.tokens.clear()
+        state.clear_token()

@@ -1,0 +1,291 @@
+"""Spans, the periods in which a part of the cluster is in one state, and the links to their causes.
+
+Lanes, cards, labels, the headline, explanations, and the outcome are all views of these spans. This module doesn't know
+whether the reports come from a simulation or a recording, and it takes all possible causes from `states.toml`.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Iterable, Iterator
+from typing import TypeAlias
+
+import msgspec
+from msgspec.structs import replace
+
+from totemviz.events.events import Event, EventId, Intervened
+from totemviz.events.state_table import NEUTRAL_STATES, Scope, StatePatterns, StateRow, get_rank, get_row
+from totemviz.events.status import Part, State, Status
+from totemviz.units import MS
+
+PartKey: TypeAlias = tuple[int, Part, str]
+"""The node ID, the kind of part, and the name, which together identify a part."""
+
+IMMEDIATE_NS = MS
+"""How soon a change must follow an intervention to count as its direct effect."""
+
+
+class Span(msgspec.Struct, frozen=True, gc=False):
+    """A period in which a part is in one state. A moment, such as an intervention, ends when it starts.
+
+    Attributes:
+        id: The ID of the event that began the span.
+        node: The ID of the node that the part belongs to, or `WORLD`.
+        status: The latest report. For an intervention, `name` is the action and `detail` is its description.
+        start_ns: When the state was first reported.
+        is_inferred: Whether a recording only implies the state.
+        intervention: The body of the event, if the state is `State.ACTION`.
+        causes: The IDs of the earlier spans that led to this one.
+        roots: The IDs of the spans at which its chains of causes begin. A span without a cause is its own root.
+        end_ns: When the span ended, or None if it is still open.
+        end_id: The ID of the event that ended it, which is also the ID of the part's next span.
+        next_state: The state that followed.
+        ended_by: The IDs of the spans that led to the end, such as a repair.
+    """
+
+    id: EventId
+    node: int
+    status: Status
+    start_ns: int
+    is_inferred: bool = False
+    intervention: Intervened | None = None
+    causes: tuple[EventId, ...] = ()
+    roots: tuple[EventId, ...] = ()
+    end_ns: int | None = None
+    end_id: EventId | None = None
+    next_state: State | None = None
+    ended_by: tuple[EventId, ...] = ()
+
+    @property
+    def state(self) -> State:
+        """The reported state."""
+        return self.status.state
+
+    @property
+    def key(self) -> PartKey:
+        """The part that is in this state."""
+        return self.node, self.status.part, self.status.name
+
+    @property
+    def row(self) -> StateRow:
+        """The description of the state."""
+        return get_row(self.state)
+
+    @property
+    def rank(self) -> int:
+        """The position of the state in the table, which is 0 for the worst state."""
+        return get_rank(self.state)
+
+    @property
+    def is_neutral(self) -> bool:
+        """Whether the part is healthy, inactive, or unknown."""
+        return self.state in NEUTRAL_STATES
+
+    @property
+    def has_recovered(self) -> bool:
+        """Whether the part was healthy afterward."""
+        return self.next_state is State.OK
+
+    def get_duration_ns(self, now_ns: int) -> int:
+        """Return how long the span has lasted by `now_ns`, including any wait before the report."""
+        start_ns = self.start_ns if self.status.since_ns is None else self.status.since_ns
+        end_ns = now_ns if self.end_ns is None else min(self.end_ns, now_ns)
+        return end_ns - start_ns
+
+    def is_notable(self, now_ns: int) -> bool:
+        """Return whether the span is known by `now_ns` to be more than routine."""
+        if self.status.state in NEUTRAL_STATES or now_ns < self.start_ns:
+            return False
+        return self.get_duration_ns(now_ns) >= self.row.after
+
+    def shares_root_with(self, other: Span) -> bool:
+        """Return whether one fault has led to both spans."""
+        return not set(self.roots).isdisjoint(other.roots)
+
+
+class SpanLog:
+    """The spans of a timeline. Iterate over it to get them in order, or look one up as `log[span_id]`.
+
+    Attributes:
+        event_id: The ID of the last event that changed the log, or -1.
+    """
+
+    def __init__(self) -> None:
+        self.event_id: EventId = -1
+        self._spans: dict[EventId, Span] = {}
+        self._current: dict[PartKey, EventId] = {}
+        self._abnormal: dict[PartKey, EventId] = {}
+        """The entries of `_current` that aren't neutral. Views ask for them in every frame."""
+        self._latest: dict[State, dict[PartKey, EventId]] = {}
+        """Each part's latest span in each state. Only these spans can become causes."""
+
+    def __iter__(self) -> Iterator[Span]:
+        return iter(self._spans.values())
+
+    def __reversed__(self) -> Iterator[Span]:
+        return reversed(self._spans.values())
+
+    def __getitem__(self, span_id: EventId) -> Span:
+        return self._spans[span_id]
+
+    def __contains__(self, span_id: object) -> bool:
+        return span_id in self._spans
+
+    def copy(self) -> SpanLog:
+        """Return a log that can continue independently of this one."""
+        clone = copy.copy(self)
+        clone._spans = self._spans.copy()
+        clone._current = self._current.copy()
+        clone._abnormal = self._abnormal.copy()
+        clone._latest = {state: by_part.copy() for state, by_part in self._latest.items()}
+        return clone
+
+    # Queries
+
+    def get_current(self, node: int, part: Part, name: str = "") -> Span | None:
+        """Return the open span of a part, or None if the part has never reported."""
+        span_id = self._current.get((node, part, name))
+        return None if span_id is None else self._spans[span_id]
+
+    def get_state(self, node: int, part: Part, name: str = "") -> State:
+        """Return the current state of a part, which is `State.UNKNOWN` if the part has never reported."""
+        span = self.get_current(node, part, name)
+        return State.UNKNOWN if span is None else span.state
+
+    def list_current(self) -> list[Span]:
+        """Return the open span of every part, including the healthy ones."""
+        return [self._spans[span_id] for span_id in self._current.values()]
+
+    def list_problems(self, now_ns: int) -> list[Span]:
+        """Return the open spans that are notable at `now_ns`, with the worst first."""
+        spans = (self._spans[span_id] for span_id in self._abnormal.values())
+        notable = [span for span in spans if span.is_notable(now_ns)]
+        return sorted(notable, key=lambda span: (span.rank, span.id))
+
+    def find_matches(self, span: Span, patterns: StatePatterns, since_ns: int) -> list[Span]:
+        """Return the spans that match `patterns` as seen from `span`, and that hadn't ended before `since_ns`."""
+        matches = {}
+        for scope, state in patterns:
+            for other in self._list_latest(state):
+                is_recent = other.end_ns is None or other.end_ns >= since_ns
+                if is_recent and _is_in_scope(scope, span, other):
+                    matches[other.id] = other
+        return list(matches.values())
+
+    def find_causes(self, span: Span, since_ns: int) -> list[Span]:
+        """Return the spans that best explain `span`, among those that hadn't ended before `since_ns`."""
+        for patterns in span.row.causes:
+            if matches := self.find_matches(span, patterns, since_ns):
+                return matches
+        return []
+
+    def _list_latest(self, state: State) -> list[Span]:
+        return [self._spans[span_id] for span_id in self._latest.get(state, {}).values()]
+
+    # Updates
+
+    def apply(self, event: Event) -> None:
+        """Add a `Status` or `Intervened` event. Other events, and events that were already added, are ignored."""
+        if event.id <= self.event_id:
+            return
+        body = event.body
+        if isinstance(body, Status):
+            self._apply_report(Span(event.id, event.node, body, event.time_ns, event.inferred))
+        elif isinstance(body, Intervened):
+            status = Status(Part.HOST, State.ACTION, body.action, detail=body.text)
+            self._apply_report(Span(event.id, event.node, status, event.time_ns, event.inferred, body))
+
+    def _apply_report(self, span: Span) -> None:
+        self.event_id = span.id
+        if not span.is_neutral and span.row.is_moment:
+            self._add(replace(span, end_ns=span.start_ns))
+            return
+        previous = self.get_current(*span.key)
+        if previous is not None:
+            if _is_continuation(previous.status, span.status):
+                self._spans[previous.id] = replace(previous, status=span.status)
+                return
+            self._end(previous, span)
+        self._current[span.key] = span.id
+        if span.is_neutral:
+            self._abnormal.pop(span.key, None)
+        else:
+            self._abnormal[span.key] = span.id
+        self._add(span)
+
+    def _add(self, span: Span) -> None:
+        if not span.is_neutral:
+            span = self._link(span)
+            self._latest.setdefault(span.state, {})[span.key] = span.id
+        self._spans[span.id] = span
+
+    def _end(self, span: Span, successor: Span) -> None:
+        ended_by = []
+        if not span.is_neutral:
+            ended_by = self._find_immediate_action(successor)
+            ended_by = ended_by or self.find_matches(span, span.row.ended_by, span.start_ns)
+        self._spans[span.id] = replace(
+            span,
+            end_ns=successor.start_ns,
+            end_id=successor.id,
+            next_state=successor.state,
+            ended_by=_list_ids(ended_by),
+        )
+
+    def _link(self, span: Span) -> Span:
+        """Return a new span with its causes and its roots filled in."""
+        if span.state is State.ACTION:
+            return replace(span, roots=(span.id,))
+        earliest_ns = span.start_ns - span.row.lookback
+        causes = (
+            self._find_reported_action(span)
+            or self.find_causes(span, span.start_ns)
+            or self.find_causes(span, earliest_ns)
+            or self._find_listed_action(span)
+            or self._find_immediate_action(span)
+        )
+        roots = sorted({root for cause in causes for root in cause.roots})
+        span = replace(span, roots=tuple(roots or [span.id]))
+        steps = filter(span.shares_root_with, self.find_matches(span, span.row.via, earliest_ns))
+        return replace(span, causes=_list_ids([*causes, *steps]))
+
+    def _find_reported_action(self, span: Span) -> list[Span]:
+        action = span.status.action
+        return [self._spans[action]] if action in self._spans else []
+
+    def _find_listed_action(self, span: Span) -> list[Span]:
+        """Return a list with the latest intervention that the table allows as a cause, or an empty list."""
+        for action in self._list_actions():
+            for scope, name in span.row.actions:
+                if action.status.name == name and _is_in_scope(scope, span, action):
+                    return [action]
+        return []
+
+    def _find_immediate_action(self, span: Span) -> list[Span]:
+        latest = self._list_actions()[:1]
+        return [action for action in latest if span.start_ns - action.start_ns <= IMMEDIATE_NS]
+
+    def _list_actions(self) -> list[Span]:
+        """Return the latest intervention of each kind on each node, with the newest first."""
+        return sorted(self._list_latest(State.ACTION), key=lambda action: -action.id)
+
+
+def _is_continuation(old: Status, new: Status) -> bool:
+    """Return whether a report only updates the timer or the detail of the open span."""
+    return (old.state, old.peers, old.action) == (new.state, new.peers, new.action)
+
+
+def _is_in_scope(scope: Scope, effect: Span, cause: Span) -> bool:
+    match scope:
+        case Scope.OWN:
+            return cause.node == effect.node
+        case Scope.PEER:
+            return cause.node in effect.status.peers
+        case Scope.SAME:
+            return cause.status.name == effect.status.name
+        case Scope.ANY:
+            return True
+
+
+def _list_ids(spans: Iterable[Span]) -> tuple[EventId, ...]:
+    return tuple(sorted({span.id for span in spans}))

@@ -1,0 +1,115 @@
+"""Updates the cluster state for events about pmxcfs, config.db, and the disks."""
+
+from __future__ import annotations
+
+from totemviz.events import events as ev
+from totemviz.model.state.cluster_data import ClusterData
+from totemviz.model.state.node import JOINED_MODES, NodeSnapshot
+from totemviz.protocols.pmxcfs import effects as pmxcfs
+
+# pmxcfs
+
+
+def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
+    """Record the mode in which pmxcfs replicates /etc/pve. After a failure, an uncommitted change stays in memory."""
+    node = state.get_or_add_node(event)
+    is_outdated = node.dcdb_mode == "DISCONNECTED" and body.mode in JOINED_MODES  # pmxcfs was blocked until now.
+    if body.machine != "dcdb" or is_outdated:
+        return
+    node.dcdb_mode = body.mode
+    if body.mode == "ERROR":
+        state.write_tracker.record_commit_failed(event, node.committed_version)
+
+
+def on_change_applied(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
+    """Record that pmxcfs has applied a change to its replica in memory."""
+    state.get_or_add_node(event).version = body.version
+    state.write_tracker.record_applied(event, body)
+
+
+def on_tree_loaded(state: ClusterData, event: ev.Event, body: pmxcfs.TreeLoaded | pmxcfs.ChangeCommitted) -> None:
+    """Record the version in config.db. If the event has a whole tree, also record which writes were gained or lost."""
+    node = state.get_or_add_node(event)
+    node.version = body.version
+    node.committed_version = body.version
+    if body.rows:
+        state.write_tracker.record_tree_replaced(event, body.rows)
+
+
+def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
+    """Record that pmxcfs has written a change or the leader's tree to config.db."""
+    node = state.get_or_add_node(event)
+    if body.version != node.durable_version:
+        state.write_tracker.record_committed(event, body)
+    on_tree_loaded(state, event, body)
+    syncs_every_commit = state.run is not None and state.run.host_model == "article" and not node.ignores_fsync
+    if body.rows and syncs_every_commit:
+        _mark_durable(state, event, node)  # The sync of this update came before its version was known.
+
+
+# The page cache
+
+
+def on_disk_io(state: ClusterData, event: ev.Event, body: pmxcfs.DiskIo) -> None:
+    """Record how far SQLite has filled its write-ahead log."""
+    node = state.get_or_add_node(event)
+    is_wal = body.file.endswith("-wal")
+    node.only_wal_header_written = is_wal and body.offset == 0
+    if is_wal and body.op != "sync":
+        node.wal_bytes = body.offset + body.length
+
+
+def on_fsync_started(state: ClusterData, event: ev.Event, body: ev.FsyncStarted) -> None:
+    """Record that an fsync has begun. If pmxcfs called it, pending writes reach `SYNCING`."""
+    state.get_or_add_node(event).fsync_since_ns = event.time_ns
+    if body.process == "pmxcfs":
+        state.write_tracker.record_sync_started(event)
+
+
+def on_fsync_finished(state: ClusterData, event: ev.Event, body: ev.FsyncFinished) -> None:
+    """Record the end of an fsync, and the changes that it has made durable."""
+    node = state.get_or_add_node(event)
+    node.fsync_since_ns = -1
+    node.last_fsync_ns = body.took_ns
+    covers_changes = body.process == "pmxcfs" and not node.only_wal_header_written
+    if covers_changes and not node.ignores_fsync:
+        _mark_durable(state, event, node)
+
+
+def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWrittenBack) -> None:
+    """Mark the node's changes as durable if Linux has flushed the write-ahead log."""
+    if not any(name.endswith("-wal") for name in body.files):
+        return
+    node = state.get_or_add_node(event)
+    is_still_writing = node.version > node.committed_version and node.dcdb_mode != "ERROR"
+    if is_still_writing:
+        node.durable_version = node.committed_version
+    else:
+        _mark_durable(state, event, node)
+
+
+def _mark_durable(state: ClusterData, event: ev.Event, node: NodeSnapshot) -> None:
+    node.durable_version = node.committed_version if node.dcdb_mode == "ERROR" else node.version
+    state.write_tracker.record_synced(event)
+
+
+# The disk
+
+
+def on_disk_changed(state: ClusterData, event: ev.Event, body: ev.DiskChanged) -> None:
+    """Record the disk's profile."""
+    node = state.get_or_add_node(event)
+    if body.profile != node.disk:
+        node.disk = body.profile
+        node.last_fsync_ns = -1
+
+
+def on_disk_faulted(state: ClusterData, event: ev.Event, body: ev.DiskFaulted) -> None:
+    """Record that the disk only pretends to sync. Its span would show only its worst fault."""
+    if body.fault == "lies":
+        state.get_or_add_node(event).ignores_fsync = True
+
+
+def on_disk_repaired(state: ClusterData, event: ev.Event, body: ev.DiskRepaired) -> None:
+    """Record that fsync works again."""
+    state.get_or_add_node(event).ignores_fsync = False

@@ -1,0 +1,145 @@
+"""Reconstructs which corosync timers are running on a node, and when they expire.
+
+Timers aren't recorded as events, because every token hop restarts three of them. Instead, they are derived from the
+node's other events. A test compares the result with the timers of a simulated daemon. The merge detect timer and the
+timers with which corosync monitors itself aren't included.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from totemviz.events import events as ev
+from totemviz.events.timeline import Timeline
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.config import STARTUP_DELAY_MS
+from totemviz.units import MS
+
+MAX_LOOKBACK_EVENTS = 4_000
+HOLD_CANCELED = "hold canceled"
+
+
+class RunningTimer(NamedTuple):
+    """A corosync timer that is running on a node.
+
+    Attributes:
+        name: The value of a `TotemTimer`, such as `token loss` or `consensus`.
+        length_ns: The full duration of the timer.
+        deadline_ns: The virtual time at which the timer expires.
+    """
+
+    name: str
+    length_ns: int
+    deadline_ns: int
+
+
+def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> tuple[RunningTimer, ...]:
+    """Return the corosync timers that are running on a node, derived from the events in `timeline` that led to `state`.
+
+    The result is empty if the node is down or its state is unknown.
+    """
+    run = state.run
+    if run is None or not node.corosync_alive or node.state in ("", "DOWN"):
+        return ()
+    if node.state == "STARTING":
+        delay_ns = STARTUP_DELAY_MS * MS
+        startup_timer = RunningTimer(totem.TotemTimer.STARTUP.value, delay_ns, node.state_since_ns + delay_ns)
+        return (startup_timer,) if run.world == "simulated" else ()
+    timers: list[RunningTimer] = []
+
+    def add(name: str, key: str, since_ns: int) -> None:
+        length_ns = state.get_timeout_ms(node.info.nodeid, key) * MS
+        if since_ns >= 0 and length_ns:
+            timers.append(RunningTimer(name, length_ns, since_ns + length_ns))
+
+    first_token_ns = _find_first_token_ns(node, state, timeline)
+    if node.token_deadline_ns >= 0:
+        length_ns = node.token_deadline_ns - node.token_armed_ns
+        if length_ns != node.token_ms * MS:  # The timeouts have changed, but running timers keep their old lengths.
+            return (RunningTimer(totem.TotemTimer.TOKEN_LOSS.value, length_ns, node.token_deadline_ns),)
+        since_ns = max(node.token_armed_ns, first_token_ns)
+        add(totem.TotemTimer.TOKEN_LOSS.value, "token", since_ns)
+        add(
+            totem.TotemTimer.TOKEN_WARNING.value,
+            "token_warning",
+            _find_warning_timer_start(node, state, timeline, since_ns),
+        )
+    if node.state == "GATHER":
+        join_ns, gather_ns = _find_gather_timer_starts(node, state, timeline)
+        add(totem.TotemTimer.JOIN.value, "join", join_ns)
+        if gather_ns >= 0 and (length_ns := node.consensus_deadline_ns - gather_ns) > 0:  # A reload doesn't change it.
+            timers.append(RunningTimer(totem.TotemTimer.CONSENSUS.value, length_ns, node.consensus_deadline_ns))
+    elif node.state in ("OPERATIONAL", "RECOVERY"):
+        sent_ns, held_ns = _find_token_timer_starts(node, state, timeline)
+        sent_ns = max(sent_ns, first_token_ns)
+        add(totem.TotemTimer.TOKEN_RETRANSMIT.value, "token_retransmit", sent_ns)
+        add(totem.TotemTimer.HOLD_RETRANSMIT.value, "hold", held_ns)
+    return tuple(timers)
+
+
+def _find_first_token_ns(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> int:
+    """Return when a node in recovery last created a ring's first token, which restarts the token timers, or -1."""
+    for event in _iter_events_backward(node, state, timeline) if node.state == "RECOVERY" else ():
+        if event.time_ns < node.token_armed_ns:
+            break
+        if isinstance(event.body, ev.DatagramSent) and event.body.kind == "orf_token" and event.cause >= 0:
+            cause = timeline[event.cause].body
+            if isinstance(cause, ev.DatagramReceived) and cause.kind == "memb_commit_token":
+                return event.time_ns
+    return -1
+
+
+def _find_warning_timer_start(node: NodeSnapshot, state: ClusterState, timeline: Timeline, token_since_ns: int) -> int:
+    """Return when the token warning timer last started: with the token timer, or at its last expiry."""
+    for event in _iter_events_backward(node, state, timeline):
+        if event.time_ns < token_since_ns:
+            break
+        if isinstance(event.body, ev.TimerExpired) and event.body.timer == totem.TotemTimer.TOKEN_WARNING:
+            return event.time_ns
+    return token_since_ns
+
+
+def _find_gather_timer_starts(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> tuple[int, int]:
+    """Return the start times of the join timer and the consensus timer, with -1 for unknown."""
+    join_ns = -1
+    for event in _iter_events_backward(node, state, timeline):
+        body = event.body
+        if join_ns < 0 and isinstance(body, ev.DatagramSent) and body.kind == "memb_join":
+            join_ns = event.time_ns
+        if isinstance(body, totem.StateEntered):
+            return (join_ns if join_ns >= 0 else event.time_ns), event.time_ns
+    return join_ns, -1
+
+
+def _find_token_timer_starts(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> tuple[int, int]:
+    """Return the start times of the token retransmit timer and the hold timer, with -1 for stopped.
+
+    As in real corosync, a message from another node doesn't stop the retransmit timer. Timelines don't record whether
+    that quirk (`only_token_ends_resending`) was turned off.
+    """
+    released = False
+    canceled_ns = -1
+    for event in _iter_events_backward(node, state, timeline):
+        body = event.body
+        if isinstance(body, totem.TokenPassed):
+            return max(event.time_ns, canceled_ns), event.time_ns if body.held and not released else -1
+        if isinstance(body, totem.TokenReleased):
+            if body.reason == totem.RETRANSMIT_TIMEOUT:
+                return max(event.time_ns, canceled_ns), -1
+            # The end of a hold doesn't affect the retransmit timer. Canceling a hold restarts that timer, and leaves
+            # the hold timer running (a corosync quirk).
+            released |= body.reason != HOLD_CANCELED
+            canceled_ns = max(canceled_ns, event.time_ns if body.reason == HOLD_CANCELED else -1)
+        if isinstance(body, totem.TokenReceived | totem.StateEntered):
+            return canceled_ns, -1
+    return -1, -1
+
+
+def _iter_events_backward(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> Iterator[ev.Event]:
+    """Yield the node's recent events, newest first."""
+    for index in range(state.event_id, max(-1, state.event_id - MAX_LOOKBACK_EVENTS), -1):
+        if timeline[index].node == node.info.nodeid:
+            yield timeline[index]

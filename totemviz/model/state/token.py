@@ -1,0 +1,100 @@
+"""The position of the token, the current token visit, the aru readings, and the packets in flight."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import msgspec
+
+from totemviz.protocols.totem import effects as totem
+
+
+class AruReadings(NamedTuple):
+    """The aru values that a node read at its last two token visits, and the copies of messages that it has discarded.
+
+    Each number can be `UNKNOWN`. See `totemviz.model.state.kept_copies`.
+
+    Attributes:
+        ring_id: The ring of the token.
+        discarded: The sequence number up to which the node has discarded its copies.
+        discarded_before: The same number before the latest visit.
+    """
+
+    ring_id: totem.RingId
+    previous: int
+    latest: int
+    discarded_before: int
+    discarded: int
+
+
+class TokenVisit(msgspec.Struct):
+    """One visit of the token at a node, with the result of each of the four stages.
+
+    The four results are None until the node has completed the stage.
+
+    Attributes:
+        node: The ID of the node.
+        started_ns: The virtual time at which the node received the token.
+        stage: The last stage that was reached, from 1 to 4, or 0 before the first stage.
+        received: Stage 1, in which the token arrives.
+        checked: Stage 2, in which the node handles retransmit requests.
+        multicast: Stage 3, in which the node sends new messages.
+        passed: Stage 4, in which the node passes the token on.
+    """
+
+    node: int
+    started_ns: int
+    stage: int = 0
+    received: totem.TokenReceived | None = None
+    checked: totem.RetransmitChecked | None = None
+    multicast: totem.MessagesMulticast | None = None
+    passed: totem.TokenPassed | None = None
+
+    @property
+    def sent_count(self) -> int:
+        """The number of messages that the node has sent or resent so far. Flow control counts both."""
+        return (len(self.checked.resent) if self.checked else 0) + (self.multicast.count if self.multicast else 0)
+
+
+class TokenPosition(msgspec.Struct, frozen=True):
+    """The current position of a token.
+
+    Attributes:
+        status: One of `none` (there is no ring), `at` (being processed), `held` (by the representative), `flying` (from
+            `node` to `target`), `waiting` (in the socket of a blocked node), or `lost` (dropped, or its holder
+            crashed).
+        node: The ID of the node that has the token or last sent it, or 0.
+        target: The ID of the node to which the token goes next, or 0.
+        since_ns: The virtual time at which this status began.
+        hold_cancelers: The nodes that have something to send and have sent a hold cancel message while the token is
+            held.
+    """
+
+    status: str = "none"
+    node: int = 0
+    target: int = 0
+    since_ns: int = 0
+    hold_cancelers: tuple[int, ...] = ()
+
+
+class InFlightPacket(msgspec.Struct, frozen=True, gc=False):
+    """A packet that has been sent and hasn't arrived yet.
+
+    Attributes:
+        source: The ID of the sending node.
+        target: The ID of the receiving node.
+        send_event_id: The ID of the `DatagramSent` event.
+        kind: The Totem message type, such as `orf_token` or `mcast`.
+        since_ns: The virtual time at which the packet was sent.
+    """
+
+    source: int
+    target: int
+    send_event_id: int
+    kind: str
+    since_ns: int
+
+
+def is_duplicate_token(body: object) -> bool:
+    """Return whether an event's body says that a node has ignored a token because it had already seen it."""
+    return isinstance(body, totem.TokenIgnored) and body.reason == "duplicate"

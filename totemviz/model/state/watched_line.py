@@ -1,0 +1,145 @@
+"""The one line of one file that the views show on every node, such as `memory: 4096` in a guest's configuration.
+
+The line follows the user's latest write, unless the scenario names one. `watched_values` reads what a node has.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from enum import StrEnum, auto
+from typing import NamedTuple
+
+from totemviz.events.message_contents import MAX_KEPT_BYTES
+from totemviz.protocols.pmxcfs.vmlist import parse_guest_path
+
+DEFAULT_KEY = "memory"
+
+_GUEST_HEADING = re.compile(r"(?:vm|ct): ?\d+")
+
+
+class WatchedLine(NamedTuple):
+    """Which line the views show.
+
+    Attributes:
+        path: The file, relative to /etc/pve.
+        key: The line's first word, or the text before its colon. Without such a line, the file's first line is shown.
+        is_pinned: Whether the scenario named the line, so that it doesn't follow the writes.
+        occurrence: The number of earlier lines with the same key, such as those in other sections.
+        removed: The text of the line if the latest write has only removed it, or else "".
+    """
+
+    path: str
+    key: str = DEFAULT_KEY
+    is_pinned: bool = False
+    occurrence: int = 0
+    removed: str = ""
+
+    def select(self, content: bytes) -> WatchedValue:
+        """Return what a file with the given content has in this line. The result has no writer."""
+        lines = _split_lines(content)
+        if not lines:
+            return WatchedValue(Presence.BINARY_FILE if _is_binary(content) else Presence.EMPTY_FILE)
+        if self.removed:  # Another line would seem to be the subject of the write.
+            return WatchedValue(Presence.PRESENT if self.removed in lines else Presence.REMOVED, self.removed)
+        matching = [index for index, line in enumerate(lines) if self.key in (_read_key(line), line.partition(":")[0])]
+        index = (matching[self.occurrence :] or [0])[0]
+        heading = next(filter(_GUEST_HEADING.fullmatch, lines[index::-1]), "")
+        section = "" if heading == lines[index] else heading.replace(" ", "")
+        return WatchedValue(Presence.PRESENT, lines[index], section=section)
+
+    @property
+    def file_name(self) -> str:
+        """The name of the file, without its directory."""
+        return self.path.rpartition("/")[2]
+
+    def matches(self, path: str) -> bool:
+        """Return whether `path` is the watched file. A guest's configuration is the same file on any node."""
+        is_guest = parse_guest_path(path) is not None and self.file_name.partition(".")[0].isdecimal()
+        return path == self.path or (is_guest and path.rpartition("/")[2] == self.file_name)
+
+
+class Presence(StrEnum):
+    """Whether a node has the watched line. `UNKNOWN` means that pmxcfs isn't running, or that a recording is silent."""
+
+    PRESENT = auto()
+    REMOVED = auto()
+    EMPTY_FILE = auto()
+    BINARY_FILE = auto()
+    NO_FILE = auto()
+    DIRECTORY = auto()
+    UNKNOWN = auto()
+
+
+class WatchedValue(NamedTuple):
+    """The watched line on one node.
+
+    Attributes:
+        text: The line, or "" unless it is `PRESENT` or `REMOVED`. It is untrusted text.
+        writer: The ID of the node that last changed the file, or 0 if there is no file.
+        section: The guest whose section of the HA configuration has the line, such as `vm:110`, or "".
+    """
+
+    presence: Presence
+    text: str = ""
+    writer: int = 0
+    section: str = ""
+
+    @property
+    def is_removed_resource(self) -> bool:
+        """Whether the line was the heading of a guest's section in the HA configuration, and has been removed."""
+        return self.presence is Presence.REMOVED and bool(_GUEST_HEADING.fullmatch(self.text))
+
+
+def _is_binary(content: bytes) -> bool:
+    text = content[:MAX_KEPT_BYTES].decode(errors="replace")
+    return text.count("\N{REPLACEMENT CHARACTER}") > len(text) / 10
+
+
+def _split_lines(content: bytes) -> list[str]:
+    text = "" if _is_binary(content) else content[:MAX_KEPT_BYTES].decode(errors="replace")
+    return [line.strip() for line in text.splitlines() if line.strip()]
+
+
+def _read_key(line: str) -> str:
+    return re.split(r"[\s:=]", line, maxsplit=1)[0]
+
+
+def has_line(content: bytes, line: str) -> bool:
+    """Return whether a file contains a line that `WatchedLine.select` has returned."""
+    return line in _split_lines(content)
+
+
+def _index_lines(content: bytes) -> dict[tuple[str, int], str]:
+    """Return the lines of a file by (key, occurrence)."""
+    counts: Counter[str] = Counter()
+    lines = {}
+    for line in _split_lines(content):
+        key = _read_key(line)
+        lines[key, counts[key]] = line
+        counts[key] += 1
+    return lines
+
+
+def choose_line(path: str, old: bytes, new: bytes, current: str) -> WatchedLine:
+    """Return a line that a write changes from the content `old` to `new`.
+
+    Prefer an added line, then a removed line, and then a moved line. Within each group, prefer the key `current`.
+    """
+    before = _index_lines(old)
+    after = _index_lines(new)
+    added = Counter(after.values()) - Counter(before.values())
+    removed = Counter(before.values()) - Counter(after.values())
+    changed = [place for place in after | before if before.get(place) != after.get(place)]
+    key, occurrence = min(
+        changed,
+        key=lambda place: (
+            after.get(place) not in added,
+            before.get(place) not in removed and after.get(place) not in added,
+            place[0] != current,
+            place[0] != DEFAULT_KEY,
+        ),
+        default=(current, 0),
+    )
+    line = before.get((key, occurrence), "")
+    return WatchedLine(path, key, occurrence=occurrence, removed="" if added or line in after.values() else line)

@@ -1,0 +1,68 @@
+"""Finds the watched line in the state of a cluster, and reads the value that each node has in it."""
+
+from __future__ import annotations
+
+from totemviz.model.state.cluster_data import ClusterData
+from totemviz.model.state.files import StoredWrite
+from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue, choose_line
+
+DEFAULT_FILE = "datacenter.cfg"
+"""The file that is watched before the first write, in a cluster without guests."""
+
+
+def choose_lost_line(state: ClusterData, write: StoredWrite, current: str) -> WatchedLine:
+    """Return a line in which a lost write differs from the file that remains, preferring the key `current`."""
+    contents = (read_content(state, nodeid, WatchedLine(write.path)) for nodeid in sorted(state.files.replicas))
+    return choose_line(write.path, next(contents, b""), write.content, current)._replace(removed="")
+
+
+def read_content(state: ClusterData, nodeid: int, line: WatchedLine) -> bytes:
+    """Return the content of the file with `line` on a simulated node, which is empty if the node lacks the file."""
+    path = find_watched_path(state, nodeid, line)
+    return state.files.replicas[nodeid].entries[path].data if path else b""
+
+
+def find_watched_line(state: ClusterData) -> WatchedLine | None:
+    """Return the line that the views show, or None for a recording that hasn't shown a write yet.
+
+    Before the first write of a simulation, this is the memory of the first guest.
+    """
+    if state.files.watched is not None or not state.is_simulated:
+        return state.files.watched
+    guest = next(iter(state.guests.values()), None)
+    return WatchedLine(DEFAULT_FILE if guest is None else f"{guest.vmid}.conf")
+
+
+def find_watched_path(state: ClusterData, nodeid: int, line: WatchedLine | None = None) -> str:
+    """Return the path under which a node has the watched file, or "" if the node isn't known to have it."""
+    watched = line or find_watched_line(state)
+    replica = state.files.replicas.get(nodeid)
+    if watched is None or replica is None:
+        return ""
+    if watched.path in replica.entries:
+        return watched.path
+    directories = (f"nodes/{node.info.name}/{kind}" for node in state.nodes.values() for kind in ("qemu-server", "lxc"))
+    paths = (f"{directory}/{watched.file_name}" for directory in directories)
+    return next((path for path in paths if path in replica.entries and watched.matches(path)), "")
+
+
+def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None = None) -> WatchedValue:
+    """Return what a node has in `line`, or by default in the watched line.
+
+    In a capture, this is inferred from the writes that the node has received, because pmxcfs could have rejected them.
+    """
+    watched = line or find_watched_line(state)
+    replica = state.files.replicas.get(nodeid)
+    if watched is not None and replica is not None:
+        entry = replica.entries.get(find_watched_path(state, nodeid, watched))
+        if entry is None or entry.is_directory:
+            return WatchedValue(Presence.NO_FILE if entry is None else Presence.DIRECTORY)
+        content = entry.data
+        writer = entry.writer
+    elif nodeid in state.nodes and state.nodes[nodeid].dcdb_mode == "LEFT":
+        return WatchedValue(Presence.UNKNOWN)  # corosync still receives the writes, but pmxcfs doesn't.
+    elif watched is not None and (captured := state.files.captured.get((nodeid, watched.path))):
+        content, writer = captured
+    else:
+        return WatchedValue(Presence.UNKNOWN)
+    return watched.select(content)._replace(writer=writer)

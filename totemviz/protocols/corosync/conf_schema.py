@@ -1,0 +1,148 @@
+"""The schema of corosync.conf: the keys of each section and their valid values.
+
+The schema is defined in `conf_schema.toml`. Most invalid values make corosync exit
+(`coroparse.c: main_config_parser_cb`, `logconfig.c`, and `totemconfig.c`). For some switches, corosync only checks for
+one keyword and silently treats any other value as the opposite. See `LenientKeywordChoice`.
+"""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from collections.abc import Mapping, Sequence
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any, TypeAlias
+
+import msgspec
+
+from totemviz.protocols.totem.config import TOTEM_KEYS
+
+LINKS_MAX = 8
+_RAW_SCHEMA = tomllib.loads(Path(__file__).with_name("conf_schema.toml").read_text(encoding="utf-8"))
+FIXED_KEYS: tuple[str, ...] = tuple(_RAW_SCHEMA.pop("fixed"))
+"""The keys that can't change while corosync is running."""
+
+_INTEGER = re.compile(r"[+-]?[0-9]+\Z")
+
+
+class IntegerRange(msgspec.Struct, frozen=True):
+    """A rule for a value in corosync.conf, which must be an integer from `low` to `high`, inclusive."""
+
+    low: int
+    high: int
+
+
+class KeywordChoice(msgspec.Struct, frozen=True):
+    """A rule for a value in corosync.conf, which must be one of `keywords`, or any integer if `allows_integer`."""
+
+    keywords: tuple[str, ...]
+    allows_integer: bool = False
+
+
+class LenientKeywordChoice(msgspec.Struct, frozen=True):
+    """A rule for a value in corosync.conf that should be one of `keywords`.
+
+    Corosync doesn't reject other values, but silently treats them as `fallback`, so `check_value` only warns.
+    """
+
+    keywords: tuple[str, ...]
+    fallback: str
+
+
+ValueRule: TypeAlias = IntegerRange | KeywordChoice | LenientKeywordChoice | None
+"""The rule for a key's value. None accepts any text."""
+
+_INTEGER_RANGES = {f"u{bits}": IntegerRange(0, 2**bits - 1) for bits in (8, 16, 32, 64)} | {
+    "i32": IntegerRange(-(2**31), 2**31 - 1)
+}
+
+
+def _parse_rule(definition: Any) -> ValueRule:
+    if isinstance(definition, str):
+        return _INTEGER_RANGES.get(definition)
+    if isinstance(definition, list):
+        return KeywordChoice(tuple(definition))
+    keywords = tuple(definition["words"])
+    return (
+        LenientKeywordChoice(keywords, definition["otherwise"])
+        if "otherwise" in definition
+        else KeywordChoice(keywords, allows_integer=True)
+    )
+
+
+def _load_schema() -> dict[str, dict[str, ValueRule]]:
+    schema = {
+        section: {key: _parse_rule(definition) for key, definition in keys.items()}
+        for section, keys in _RAW_SCHEMA.items()
+    }
+    schema["totem"] |= dict.fromkeys(TOTEM_KEYS, _INTEGER_RANGES["u32"])
+    schema["logging"] |= schema["logging.logger_subsys"]
+    del schema["logging"]["subsys"]
+    return schema
+
+
+CONF_SCHEMA: Mapping[str, Mapping[str, ValueRule]] = _load_schema()
+"""The rule for each key, by dotted section path and key name."""
+
+UNCHECKED_SECTIONS = (
+    "resources",
+    "uidgid",
+    "service",
+    "amf",
+    "nozzle",
+    "pload",
+    "quorum.device",
+    "logging.logging_daemon",
+)
+"""Sections that don't affect the ring or quorum. Unknown keys in them are accepted silently."""
+
+
+REQUIRED_KEYS = {"logging.logger_subsys": "subsys"}
+"""The key that corosync requires in each of these sections."""
+
+ALLOWED_KEYS = {"uidgid": ("uid", "gid")}
+"""The only keys that corosync accepts in each of these sections."""
+
+
+def check_value(value: str, rule: ValueRule) -> tuple[bool, str]:
+    """Check the `value` of a key in corosync.conf against its `rule` from `CONF_SCHEMA`. None accepts any text.
+
+    Returns:
+        (True, error message) if corosync rejects the value, (False, warning) if corosync treats it as another value, or
+        (False, "") if it is valid.
+    """
+    if isinstance(rule, IntegerRange):
+        hint = f"use {rule.low} to {rule.high}"
+        if not _INTEGER.match(value):
+            return True, f"{value!r} is not a whole number; {hint}"
+        if len(value) > 30 or not rule.low <= int(value) <= rule.high:
+            return True, f"{value[:30]} is out of range; {hint}"
+    elif isinstance(rule, KeywordChoice):
+        if value not in rule.keywords and not (rule.allows_integer and _INTEGER.match(value)):
+            choices = (*rule.keywords, "a whole number") if rule.allows_integer else rule.keywords
+            if value == "none":
+                choices += ("no such line",)
+            return True, f"{value!r} is not allowed; use {format_alternatives(choices)}"
+    elif isinstance(rule, LenientKeywordChoice) and value not in rule.keywords:
+        return False, f"{value!r} is not {format_alternatives(rule.keywords)}; corosync treats it as {rule.fallback}"
+    return False, ""
+
+
+def correct_keyword_in_line(line: str) -> str:
+    """Return a `key: value` line of corosync.conf with an invalid value replaced by the most similar valid keyword.
+
+    If no keyword is similar, return "", so that the default applies. Lines without an invalid keyword are returned
+    unchanged.
+    """
+    key, _, value = line.partition(":")
+    rules = [rule for keys in CONF_SCHEMA.values() if isinstance(rule := keys.get(key.strip()), KeywordChoice)]
+    if not rules or "{" in line or not check_value(value.strip(), rules[0])[0]:
+        return line
+    matches = get_close_matches(value.strip(), rules[0].keywords, 1)
+    return f"{key}: {matches[0]}" if matches else ""
+
+
+def format_alternatives(choices: Sequence[str]) -> str:
+    """Join `choices` in the form `a, b or c`."""
+    return f"{', '.join(choices[:-1])} or {choices[-1]}" if len(choices) > 1 else "".join(choices)

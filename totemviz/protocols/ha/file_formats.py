@@ -1,0 +1,276 @@
+"""The formats of the HA status and configuration files in /etc/pve.
+
+The formats follow `PVE/HA/Config.pm` and `PVE/SectionConfig.pm`, and the defaults follow
+`Config.pm: read_and_check_resources_config`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import NamedTuple, TypeVar
+
+import msgspec
+
+from totemviz.protocols.ha.states import HaNodeState, ServiceState
+from totemviz.protocols.ha.syscalls import SyscallError
+
+MANAGER_STATUS_PATH = "ha/manager_status"
+CRM_COMMANDS_PATH = "ha/crm_commands"
+RESOURCES_PATH = "ha/resources.cfg"
+RULES_PATH = "ha/rules.cfg"
+DATACENTER_PATH = "datacenter.cfg"
+CONFIG_DIRECTORIES = {"vm": "qemu-server", "ct": "lxc"}
+"""The subdirectory of `nodes/NODE` that holds the configurations of each type of HA resource."""
+
+_HEADER = re.compile(r"(\S+):\s*(\S+)\s*")
+_OPTION = re.compile(r"\s+(\S+)(?:\s+(.*\S))?\s*")
+_RULE_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]+")
+_NODE = re.compile(r"([a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?)(?::(\d+))?")
+
+
+class ServiceStatus(msgspec.Struct, omit_defaults=True):
+    """The HA master's record of an HA-managed guest, as stored in `ha/manager_status`.
+
+    Attributes:
+        node: The name of the node that the guest is assigned to.
+        uid: The ID of the current command. The LRM reports the result under the same ID.
+        target: The name of the node that the guest is moving to, or "".
+        timeout: The number of seconds that a requested stop can take, or None for the default.
+        running: 1 if the LRM has confirmed that the guest is running, and otherwise 0.
+        failed_nodes: The names of the nodes on which the guest has failed to start.
+        maintenance_node: The name of the node to return to after its maintenance, or "".
+        cmd: A pending command of the administrator, such as `["migrate", "pve2"]` or `["stop", 30]`, or an empty list.
+    """
+
+    state: ServiceState
+    node: str = ""
+    uid: str = ""
+    target: str = ""
+    timeout: int | None = None
+    running: int = 0
+    failed_nodes: list[str] = []
+    maintenance_node: str = ""
+    cmd: list[str | int] = []
+
+
+class NodeMaintenanceRequest(msgspec.Struct, omit_defaults=True):
+    """An administrator's request for one node. `maintenance` is 1 to request maintenance mode, and otherwise 0."""
+
+    maintenance: int = 0
+
+
+class DisarmStatus(msgspec.Struct):
+    """The status of a request to disarm HA, which turns off fencing and recovery in the whole cluster.
+
+    Attributes:
+        mode: "freeze" to keep the guests in their current state, or "ignore" to stop tracking them.
+        state: "disarming", or "disarmed" once the LRMs of all online nodes have followed the request.
+    """
+
+    mode: str
+    state: str
+
+
+class ManagerStatus(msgspec.Struct, omit_defaults=True):
+    """The content of `ha/manager_status`, from which a new master resumes.
+
+    Attributes:
+        master_node: The name of the node that wrote the file.
+        timestamp: The Unix time at which the file was written.
+        node_status: The state of each node, by node name.
+        service_status: The status of each HA-managed guest, by service ID, such as `vm:100`.
+        node_request: The maintenance requests, by node name.
+        disarm: The progress of a request to disarm HA, or None if HA is armed.
+    """
+
+    master_node: str = ""
+    timestamp: int = 0
+    node_status: dict[str, HaNodeState] = {}
+    service_status: dict[str, ServiceStatus] = {}
+    node_request: dict[str, NodeMaintenanceRequest] = {}
+    disarm: DisarmStatus | None = None
+
+
+class CommandResult(msgspec.Struct):
+    """The result of a command that an LRM has executed for a service.
+
+    Attributes:
+        sid: The service ID, such as `vm:100`.
+        state: The service state that the command was meant to establish, such as "started".
+        exit_code: An `AgentExitCode`, or 255 if the worker died.
+    """
+
+    sid: str
+    state: str
+    exit_code: int
+
+
+class LrmStatus(msgspec.Struct):
+    """The content of `nodes/NODE/lrm_status`, in which an LRM reports to the master.
+
+    Attributes:
+        state: The state of the daemon, such as "active" or "wait_for_agent_lock".
+        mode: "active", "restart", "shutdown", "maintenance", or "disarm".
+        results: The result of each finished command, by the `uid` that the master gave it.
+        timestamp: The Unix time at which the file was written.
+    """
+
+    state: str = ""
+    mode: str = "active"
+    results: dict[str, CommandResult] = {}
+    timestamp: int = 0
+
+
+_T = TypeVar("_T")
+
+
+def decode_json(content: bytes | None, struct_type: type[_T]) -> _T:
+    """Decode the `content` of a JSON status file into a `struct_type`. Empty content or None gives the defaults.
+
+    Raises:
+        SyscallError: The content is invalid.
+    """
+    try:
+        return msgspec.json.decode(content or b"{}", type=struct_type, strict=False)
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise SyscallError(str(error)) from None
+
+
+class HaResource(msgspec.Struct):
+    """The configuration of an HA-managed guest in `ha/resources.cfg`.
+
+    Attributes:
+        sid: The service ID, such as `vm:100`.
+        node: The name of the node that holds the guest's configuration file, or "" if it is unknown.
+        state: The requested state: "started", "stopped", "disabled", or "ignored".
+        failback: Whether the guest moves to a node with a higher priority when one becomes available.
+        max_restart: How often a failed start is retried on the same node.
+        max_relocate: How often the guest is moved to another node after it has failed to start.
+    """
+
+    sid: str
+    node: str = ""
+    state: str = "started"
+    failback: bool = True
+    max_restart: int = 1
+    max_relocate: int = 1
+
+
+class NodeAffinityRule(NamedTuple):
+    """A rule that places guests on preferred nodes.
+
+    Attributes:
+        resources: The service IDs of the guests.
+        nodes: The priority of each node, by name. Higher priorities are preferred.
+        strict: Whether the guests can run only on these nodes.
+    """
+
+    name: str
+    resources: tuple[str, ...]
+    nodes: dict[str, int]
+    strict: bool
+
+
+def parse_sections(content: bytes | None) -> Iterator[tuple[str, str, dict[str, str]]]:
+    """Yield (type, name, options) for each section of a Proxmox VE file such as `ha/resources.cfg`.
+
+    A section's options are filled in after it is yielded, so exhaust the iterator before you read them.
+
+    `content` is None if the file is missing.
+    """
+    options: dict[str, str] | None = None
+    for line in (content or b"").decode(errors="replace").splitlines():
+        if line.lstrip().startswith("#"):
+            continue
+        if not line:
+            options = None
+        elif options is not None:
+            if option := _OPTION.fullmatch(line):
+                options.setdefault(option[1], option[2] or "")
+        elif header := _HEADER.fullmatch(line):
+            options = {}
+            yield header[1].lower(), header[2], options
+
+
+def parse_resources(content: bytes | None) -> dict[str, HaResource]:
+    """Parse `ha/resources.cfg` into resources by service ID. Their `node` fields are left empty."""
+    resources = {}
+    for kind, name, options in list(parse_sections(content)):
+        if kind not in CONFIG_DIRECTORIES:
+            continue
+        resource = HaResource(f"{kind}:{name}")
+        resource.state = {"enabled": "started"}.get(requested := options.get("state", "started"), requested)
+        resource.failback = _is_true(options.get("failback", "1"))
+        resource.max_restart = _parse_retry_limit(options.get("max_restart"))
+        resource.max_relocate = _parse_retry_limit(options.get("max_relocate"))
+        resources[resource.sid] = resource
+    return resources
+
+
+def set_resource_state(content: bytes | None, sid: str, state: str) -> bytes:
+    """Return the content of `ha/resources.cfg` with the requested state of `sid`, such as `vm:100`, set to `state`.
+
+    If `state` is empty, the resource is removed. An unknown `sid` isn't added. `content` is None if the file is
+    missing.
+    """
+    text = ""
+    for kind, name, options in list(parse_sections(content)):
+        if f"{kind}:{name}" == sid:
+            if not state:
+                continue
+            options["state"] = state
+        text += "".join([f"{kind}: {name}\n", *(f"\t{key} {value}\n" for key, value in options.items()), "\n"])
+    return text.encode()
+
+
+def parse_rules(content: bytes | None) -> list[NodeAffinityRule]:
+    """Return the valid, enabled node affinity rules in the content of `ha/rules.cfg`."""
+    rules = []
+    for kind, name, options in list(parse_sections(content)):
+        if kind == "node-affinity" and "disable" not in options and _RULE_NAME.fullmatch(name):
+            nodes = [node for node in map(_NODE.fullmatch, _split_list(options.get("nodes", ""))) if node is not None]
+            resources = tuple(dict.fromkeys(_split_list(options.get("resources", ""))))
+            if nodes and resources:
+                priorities = {node[1]: int(node[2] or 0) for node in nodes}
+                rules.append(NodeAffinityRule(name, resources, priorities, _is_true(options.get("strict", "0"))))
+    return rules
+
+
+def parse_datacenter_setting(content: bytes | None, option: str, key: str = "") -> str:
+    """Return an option from the content of `datacenter.cfg`, or "" if it isn't set.
+
+    `key` selects one property of the option, such as `shutdown_policy` in `ha: shutdown_policy=freeze`.
+    """
+    for line in (content or b"").decode(errors="replace").splitlines():
+        name, _, value = line.partition(":")
+        if name.strip() == option:
+            parts = dict(part.strip().partition("=")[::2] for part in value.split(","))
+            return parts.get(key, "") if key else value.strip()
+    return ""
+
+
+def get_lrm_status_path(node: str) -> str:
+    """Return the path of the `LrmStatus` of the node with the name `node`, relative to /etc/pve."""
+    return f"nodes/{node}/lrm_status"
+
+
+def get_guest_config_path(sid: str, node: str) -> str:
+    """Return the path of a guest's configuration file, relative to /etc/pve.
+
+    For example, the service ID `vm:100` and the node name `pve1` give `nodes/pve1/qemu-server/100.conf`.
+    """
+    kind, _, vmid = sid.partition(":")
+    return f"nodes/{node}/{CONFIG_DIRECTORIES[kind]}/{vmid}.conf"
+
+
+def _split_list(value: str) -> list[str]:
+    return [part for part in re.split(r"[,;\s]+", value) if part]
+
+
+def _parse_retry_limit(value: str | None) -> int:
+    return int(value) if value is not None and value.isdecimal() else 1
+
+
+def _is_true(value: str) -> bool:
+    return value.lower() in ("1", "on", "yes", "true")

@@ -1,0 +1,105 @@
+"""The HA master's tracking and fencing of nodes (`NodeStatus.pm`)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from totemviz.protocols.ha.cluster_fs import ClusterFs
+from totemviz.protocols.ha.states import NODE_STATES, HaNodeState, NodePresence
+from totemviz.protocols.ha.syscalls import DaemonProcessApi, HaCoroutine
+
+FENCE_DELAY_S = 60
+FORGET_AFTER_S = 3600
+
+
+class NodeStatusTracker:
+    """The HA master's record of each node's state and of when the node was last online.
+
+    Call `update` once per round. `tracker[name]` returns a node's state, which is `UNKNOWN` for an unknown name. The
+    times aren't saved, so a new master doesn't know them.
+
+    Args:
+        host: The master's process, which provides the clock and the log.
+        fs: The master's interface to /etc/pve, which is used for fencing.
+        states: The state of each node, by name, from the manager status. It is updated in place.
+    """
+
+    def __init__(self, host: DaemonProcessApi, fs: ClusterFs, states: dict[str, HaNodeState]) -> None:
+        self.states = states
+        self._host = host
+        self._fs = fs
+        self._last_online_s: dict[str, int] = {}
+
+    def __getitem__(self, node: str) -> HaNodeState:
+        return self.states.get(node, HaNodeState.UNKNOWN)
+
+    @property
+    def online(self) -> list[str]:
+        """The sorted names of the nodes whose state is `ONLINE`, which excludes nodes in maintenance mode."""
+        return sorted(node for node, state in self.states.items() if state is HaNodeState.ONLINE)
+
+    def update(self, online: Mapping[str, bool], modes: Mapping[str, str]) -> None:
+        """Update the state of each node at the start of a round of the HA master.
+
+        Args:
+            online: Whether each configured node is a member of the pmxcfs group, by node name.
+            modes: The mode of each node's LRM, such as "active" or "maintenance", by node name.
+        """
+        for node in sorted(online):
+            if online[node]:
+                self._last_online_s[node] = self._host.now_s
+                self._apply_presence(
+                    node, NodePresence.MEMBER_LEAVING if modes.get(node) == "maintenance" else NodePresence.MEMBER
+                )
+        for node in sorted(self.states):
+            if not online.get(node):
+                leaving = modes.get(node) == "maintenance"
+                absent = NodePresence.ABSENT_LEAVING if leaving else NodePresence.ABSENT
+                self._apply_presence(node, absent if node in online else NodePresence.REMOVED)
+
+    def _apply_presence(self, node: str, presence: NodePresence) -> None:
+        state = self[node]
+        if state is HaNodeState.GONE and presence is NodePresence.REMOVED:
+            if self.is_offline_delayed(node, FORGET_AFTER_S):
+                del self.states[node]
+                self._last_online_s.pop(node, None)
+                self._host.log("notice", f"deleting gone node '{node}', not a cluster member anymore.")
+            return
+        self._set_state(node, NODE_STATES[state].next.get(presence, state))
+
+    def _set_state(self, node: str, state: HaNodeState) -> None:
+        old = self[node]
+        if state is not old:
+            self.states[node] = state
+            self._host.log("info", f"node '{node}': state changed from '{old}' => '{state}'")
+            is_absent = state is HaNodeState.UNKNOWN and node in self._last_online_s
+            absent_s = self._host.now_s - self._last_online_s[node] if is_absent else -1
+            self._host.report_state_change("node", node, old, state, absent_s)
+
+    def is_offline_delayed(self, node: str, delay_s: int = FENCE_DELAY_S) -> bool:
+        """Return whether the node with the name `node` has been offline for at least `delay_s` seconds.
+
+        The result is False for a node whose state is `ONLINE`. If this master has never seen the node online, the time
+        counts from the first call for that node.
+        """
+        if self[node] is HaNodeState.ONLINE:
+            return False
+        return self._host.now_s - self._last_online_s.setdefault(node, self._host.now_s) >= delay_s
+
+    def fence(self, node: str) -> HaCoroutine[bool]:
+        """Put the node with the name `node` into the fence state, and make one attempt to acquire its agent lock.
+
+        Returns:
+            Whether the lock was acquired, which means that the node no longer runs HA-managed guests. The node's state
+            is then `unknown`.
+        """
+        if self[node] is not HaNodeState.FENCE:
+            self._set_state(node, HaNodeState.FENCE)
+            self._host.notify(f"FENCE: Try to fence node '{node}'")
+        if not (yield from self._fs.acquire_lock(f"ha_agent_{node}_lock")):
+            return False
+        acknowledged = f"fencing: acknowledged - got agent lock for node '{node}'"
+        self._host.log("info", acknowledged)
+        self._set_state(node, HaNodeState.UNKNOWN)
+        self._host.notify(f"SUCCEED: {acknowledged}")
+        return True

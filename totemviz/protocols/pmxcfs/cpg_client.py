@@ -1,0 +1,129 @@
+"""A libcpg connection that retries its calls while corosync is busy (`dfsm_send_message_full`)."""
+
+from __future__ import annotations
+
+from totemviz.protocols.corosync.effects import CpgError
+from totemviz.protocols.pmxcfs.coroutines import Blocking, ThreadSleep
+from totemviz.protocols.pmxcfs.effects import CpgCall
+from totemviz.protocols.pmxcfs.process_context import ProcessContext
+
+RETRY_NS = 100_000_000
+SEND_RETRIES_MAX = 100
+_RETRIES_PER_LOG_MESSAGE = 10
+
+
+def format_cpg_error(error: CpgError) -> str:
+    """Return the name that pmxcfs logs for a result code, such as `CS_ERR_TRY_AGAIN`."""
+    return "CS_OK" if error is CpgError.OK else f"CS_ERR_{error.name}"
+
+
+class CpgHandle:
+    """A libcpg connection from pmxcfs to one process group, which retries its calls while corosync is busy.
+
+    Call `initialize`, and then `join`, before you `mcast`. The methods that return `Blocking` are generators, so call
+    them with `yield from`.
+
+    Args:
+        process: The pmxcfs process, through which calls and log messages are emitted.
+        client: The number of the connection: 0 for dcdb and 1 for status.
+        group: The name of the CPG group, such as `pve_dcdb_v1`.
+        domain: The tag of the log messages, such as "dcdb".
+
+    Attributes:
+        open: Whether the connection to corosync is open.
+        joined: Whether the process has joined the group.
+    """
+
+    def __init__(self, process: ProcessContext, client: int, group: str, domain: str) -> None:
+        self.client = client
+        self.group = group
+        self.open = False
+        self.joined = False
+        self._process = process
+        self._domain = domain
+
+    def initialize(self) -> bool:
+        """Open the handle if it is closed, and return whether it is open. This fails if corosync isn't running."""
+        if not self.open:
+            if not self._process.corosync_running:
+                name = format_cpg_error(CpgError.LIBRARY)
+                self._critical(f"cpg_initialize failed: {name} (failed to connect to corosync)")
+                return False
+            self.open = True
+        return True
+
+    def join(self) -> Blocking[bool]:
+        """Join the group, and return whether that succeeded. A failure closes the handle.
+
+        On a handle that has already left the group, the join fails with EXIST, because corosync doesn't reset the
+        connection's state. The next attempt, about 6 seconds later, opens a new handle.
+        """
+        error, _ = yield from self._call("join", "cpg_join")
+        if error is not CpgError.OK:
+            self._critical(f"cpg_join failed: {format_cpg_error(error)}")
+            self.close()
+            return False
+        self.joined = True
+        return True
+
+    def leave(self) -> Blocking[CpgError]:
+        """Leave the group without closing the handle, and return the result of `cpg_leave`."""
+        self.joined = False
+        error, _ = yield from self._call("leave", "cpg_leave")
+        if error is not CpgError.OK:
+            self._critical(f"cpg_leave failed: {format_cpg_error(error)}")
+        return error
+
+    def mcast(self, payload: bytes) -> Blocking[CpgError]:
+        """Multicast `payload` to the group, and return the result.
+
+        On TRY_AGAIN, the call is tried up to 100 times, which takes about 10 seconds.
+        """
+        error, retries = yield from self._call("mcast", "cpg_send_message", payload, SEND_RETRIES_MAX)
+        if retries:
+            self._process.notice(self._domain, f"cpg_send_message retried {retries} times")
+        if error not in (CpgError.OK, CpgError.TRY_AGAIN):
+            self._critical(f"cpg_send_message failed: {format_cpg_error(error)}")
+        return error
+
+    def handle_corosync_exit(self) -> None:
+        """Log the errors of a broken connection, and mark the handle as closed."""
+        name = format_cpg_error(CpgError.LIBRARY)
+        self._critical(f"cpg_dispatch failed: {name}")
+        if self.joined:
+            self._critical(f"cpg_leave failed: {name}")
+        self.joined = False
+        self.open = False
+
+    def close(self) -> None:
+        """Close the connection with `cpg_finalize`, if it is open."""
+        self.joined = False
+        if self.open:
+            self.open = False
+            self._process.emit(CpgCall("finalize", self.client, self.group))
+
+    def _call(
+        self, operation: str, function_name: str, payload: bytes = b"", retries_max: int | None = None
+    ) -> Blocking[tuple[CpgError, int]]:
+        """Make a libcpg call, retrying every 100 ms while the result is TRY_AGAIN.
+
+        Returns:
+            A tuple (last result, number of retries).
+        """
+        call = CpgCall(operation, self.client, self.group, payload)
+        retries = 0
+        while True:
+            if not self.open:
+                return CpgError.BAD_HANDLE, retries
+            error = (yield call) if self._process.corosync_running else CpgError.LIBRARY
+            if error is not CpgError.TRY_AGAIN:
+                return error, retries
+            yield ThreadSleep(RETRY_NS)
+            retries += 1
+            if retries % _RETRIES_PER_LOG_MESSAGE == 0:
+                self._process.notice(self._domain, f"{function_name} retry {retries}")
+            if retries == retries_max:
+                return error, retries
+
+    def _critical(self, text: str) -> None:
+        self._process.critical(self._domain, text)

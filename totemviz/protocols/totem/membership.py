@@ -1,0 +1,388 @@
+"""The GATHER and COMMIT states, in which nodes agree on a membership (`totemsrp.c: memb_*`).
+
+Each node multicasts join messages with two lists: the nodes that it knows (proc) and the nodes that it considers
+failed. When all remaining candidates have sent identical lists, the node with the lowest ID sends a commit token around
+the new ring twice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from totemviz.protocols.totem.config import RING_SEQ_STEP
+from totemviz.protocols.totem.effects import FlushSocket, LogLevel, RingId, StoreRingId, TotemTimer
+from totemviz.protocols.totem.instance import TotemInstance, merge_node_ids
+from totemviz.protocols.totem.seq import seq_lt
+from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, GatherReason
+from totemviz.protocols.totem.wire import EMPTY_ENTRY, CommitEntry, CommitToken, Join, MergeDetect
+from totemviz.units import MS
+
+
+def enter_gather(node: TotemInstance, reason: GatherReason, text: str = "") -> None:
+    """Enter the GATHER state and send a join message (`memb_state_gather_enter`).
+
+    In GATHER, the nodes agree on a new membership. The lists of known and failed nodes aren't reset. They only grow
+    until a new ring is operational. `text` replaces the text of `reason` in the event, but not in the log.
+    """
+    node.orf_token_discard = True
+    node.originated_orf_token = False
+    merge_node_ids([node.nodeid], node.proc)
+    # Report the state change first, so that it precedes the join and the timers that it causes.
+    node.emit_state_entered(GATHER, reason.value, text or reason.text)
+    send_join(node)
+    node.set_timer(TotemTimer.JOIN)
+    node.set_timer(TotemTimer.CONSENSUS)
+    for timer in (TotemTimer.TOKEN_RETRANSMIT, TotemTimer.TOKEN_LOSS, TotemTimer.TOKEN_WARNING):
+        node.cancel_timer(timer)
+    node.cancel_timer(TotemTimer.MERGE_DETECT)
+    node.merge_detect_running = False
+    node.consensus = {node.nodeid}
+    node.log(LogLevel.DEBUG, f"entering GATHER state from {reason.value}({reason.text}).")
+    node.state = GATHER
+
+
+def send_join(node: TotemInstance) -> None:
+    """Multicast a join message, with which `node` proposes a membership (`memb_join_message_send`).
+
+    The message carries two lists of node IDs: all nodes that `node` knows of (`proc`), and those that it considers
+    failed (`failed`).
+    """
+    node.multicast(Join(node.nodeid, 0, node.nodeid, node.ring_id.seq, tuple(node.proc), tuple(node.failed)))
+
+
+def send_leave(node: TotemInstance) -> None:
+    """Multicast a leave message (`memb_leave_message_send`).
+
+    A leave message is a join with node ID 0 in its header and the sender at the end of the failed list.
+    """
+    node.log(LogLevel.DEBUG, "sending join/leave message")
+    merge_node_ids([node.nodeid], node.failed)
+    other_nodes = tuple(nodeid for nodeid in node.proc if nodeid != node.nodeid)
+    node.multicast(Join(0, 0, node.nodeid, node.ring_id.seq, other_nodes, tuple(node.failed)))
+
+
+def mark_failed(node: TotemInstance, nodeids: Iterable[int]) -> None:
+    """Add `nodeids` to the nodes that `node` considers failed, which excludes them from the next membership."""
+    merge_node_ids(nodeids, node.failed)
+
+
+def handle_join_timeout(node: TotemInstance) -> None:
+    """Resend the join message and restart the join timer (`memb_timer_function_state_gather`)."""
+    send_join(node)
+    node.set_timer(TotemTimer.JOIN)
+
+
+def handle_consensus_timeout(node: TotemInstance, text: str = "") -> None:
+    """Mark the nodes that haven't agreed on the membership in time as failed, and restart GATHER.
+
+    If all candidates have agreed, wait for the commit token instead. `text` is passed to `enter_gather`.
+
+    Source: `totemsrp.c: memb_state_consensus_timeout_expired`.
+    """
+    if has_consensus(node):
+        node.consensus = {node.nodeid}
+        node.set_timer(TotemTimer.TOKEN_LOSS)
+        node.set_timer(TotemTimer.TOKEN_WARNING)
+        return
+    mark_failed(node, [nodeid for nodeid in node.proc if nodeid not in node.consensus])
+    enter_gather(node, GatherReason.CONSENSUS_TIMEOUT, text)
+
+
+def get_membership_candidates(node: TotemInstance) -> list[int]:
+    """Return the IDs of the nodes that `node` knows of and doesn't consider failed, in order of discovery."""
+    return [nodeid for nodeid in node.proc if nodeid not in node.failed]
+
+
+def has_consensus(node: TotemInstance) -> bool:
+    """Return whether all nodes that `node` knows of, except failed ones, agree with it on the new membership.
+
+    A node agrees if it has sent a join message with the same lists of known and failed nodes as `node`. Only joins
+    since `node` last entered GATHER count.
+    """
+    return all(nodeid in node.consensus for nodeid in get_membership_candidates(node))
+
+
+# Token loss in each state
+
+
+def handle_token_loss_in_operational(node: TotemInstance) -> None:
+    """Log "A processor failed" and enter GATHER. It isn't known yet which node failed."""
+    config = node.config
+    if not config.rules.token_timeout:
+        return
+    node.log(LogLevel.DEBUG, "The token was lost in the OPERATIONAL state.")
+    node.log(
+        LogLevel.NOTICE,
+        f"A processor failed, forming new configuration: token timed out ({config.token_ms}ms), "
+        f"waiting {config.consensus_ms}ms for consensus.",
+    )
+    enter_gather(node, GatherReason.TOKEN_LOST_OPERATIONAL)
+
+
+def handle_token_loss_in_gather(node: TotemInstance) -> None:
+    """Restart GATHER, because the nodes agreed on a membership, but no commit token arrived in time.
+
+    Nodes that haven't agreed again since then are marked as failed.
+    """
+    node.log(LogLevel.DEBUG, f"The consensus timeout expired ({node.config.consensus_ms}ms).")
+    handle_consensus_timeout(node, GatherReason.CONSENSUS_EXPIRED.text)
+    enter_gather(node, GatherReason.CONSENSUS_EXPIRED)
+
+
+def handle_token_loss_in_commit(node: TotemInstance) -> None:
+    """Enter GATHER because the commit token didn't return."""
+    node.log(LogLevel.DEBUG, "The token was lost in the COMMIT state.")
+    enter_gather(node, GatherReason.TOKEN_LOST_COMMIT)
+
+
+def handle_token_loss_in_recovery(node: TotemInstance) -> None:
+    """Restore the old ring's state and enter GATHER because recovery didn't complete."""
+    node.log(LogLevel.DEBUG, "The token was lost in the RECOVERY state.")
+    restore_old_ring(node)
+    enter_gather(node, GatherReason.TOKEN_LOST_RECOVERY)
+    node.orf_token_discard = True
+
+
+def restore_old_ring(node: TotemInstance) -> None:
+    """Reset the node's record of received messages to that of its last operational ring, after a failed recovery.
+
+    This restores the aru and the highest received sequence number. Source: `totemsrp.c: old_ring_state_restore`.
+    """
+    node.aru = node.old_ring_aru
+    node.high_seq_received = node.old_ring_high_seq_received
+    node.log(
+        LogLevel.DEBUG,
+        f"Restoring instance->my_aru {node.aru:x} my high seq received {node.high_seq_received:x}",
+    )
+
+
+# Messages from other rings
+
+
+def handle_merge_detect_timeout(node: TotemInstance) -> None:
+    """Multicast a merge detect message if this node is the representative of an operational ring.
+
+    The timer runs only while the ring is idle (`timer_function_merge_detect_timeout`).
+    """
+    node.merge_detect_running = False
+    if node.state is OPERATIONAL and node.is_rep and node.config.quirks.sends_merge_detect:
+        node.multicast(MergeDetect(node.nodeid, 0, node.nodeid, node.ring_id))
+
+
+def handle_foreign_message_in_operational(node: TotemInstance, sender: int, reason: GatherReason) -> None:
+    """Enter GATHER to merge with another ring, after a message from its member with the node ID `sender`.
+
+    The sender is added to the known nodes. `reason` is the cause that is logged for the state change.
+    """
+    merge_node_ids([sender], node.proc)
+    enter_gather(node, reason)
+
+
+def handle_foreign_message_in_gather(node: TotemInstance, sender: int, reason: GatherReason) -> None:
+    """Add the node with the ID `sender`, a member of another ring, to the known nodes, and restart GATHER.
+
+    `reason` is the cause that is logged for the state change. Nothing happens if that node is already known.
+    """
+    if sender not in node.proc:
+        handle_foreign_message_in_operational(node, sender, reason)
+
+
+# Join messages
+
+
+def flush_after_pause(node: TotemInstance) -> bool:
+    """Check whether corosync was paused, and return True if the join message that just arrived must be ignored.
+
+    A pause is detected, and logged, if the pause timer hasn't run for more than half the token timeout (`pause_flush`).
+    If other packets are also waiting in the socket, they are discarded, and the result is True. The result is always
+    False if the `pause_flushes_joins` quirk is off.
+    """
+    paused_ms = node.now_ns // MS - node.pause_timestamp_ns // MS
+    if paused_ms <= node.config.token_ms // 2 or not node.config.quirks.pause_flushes_joins:
+        return False
+    node.log(LogLevel.NOTICE, f"Process pause detected for {paused_ms} ms, flushing membership messages.")
+    if node.datagrams_waiting == 0:
+        return False
+    node.out.append(FlushSocket())
+    return True
+
+
+def handle_join_in_operational(node: TotemInstance, join: Join) -> None:
+    """Handle a join message in the OPERATIONAL state, which makes the node start to form a new ring.
+
+    The message is ignored if it lists this node as failed, or if a current member sent it before this ring was formed
+    (`ignore_join_under_operational`).
+    """
+    stale = join.system_from in node.members and join.ring_seq < node.ring_id.seq
+    if node.nodeid not in join.failed and not stale:
+        process_join(node, join)
+
+
+def handle_join_in_commit(node: TotemInstance, join: Join) -> None:
+    """Handle a join message in the COMMIT state, by abandoning the proposed ring and returning to GATHER.
+
+    The message is ignored unless it comes from a member of the proposed ring, and its ring sequence number is at least
+    that of the proposed ring.
+    """
+    if _is_new_join_from_member(node, join):
+        process_join(node, join)
+        enter_gather(node, GatherReason.JOIN_COMMIT)
+
+
+def handle_join_in_recovery(node: TotemInstance, join: Join) -> None:
+    """Handle a join message in the RECOVERY state, by aborting the recovery and returning to GATHER.
+
+    The message is ignored unless it comes from a member of the new ring, and its ring sequence number is at least that
+    of the new ring.
+    """
+    if _is_new_join_from_member(node, join):
+        process_join(node, join)
+        restore_old_ring(node)
+        enter_gather(node, GatherReason.TOKEN_LOST_RECOVERY)
+        enter_gather(node, GatherReason.JOIN_RECOVERY)
+
+
+def _is_new_join_from_member(node: TotemInstance, join: Join) -> bool:
+    return join.system_from in node.new_members and join.ring_seq >= node.ring_id.seq
+
+
+def process_join(node: TotemInstance, join: Join) -> None:
+    """Compare the lists of known and failed nodes in a join message with those of `node`, and act on the result.
+
+    If the lists are identical, the sender counts toward consensus. Once all nodes agree, the one with the lowest ID
+    enters COMMIT. If the message has new information, it is merged, and GATHER restarts. A message that is outdated or
+    comes from a failed node changes neither list. An OPERATIONAL node enters GATHER in any case.
+
+    Source: `totemsrp.c: memb_join_process`.
+    """
+    if join.is_leave and join.failed:
+        leaver = join.failed[-1]
+        node.log(LogLevel.DEBUG, f"Received LEAVE message from {leaver}")
+        merge_node_ids([leaver], node.announced_leave)
+    elif join.is_leave:
+        node.log(LogLevel.DEBUG, "Received LEAVE message from 0")
+    sender = join.system_from
+    proc = set(join.proc)
+    failed = set(join.failed)
+    my_proc = set(node.proc)
+    my_failed = set(node.failed)
+    if proc == my_proc and failed == my_failed:
+        _record_agreement(node, join)
+    elif (proc <= my_proc and failed <= my_failed) or sender in my_failed:
+        pass  # The sender is outdated or marked as failed. It catches up from this node's joins.
+    else:
+        merge_node_ids(join.proc, node.proc)
+        if node.nodeid in failed:
+            mark_failed(node, [sender])
+        elif sender in node.members:
+            mark_failed(node, join.failed)
+        enter_gather(node, GatherReason.MERGE_JOIN)
+        return
+    if node.state is OPERATIONAL:
+        enter_gather(node, GatherReason.JOIN_OPERATIONAL)
+
+
+def _record_agreement(node: TotemInstance, join: Join) -> None:
+    """Count the sender toward consensus, and enter COMMIT if this node is the new representative."""
+    if not join.is_leave:
+        node.consensus.add(join.system_from)
+    if not has_consensus(node):
+        return
+    if node.failed_to_recv:
+        node.failed_to_recv = False
+        node.proc = [node.nodeid]
+        node.failed = []
+    elif min(get_membership_candidates(node), default=-1) != node.nodeid:
+        return
+    _create_commit_token(node)
+    enter_commit(node)
+
+
+# Commit token
+
+
+def _create_commit_token(node: TotemInstance) -> None:
+    node.log(LogLevel.DEBUG, "Creating commit token because I am the rep.")
+    addr = tuple(sorted(get_membership_candidates(node)))
+    ring_id = RingId(node.nodeid, node.token_ring_id_seq + RING_SEQ_STEP)
+    node.commit_token = CommitToken(node.nodeid, 0, 0, ring_id, 0, addr, (EMPTY_ENTRY,) * len(addr))
+
+
+def handle_commit_token_in_gather(node: TotemInstance, token: CommitToken) -> None:
+    """Enter COMMIT if the commit token proposes the membership that `node` expects, and otherwise ignore it.
+
+    The token must list exactly the known nodes that haven't failed, have a newer ring ID, and still lack this node's
+    entry.
+    """
+    # A complete token has no entry left for this node. Corosync would write past its end.
+    complete = token.memb_index >= len(token.addr)
+    candidates = get_membership_candidates(node)
+    if set(token.addr) == set(candidates) and token.ring_id.seq > node.ring_id.seq and not complete:
+        node.commit_token = token
+        enter_commit(node)
+
+
+def enter_commit(node: TotemInstance) -> None:
+    """Fill in this node's entry in the commit token, forward the token, and enter COMMIT.
+
+    The token must already be stored in `node.commit_token`. The node adopts the token's ring ID, and writes it to disk.
+    Source: `totemsrp.c: memb_state_commit_enter`.
+    """
+    token = node.commit_token
+    assert token is not None
+    if not node.old_ring_saved:
+        node.old_ring_saved = True
+        node.old_ring_id = node.ring_id
+        node.old_ring_aru = node.aru
+        node.old_ring_high_seq_received = node.high_seq_received
+        node.log(LogLevel.DEBUG, f"Saving state aru {node.aru:x} high seq received {node.high_seq_received:x}")
+    _fill_commit_entry(node, token)
+    send_commit_token(node, token, token.addr[token.memb_index % len(token.addr)])
+    node.cancel_timer(TotemTimer.JOIN)
+    node.cancel_timer(TotemTimer.CONSENSUS)
+    node.ring_id = token.ring_id
+    node.out.append(StoreRingId(node.ring_id.seq))
+    node.token_ring_id_seq = node.ring_id.seq
+    node.log(LogLevel.DEBUG, "entering COMMIT state.")
+    node.state = COMMIT
+    node.set_timer(TotemTimer.TOKEN_RETRANSMIT)
+    node.set_timer(TotemTimer.TOKEN_LOSS)
+    node.set_timer(TotemTimer.TOKEN_WARNING)
+    node.trc = node.pbl = node.cbl = 0
+    node.emit_state_entered(COMMIT, -1, "the nodes agree, and the commit token collects their state")
+
+
+def send_commit_token(node: TotemInstance, token: CommitToken, target: int) -> None:
+    """Increment the commit token's counter, and send it to the node ID `target` (`memb_state_commit_token_send`).
+
+    A copy is saved for retransmission.
+    """
+    token.token_seq += 1
+    token.nodeid = node.nodeid
+    token.target = target
+    node.send_token(token, target)
+
+
+def _fill_commit_entry(node: TotemInstance, token: CommitToken) -> None:
+    """Write this node's entry into the commit token (`memb_state_commit_token_update`).
+
+    Also clear `received_flg` for each node that is missing a message that another member of the same old ring has.
+    """
+    index = token.memb_index
+    node.new_members = token.addr
+    node.received_flg = node.aru == node.high_seq_received
+    entries = list(token.entries)
+    entries[index] = CommitEntry(node.old_ring_id, node.old_ring_aru, node.high_delivered, int(node.received_flg))
+    same_ring_indexes = [i for i in range(index + 1) if entries[i].ring_id == node.old_ring_id]
+    high_aru = entries[index].aru
+    for i in same_ring_indexes:
+        if seq_lt(high_aru, entries[i].aru):
+            high_aru = entries[i].aru
+    for i in same_ring_indexes:
+        entry = entries[i]
+        if seq_lt(entry.aru, high_aru):
+            entries[i] = CommitEntry(entry.ring_id, entry.aru, entry.high_delivered, 0)
+            if i == index:
+                node.received_flg = False
+    token.entries = tuple(entries)
+    token.memb_index = index + 1

@@ -1,0 +1,230 @@
+"""The RECOVERY state and the installation of a new ring (extended virtual synchrony).
+
+In RECOVERY, the members that come from the same old ring exchange the old messages that any of them missed,
+encapsulated in messages of the new ring. Each member then delivers the remaining old messages, the transitional
+configuration, and the regular configuration, and becomes OPERATIONAL.
+"""
+
+from __future__ import annotations
+
+from totemviz.protocols.totem import ordering
+from totemviz.protocols.totem.effects import ConfigurationChange, LogLevel, MembershipInstalled, TotemTimer
+from totemviz.protocols.totem.instance import TotemInstance
+from totemviz.protocols.totem.membership import send_commit_token
+from totemviz.protocols.totem.seq import U32_MASK, seq_lt, seq_lte
+from totemviz.protocols.totem.sort_queue import StoredMessage
+from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
+from totemviz.protocols.totem.totempg import QueuedPacket
+from totemviz.protocols.totem.wire import ENCAPSULATED, CommitToken, Mcast, Token, WireError, decode
+
+
+def handle_commit_token_in_commit(node: TotemInstance, token: CommitToken) -> None:
+    """Enter RECOVERY if the commit token is for this ring and all members have filled it in, or else ignore it."""
+    if token.ring_id.seq == node.ring_id.seq and token.memb_index == len(token.addr):
+        enter_recovery(node, token)
+
+
+def enter_recovery(node: TotemInstance, token: CommitToken) -> None:
+    """Forward the complete commit token, queue old messages that others might lack, and enter RECOVERY.
+
+    Source: `totemsrp.c: memb_state_recovery_enter`.
+    """
+    node.log(LogLevel.DEBUG, "entering RECOVERY state.")
+    node.orf_token_discard = False
+    start = node.config.seqno_start_msg
+    node.recovery.reset(start)
+    node.retrans_queue.clear()
+    send_commit_token(node, token, node.get_successor())
+    node.token_seq = (node.config.seqno_start_token - 1) & U32_MASK
+    entries = dict(zip(token.addr, token.entries, strict=True))
+    node.trans_members = tuple(
+        nodeid for nodeid in token.addr if nodeid in node.members and entries[nodeid].ring_id == node.old_ring_id
+    )
+    node.high_ring_delivered = node.high_delivered
+    for nodeid in node.trans_members:
+        if seq_lt(node.high_ring_delivered, entries[nodeid].high_delivered):
+            node.high_ring_delivered = entries[nodeid].high_delivered
+    for i, nodeid in enumerate(node.trans_members):
+        node.log(LogLevel.DEBUG, f"TRANS [{i}] member {nodeid}:")
+    for i, (nodeid, entry) in enumerate(entries.items()):
+        node.log(LogLevel.DEBUG, f"position [{i}] member {nodeid}:")
+        node.log(LogLevel.DEBUG, f"previous ringid ({entry.ring_id})")
+        node.log(
+            LogLevel.DEBUG,
+            f"aru {entry.aru:x} high delivered {entry.high_delivered:x} received flag {entry.received_flg}",
+        )
+    if all(entries[nodeid].received_flg for nodeid in node.trans_members):
+        node.log(LogLevel.DEBUG, "Did not need to originate any messages in recovery.")
+    else:
+        node.deliver_members = node.trans_members
+        if node.config.rules.recovery:
+            _queue_old_messages(node, [entries[nodeid].aru for nodeid in node.trans_members])
+    if not node.config.quirks.recovery_counters_survive:
+        node.retrans_flg_count = node.rotation_counter = 0
+        node.set_retrans_flg = False
+    node.aru_count = node.seq_unchanged = 0
+    node.aru = node.high_seq_received = node.install_seq = node.last_released = start
+    node.set_timer(TotemTimer.TOKEN_LOSS)
+    node.set_timer(TotemTimer.TOKEN_WARNING)
+    node.set_timer(TotemTimer.TOKEN_RETRANSMIT)
+    node.state = RECOVERY
+    node.emit_state_entered(RECOVERY, -1, "the members exchange missing messages from the old ring")
+
+
+def _queue_old_messages(node: TotemInstance, arus: list[int]) -> None:
+    """Encapsulate and queue every stored message of the old ring above the lowest of `arus`.
+
+    Each node sends all that it has, and the receivers drop duplicates.
+    """
+    high = node.old_ring_high_seq_received
+    low = high
+    for aru in arus:
+        if seq_lt(aru, low):
+            low = aru
+    if low == high:
+        node.log(LogLevel.DEBUG, "Did not need to originate any messages in recovery.")
+        return
+    node.log(LogLevel.DEBUG, f"copying all old ring messages from {(low + 1) & U32_MASK:x}-{high:x}.")
+    seq = low
+    while seq != high:
+        seq = (seq + 1) & U32_MASK
+        slot = node.regular.slots.get(seq)
+        if slot is not None:
+            node.retrans_queue.append(QueuedPacket(slot.datagram, encapsulated=ENCAPSULATED))
+    node.log(LogLevel.DEBUG, f"Originated {len(node.retrans_queue)} messages in RECOVERY.")
+
+
+def advance_recovery(node: TotemInstance, token: Token) -> None:
+    """Count the rotations without retransmissions, and enter OPERATIONAL when recovery is complete.
+
+    This runs on every token visit in RECOVERY, and updates `token.retrans_flg` in place. That flag shows whether any
+    member still has messages of the old ring to send.
+    """
+    pending = bool(node.retrans_queue)
+    if pending:
+        if not token.retrans_flg:
+            token.retrans_flg = 1
+            node.set_retrans_flg = True
+    elif token.retrans_flg and node.set_retrans_flg:
+        token.retrans_flg = 0
+        node.set_retrans_flg = False
+    node.log(
+        LogLevel.DEBUG,
+        f"token retrans flag is {token.retrans_flg} my set retrans flag{int(node.set_retrans_flg)} "
+        f"retrans queue empty {int(not pending)} count {node.retrans_flg_count}, aru {token.aru:x}",
+    )
+    node.retrans_flg_count = 0 if token.retrans_flg else node.retrans_flg_count + 1
+    if node.retrans_flg_count == 2:
+        node.install_seq = token.seq
+    node.log(
+        LogLevel.DEBUG,
+        f"install seq {node.install_seq:x} aru {node.aru:x} high seq received {node.high_seq_received:x}",
+    )
+    if node.retrans_flg_count >= 2 and not node.received_flg and seq_lte(node.install_seq, node.aru):
+        node.received_flg = True
+        node.deliver_members = node.trans_members
+    if node.retrans_flg_count >= 3 and seq_lte(node.install_seq, token.aru):
+        node.rotation_counter += 1
+    else:
+        node.rotation_counter = 0
+    if node.rotation_counter == 2:
+        node.log(
+            LogLevel.DEBUG,
+            f"retrans flag count {node.retrans_flg_count:x} token aru {token.aru:x} "
+            f"install seq {node.install_seq:x} aru {node.aru:x} {token.seq:x}",
+        )
+        enter_operational(node)
+        node.rotation_counter = 0
+        node.retrans_flg_count = 0
+
+
+def enter_operational(node: TotemInstance) -> None:
+    """Complete the switch to the new ring, and enter the OPERATIONAL state.
+
+    The remaining messages of the old ring are delivered. The node also emits two `ConfigurationChange` events
+    (transitional and regular) and a `MembershipInstalled` event.
+
+    Source: `totemsrp.c: memb_state_operational_enter`.
+    """
+    node.originated_orf_token = False
+    node.consensus = set()
+    node.old_ring_saved = False
+    node.log(LogLevel.DEBUG, "Resetting old ring state")
+    _unwrap_recovered(node)
+    recovery_aru = node.aru
+    node.aru = node.old_ring_aru
+    agreed_only = node.config.quirks.only_agreed_delivery
+    ordering.deliver_messages(node, node.old_ring_high_seq_received if agreed_only else node.high_ring_delivered)
+
+    left = tuple(nodeid for nodeid in node.members if nodeid not in node.trans_members)
+    joined = tuple(nodeid for nodeid in node.new_members if nodeid not in node.trans_members)
+    node.members = node.new_members
+    node.set_retrans_flg = False
+    node.out.append(ConfigurationChange(True, node.ring_id, node.trans_members, left, ()))
+    node.waiting_trans_ack = True
+    node.log(LogLevel.DEBUG, "waiting_trans_ack changed to 1")
+    if not agreed_only:  # The messages before the first gap weren't safe in the old ring, but they are now.
+        ordering.deliver_messages(node, node.old_ring_high_seq_received)
+    ordering.deliver_messages(node, node.old_ring_high_seq_received, skip_holes=True)
+    node.aru = recovery_aru
+    node.out.append(ConfigurationChange(False, node.ring_id, node.new_members, (), joined))
+
+    node.regular.copy_from(node.recovery)
+    node.last_aru = node.config.seqno_start_msg
+    node.proc = list(node.new_members)
+    node.failed = []
+    _release_recovery_messages(node)
+    unannounced = tuple(nodeid for nodeid in left if nodeid not in node.announced_leave)
+    node.announced_leave.clear()
+    node.log(LogLevel.DEBUG, "entering OPERATIONAL state.")
+    parts = f"{_format_node_list(' joined:', joined)}{_format_node_list(' left:', left)}"
+    node.log(LogLevel.NOTICE, f"A new membership ({node.ring_id}) was formed. Members{parts}")
+    if unannounced:
+        node.log(LogLevel.NOTICE, f"Failed to receive the leave message.{_format_node_list(' failed:', unannounced)}")
+    node.state = OPERATIONAL
+    node.received_flg = True
+    node.set_timer(TotemTimer.PAUSE)
+    node.old_ring_id = node.ring_id
+    node.emit_state_entered(OPERATIONAL, -1, "the ring is up")
+    node.out.append(MembershipInstalled(node.ring_id, node.new_members, joined, left, unannounced))
+
+
+def _format_node_list(label: str, nodeids: tuple[int, ...]) -> str:
+    return label + "".join(f" {nodeid}" for nodeid in nodeids) if nodeids else ""
+
+
+def _unwrap_recovered(node: TotemInstance) -> None:
+    """Move the encapsulated old-ring messages from the recovery queue to the regular queue.
+
+    Source: `totemsrp.c: deliver_messages_from_recovery_to_regular`.
+    """
+    start = node.config.seqno_start_msg
+    node.log(LogLevel.DEBUG, f"recovery to regular {(start + 1) & U32_MASK:x}-{node.aru:x}")
+    for offset in range(1, ((node.aru - start) & U32_MASK) + 1):
+        seq = (start + offset) & U32_MASK
+        slot = node.recovery.slots.get(seq)
+        if slot is None or slot.mcast.encapsulated != ENCAPSULATED:
+            continue
+        try:
+            inner = decode(slot.mcast.payload)
+        except WireError:
+            continue
+        if not isinstance(inner, Mcast):
+            continue
+        node.log(LogLevel.DEBUG, f"comparing if ring id is for this processors old ring seqno {inner.seq:x}")
+        if inner.ring_id != node.old_ring_id:
+            node.log(LogLevel.DEBUG, f"-not adding msg with seq no {inner.seq:x}")
+        elif inner.seq not in node.regular and node.regular.in_range(inner.seq):
+            node.regular.insert(inner.seq, StoredMessage(inner, slot.mcast.payload))
+            if seq_lt(node.old_ring_high_seq_received, inner.seq):
+                node.old_ring_high_seq_received = inner.seq
+
+
+def _release_recovery_messages(node: TotemInstance) -> None:
+    """Release all recovery messages, because only the messages that they encapsulate are delivered."""
+    seq = node.high_seq_received
+    while seq != node.config.seqno_start_msg and seq not in node.regular:
+        seq = (seq - 1) & U32_MASK
+    node.high_delivered = seq
+    node.regular.release(seq)
+    node.last_released = seq

@@ -1,0 +1,168 @@
+"""Export of cluster traffic as an unencrypted pcapng file, with a comment on each packet.
+
+Wireshark has a dissector only for corosync 2, so by default it decodes these packets only down to UDP. The comments
+describe each message, including the file that it writes, so a filter such as `frame.comment contains "/etc/pve/"`
+works. `totemviz replay` reads the file like any other capture, and `export --wireshark` prints a dissector.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Container, Iterable, Iterator
+from functools import cache
+from ipaddress import IPv4Address, ip_address
+from itertools import chain
+from pathlib import Path
+
+from totemviz.errors import UserError
+from totemviz.events.events import DatagramReceived, DatagramSent, NodeAdded, RunStarted
+from totemviz.events.multicast_dissector import dissect_multicast, format_fields
+from totemviz.events.timeline import Timeline
+from totemviz.fileio.atomic import write_atomic
+from totemviz.protocols.corosync.log_messages import PORT
+from totemviz.protocols.totem import wire
+
+MAX_COMMENT_LENGTH = 8000
+"""Maximum length of a packet comment, in characters. The file format allows 65,535 bytes."""
+
+_SECTION = 0x0A0D0D0A
+_INTERFACE = 1
+_PACKET = 6
+_COMMENT = 1
+_RESOLUTION = 9
+_RAW_IP = 101
+_UDP = 17
+_TTL = 64
+
+
+def write_capture(path: Path, packets: Iterable[bytes]) -> None:
+    """Write a pcapng file that contains `packets`, which are blocks from `encode_packet_block`.
+
+    A new file is readable only by its owner, because the packets aren't encrypted.
+
+    Raises:
+        UserError: There are no packets.
+        OSError: The file can't be written.
+    """
+    packets = iter(packets)
+    first = next(packets, None)
+    if first is None:
+        raise UserError(f"{path}: There are no packets to write. Use a capture or a simulated run, not a log.")
+    section = struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1)
+    interface = struct.pack("<HHI", _RAW_IP, 0, 0) + _encode_option(_RESOLUTION, b"\x09")
+    header = _encode_block(_SECTION, section) + _encode_block(_INTERFACE, interface)
+    write_atomic(path, chain((header + first,), packets), private=True)
+
+
+def encode_packet_block(
+    time_ns: int, source: str, target: str, ports: tuple[int, int], data: bytes, comment: str
+) -> bytes:
+    """Encode a UDP datagram as an IPv4 or IPv6 packet in a pcapng block, for `write_capture`.
+
+    Args:
+        time_ns: The Unix time of the packet.
+        source: The IP address of the sender.
+        target: The IP address of the receiver.
+        ports: The source port and the target port.
+        data: The UDP payload.
+        comment: The packet comment, which Wireshark shows. It is truncated to `MAX_COMMENT_LENGTH` characters.
+    """
+    addresses = _pack_address(source) + _pack_address(target)
+    size = 8 + len(data)
+    # knet would split the largest messages. As with segmentation offload, a length that doesn't fit is written as 0.
+    size, ip_size = (length if length <= 0xFFFF else 0 for length in (size, 20 + size))
+    udp = struct.pack(">HHH", *ports, size)
+    udp += _compute_checksum(addresses + struct.pack(">HH", _UDP, size) + udp + data) + data
+    if len(addresses) == 8:
+        ip = struct.pack(">HHIBB", 0x4500, ip_size, 0x4000, _TTL, _UDP)
+        ip += _compute_checksum(ip + addresses) + addresses + udp
+    else:
+        ip = struct.pack(">IHBB", 6 << 28, size, _UDP, _TTL) + addresses + udp
+    header = struct.pack("<IIIII", 0, time_ns >> 32, time_ns & 0xFFFFFFFF, len(ip), len(ip))
+    return _encode_block(
+        _PACKET, header + _pad_to_32_bits(ip) + _encode_option(_COMMENT, comment[:MAX_COMMENT_LENGTH].encode())
+    )
+
+
+def iter_packet_blocks(timeline: Timeline, event_ids: Container[int]) -> Iterator[bytes]:
+    """Yield a pcapng block for each packet that is sent by one of the events in `event_ids`.
+
+    A multicast yields one copy for each other node. Node N has the address 10.0.0.N. If a recording saw a packet only
+    at its receiver, the packet is written with its arrival time.
+    """
+    nodes: list[int] = []
+    epoch_ns = 0
+    for event in timeline:
+        body = event.body
+        sent = event
+        targets = [event.node]
+        if isinstance(body, RunStarted):
+            nodes = [info.nodeid for info in body.nodes]
+            epoch_ns = body.effective_epoch_ns
+        elif isinstance(body, NodeAdded):
+            nodes.append(body.info.nodeid)
+        elif isinstance(body, DatagramSent) and not event.inferred:
+            targets = [body.target] if body.target else nodes
+        elif isinstance(body, DatagramReceived) and event.cause >= 0 and timeline[event.cause].inferred:
+            sent = timeline[event.cause]
+        else:
+            continue
+        if isinstance(sent.body, DatagramSent) and event.id in event_ids:
+            comment = describe_totem_message(sent.body.data)
+            for target in targets:
+                if target != sent.node:
+                    addresses = _get_node_address(sent.node), _get_node_address(target)
+                    yield encode_packet_block(
+                        epoch_ns + event.time_ns, *addresses, (PORT, PORT), sent.body.data, comment
+                    )
+
+
+def describe_totem_message(message: bytes) -> str:
+    """Describe an encoded totemsrp message, with one line for its type and fields, and one for each payload layer.
+
+    If the message can't be decoded, the result is the error message.
+    """
+    try:
+        decoded = wire.decode(message)
+    except wire.WireError as error:
+        return str(error)
+    lines = [f"{wire.TYPE_NAMES[message[3]]}: {format_fields(decoded)}"]
+    if isinstance(decoded, wire.Mcast):
+        lines += [f"{'  ' * layer.depth}{layer.name}: {layer.fields}" for layer in dissect_multicast(decoded)]
+    return "\n".join(lines)
+
+
+def _get_node_address(node: int) -> str:
+    """Return the IPv4 address to use for a node ID.
+
+    An ID of more than 24 bits is itself an address, because corosync derived the ID from it.
+    """
+    return str(IPv4Address(node if node >> 24 else (10 << 24) + node))
+
+
+@cache
+def _pack_address(address: str) -> bytes:
+    return ip_address(address).packed
+
+
+def _compute_checksum(data: bytes) -> bytes:
+    """Compute the Internet checksum of IP and UDP (RFC 1071).
+
+    The sum of the 16-bit words modulo 65,535 equals the data, read as one integer, modulo 65,535.
+    """
+    number = int.from_bytes(data + bytes(len(data) % 2), "big")
+    return (0xFFFF - number % 0xFFFF).to_bytes(2, "big")
+
+
+def _pad_to_32_bits(data: bytes) -> bytes:
+    return data + bytes(-len(data) % 4)
+
+
+def _encode_option(code: int, value: bytes) -> bytes:
+    """Encode an option list that holds a single option."""
+    return struct.pack("<HH", code, len(value)) + _pad_to_32_bits(value) + bytes(4)
+
+
+def _encode_block(kind: int, body: bytes) -> bytes:
+    size = 12 + len(body)
+    return struct.pack("<II", kind, size) + body + struct.pack("<I", size)

@@ -1,0 +1,193 @@
+"""The parts of a report that describe incidents. They use the same cards and sentences as a simulation."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from totemviz.events.events import NodeAdded, RunStarted
+from totemviz.events.state_table import get_rank
+from totemviz.events.status import Part, State, Status
+from totemviz.model.analysis.cards import Card, Edge, Incident, list_incidents, list_outcomes, locate
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.narration.status_text import fill_wording
+from totemviz.model.narration.summary import summarize
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.periods import list_periods
+from totemviz.model.state.spans import Span
+from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.merge import MergedRecording
+from totemviz.report.document import ReportItem, ReportSection, make_bullet_section
+from totemviz.session.explain.clock import format_day, format_time
+from totemviz.session.explain.messages import quote_line
+from totemviz.units import SECOND
+
+MAX_STEPS = 16
+MAX_GUESTS = 10
+MAX_OTHER_INCIDENTS = 5
+_REQUESTS = (State.SHUTTING_DOWN, State.COROSYNC_DOWN)
+_RESULTS_OF_STOPPING = (State.REMOVED, State.OFF)
+_MAX_HINTS = 2
+_MAX_HOST_PROBLEMS = 3
+
+
+class RecordedIncidents:
+    """The incidents in a recording, and their descriptions.
+
+    Attributes:
+        state: The nodes and the spans at the end of the recording.
+        end_ns: The time of the last event.
+        ranked: The incidents, starting with the worst. Of two equally bad ones, the later one comes first.
+    """
+
+    def __init__(self, recording: MergedRecording) -> None:
+        self._recording = recording
+        self.state = ClusterState()
+        for event in recording.notable_events:
+            if isinstance(event.body, RunStarted | NodeAdded | Status):
+                self.state.apply(event)
+        self.end_ns: int = recording.timeline[-1].time_ns
+        self._epoch_ns: int = recording.timeline[0].body.epoch_ns
+        self._phraser = Phraser.with_host_names(self.state, self.end_ns)
+        self._periods = list_periods(self.state.spans, self.end_ns)
+        incidents = list_incidents(self.state.spans, recording.timeline, self.end_ns)
+        self.ranked = sorted(incidents, key=_rank_incident)
+
+    @property
+    def first_problem_id(self) -> int:
+        """The ID of the event with which the worst incident's first problem begins, or 0 if there is no problem."""
+        cards = self.ranked[0].cards if self.ranked else []
+        return min((card.event_id for card in cards if card.is_problem), default=0)
+
+    def get_time_ns(self, incident: Incident) -> int:
+        """Return the local time of the step with which an incident's summary opens."""
+        cards = [card for card in incident.cards if card.edge is Edge.START and card.span.row.past]
+        opening = min(cards, key=lambda card: card.span.rank, default=incident.cards[0])
+        return self._epoch_ns + opening.time_ns
+
+    def summarize(self, incident: Incident) -> str:
+        """Return the worst thing that happened, its cause, and any problem that the same host had just logged."""
+        worst = _find_worst_card(incident)
+        periods = [period for period in self._list_periods(incident) if not self._is_brief_aftermath(period, worst)]
+        sentences = summarize(self.state.spans, periods, self._phraser)
+        if not sentences or worst.span.state is State.HOST_PROBLEM:
+            return self._phraser.to_sentence(self._describe(worst))
+        if {root.span.status.part for root in worst.roots} == {Part.WATCHDOG}:
+            sentences[1:] = ["The watchdog was no longer being updated, but totemviz can't tell why."]
+        if problems := _list_earlier_host_problems(incident):
+            sentences[2:] = [f"Before that, {self._describe(problems[0])}."]
+        elif len(sentences) == 1 and (others := _list_unrelated_problems(incident)):
+            sentences.append(f"In addition, {self._phraser.describe_fully(others[0].spans)}.")
+        return " ".join(sentences)
+
+    def build_steps_section(self, incident: Incident) -> ReportSection:
+        """List the steps of an incident with their times, their likely causes, and their log lines."""
+        cards = _select_steps(incident)
+        arrows = incident.list_arrows(cards)
+        day = format_day(self._epoch_ns + cards[0].time_ns)
+        items = []
+        for card in cards:
+            text = self._phraser.to_sentence(self._describe(card) + self._describe_repeats(card, day))
+            causes = sorted(cause.number for cause, effect in arrows if effect is card)
+            if causes:
+                text += f" ← {', '.join(map(str, causes))}"
+            mark = "≈" if self._recording.timeline[card.event_id].inferred else " "
+            # A node that is cut off can notice that, and lose quorum, just before the other nodes log its removal.
+            time_ns = min([card.time_ns, *(effect.time_ns for cause, effect in arrows if cause is card)])
+            prefix = f"{card.number:2}  {format_time(self._epoch_ns + time_ns, day)} {mark}"
+            items.append(ReportItem(text, prefix, tuple(map(quote_line, self._find_lines(card)[:1]))))
+        title = f"What happened on {day}" if day else "What happened"
+        return ReportSection(f"{title} (≈ inferred, ← likely cause)", tuple(items))
+
+    def list_explained_lines(self, incident: Incident) -> list[LogLine]:
+        """Return the log lines whose meaning the steps already give."""
+        cards = (card for card in _select_steps(incident) if card.span.state is not State.HOST_PROBLEM)
+        return [line for card in cards for line in self._find_lines(card)]
+
+    def build_hints_section(self, incident: Incident) -> ReportSection:
+        """Say what to check about the first steps of the chain that ends in the worst step."""
+        worst = _find_worst_card(incident)
+        firsts = [*_list_earlier_host_problems(incident), *(worst.roots or [worst])]
+        hints: dict[str, str] = {}
+        for card in _select_steps(incident):
+            hint = card.span.row.hint
+            if hint and card in firsts:
+                hints.setdefault(hint, f"Step {card.number}: {self._fill(hint, card.spans)}")
+        return make_bullet_section("What to check next", list(hints.values())[:_MAX_HINTS], "hints")
+
+    def build_guests_section(self, incident: Incident) -> ReportSection:
+        """Say how long each guest was down."""
+        periods = [period for period in self._list_periods(incident) if period.status.part is Part.GUEST]
+        clauses = [self._phraser.describe_fully([period]) for period in periods if not period.row.is_moment]
+        title = "Guests" if len(clauses) <= MAX_GUESTS else f"Guests ({MAX_GUESTS} of {len(clauses)})"
+        return make_bullet_section(title, map(self._phraser.to_sentence, clauses[:MAX_GUESTS]))
+
+    def build_others_section(self) -> ReportSection:
+        """Summarize the worst incidents after the first one, in time order."""
+        others = self.ranked[1:]
+        texts = [
+            f"{format_time(self.get_time_ns(incident))}: {self.summarize(incident)}"
+            for incident in sorted(others[:MAX_OTHER_INCIDENTS], key=self.get_time_ns)
+        ]
+        scope = f" (the worst {len(texts)} of {len(others)})" if len(texts) < len(others) else ""
+        return make_bullet_section(f"Other incidents{scope}", texts, "other_incidents")
+
+    def _list_periods(self, incident: Incident) -> list[Span]:
+        span_ids = {span.id for card in incident.cards for span in card.spans}
+        return [period for period in self._periods if period.id in span_ids]
+
+    def _is_brief_aftermath(self, period: Span, worst: Card) -> bool:
+        """Return whether a part only passed through a state after the worst step, as nodes do that rejoin in turn."""
+        is_brief = not period.row.is_moment and period.get_duration_ns(self.end_ns) < SECOND
+        return is_brief and period.start_ns > worst.time_ns
+
+    def _describe(self, card: Card) -> str:
+        wording = card.span.row.text if card.edge is Edge.START else card.span.row.end_text or " ".join(card.wording)
+        return self._fill(wording, card.spans) or " ".join(card.describe(self._phraser.name_nodes, self.end_ns))
+
+    def _describe_repeats(self, card: Card, day: str) -> str:
+        if card.count == 1:
+            return ""
+        return f" ({card.count} times, until {format_time(self._epoch_ns + card.last_ns, day)})"
+
+    def _fill(self, wording: str, spans: Sequence[Span]) -> str:
+        return fill_wording(wording, spans, self._phraser.name_nodes, self.end_ns)
+
+    def _find_lines(self, card: Card) -> list[LogLine]:
+        lines = (self._recording.lines.get(locate(span, card.edge)[1]) for span in card.spans)
+        return [line for line in lines if line is not None]
+
+
+def _find_worst_card(incident: Incident) -> Card:
+    return (list_outcomes(incident.cards) or incident.cards)[0]
+
+
+def _rank_incident(incident: Incident) -> tuple[int, int]:
+    """Return a sort key. A node that leaves the membership on request counts only as much as that request."""
+    worst = _find_worst_card(incident)
+    is_requested = worst.span.state in _RESULTS_OF_STOPPING and any(
+        root.span.state in _REQUESTS for root in worst.roots
+    )
+    rank = get_rank(State.COROSYNC_DOWN) if is_requested else worst.span.rank
+    return rank, -incident.start_ns
+
+
+def _list_earlier_host_problems(incident: Incident) -> list[Card]:
+    """Return the problems that the affected hosts logged before the worst step. They never have an arrow."""
+    worst = _find_worst_card(incident)
+    if worst.span.state is State.HOST_PROBLEM:
+        return []
+    nodes = {span.node for span in worst.spans}
+    problems = (card for card in incident.cards[: worst.number] if card.span.state is State.HOST_PROBLEM)
+    return [card for card in problems if any(span.node in nodes for span in card.spans)][:_MAX_HOST_PROBLEMS]
+
+
+def _list_unrelated_problems(incident: Incident) -> list[Card]:
+    """Return the problems other than the worst step that neither have a cause nor have led to that step."""
+    worst = _find_worst_card(incident)
+    uncaused = (card for card in incident.cards if card.is_problem and not card.causes)
+    return [card for card in uncaused if card.span.state is not worst.span.state and card not in worst.roots]
+
+
+def _select_steps(incident: Incident) -> list[Card]:
+    cards = {*incident.main_chain(MAX_STEPS), *_list_earlier_host_problems(incident)}
+    return sorted(cards, key=lambda card: card.number)

@@ -1,0 +1,148 @@
+"""The report of `totemviz explain`.
+
+A recording can be incomplete, so the report never says that something didn't happen, or that a cluster is healthy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import msgspec
+
+from totemviz.events.events import UNNAMED_NODE
+from totemviz.events.logcatalog.rows import Message
+from totemviz.fileio.filetypes import FileType
+from totemviz.formatting import format_count, join_with_and
+from totemviz.model.analysis.outcome import build_outcome
+from totemviz.recording.inputs import Inputs
+from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
+from totemviz.recording.logs.timestamps import has_date
+from totemviz.report.document import Report, ReportSection, make_bullet_section
+from totemviz.session.explain.clock import format_day, format_time, to_datetime
+from totemviz.session.explain.incidents import RecordedIncidents
+from totemviz.session.explain.messages import build_errors_section, build_meanings_section, group_by_message
+
+_MAX_LOOKUP_LINES = 15
+"""If the input has at most this many lines and none is notable, the user wants to know what they mean."""
+
+_MAX_NAMED_NODES = 4
+
+_UNEVENTFUL_LOG_HINT = (
+    "A crash, a power loss, or a reset can end a log without any message. If a node went down, export its log "
+    f"again so that it includes the next boot, and add the logs of the other nodes: `{JOURNALCTL_COMMAND}`"
+)
+_UNEVENTFUL_CAPTURE_HINT = (
+    "Check that the capture covers the time of the problem. To step through its packets, run `totemviz replay`."
+)
+
+
+def build_explain_report(inputs: Inputs) -> Report:
+    """Read logs and packet captures, and return the report on their worst incident.
+
+    Raises:
+        UserError: The inputs aren't a recording, or can't be understood.
+        OSError: A file can't be read.
+    """
+    incidents = RecordedIncidents(inputs.merged)
+    headline, sections = _describe_incidents(inputs, incidents) if incidents.ranked else _describe_lines(inputs)
+    return Report(
+        headline=headline,
+        sections=(*sections, make_bullet_section("About the input", _describe_input(inputs), "notes")),
+        json_fields=_build_json_fields(inputs, incidents, headline),
+        host_names=tuple(inputs.logs.by_host),
+        warnings=tuple(str(warning) for warning in inputs.warnings if warning.is_damage),
+    )
+
+
+def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[str, list[ReportSection]]:
+    worst = incidents.ranked[0]
+    focus_ns = incidents.get_time_ns(worst)
+    explained = group_by_message(incidents.list_explained_lines(worst))
+    groups = group_by_message(line for line in inputs.logs.iter_lines() if not line.is_routine)
+    notable = [lines for message, lines in groups.items() if not any(_is_alike(message, other) for other in explained)]
+    return incidents.summarize(worst), [
+        incidents.build_hints_section(worst),
+        incidents.build_steps_section(worst),
+        incidents.build_guests_section(worst),
+        incidents.build_others_section(),
+        build_meanings_section(notable, focus_ns),
+        build_errors_section(inputs.logs.iter_lines(), focus_ns),
+    ]
+
+
+def _is_alike(message: Message, other: Message) -> bool:
+    """Return whether two messages state the same thing, as corosync and pmxcfs both do for a loss of quorum."""
+    return (message.event, message.statuses) == (other.event, other.statuses) and bool(other.event or other.statuses)
+
+
+def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
+    """Return the headline and the sections for an input that shows no incident."""
+    lines = list(inputs.logs.iter_lines())
+    end_ns = max((line.time_ns for line in lines), default=0)
+    groups = group_by_message(lines)
+    notable = list(group_by_message(line for line in lines if not line.is_routine).values())
+    errors = build_errors_section(lines, end_ns)
+
+    if len(lines) == 1 and lines[0].message is not None:
+        return lines[0].message.meaning, []
+    if notable or errors.table:
+        headline = "totemviz can't reconstruct an incident from this input, but the following messages stand out."
+        return headline, [build_meanings_section(notable, end_ns), errors]
+    routine = list(groups.values()) if len(lines) <= _MAX_LOOKUP_LINES else []
+    hint = _UNEVENTFUL_LOG_HINT if lines else _UNEVENTFUL_CAPTURE_HINT
+    headline = "totemviz doesn't recognize an incident in this input. That doesn't rule one out."
+    return headline, [
+        make_bullet_section("What to check next", [hint], "hints"),
+        build_meanings_section(routine, end_ns),
+    ]
+
+
+def _describe_input(inputs: Inputs) -> Iterator[str]:
+    """Yield sentences about what was read, and about what is missing."""
+    logs = inputs.logs
+    nodes = inputs.timeline[0].body.nodes
+    if logs.by_host or inputs.capture is not None:
+        yield _describe_coverage(inputs)
+    if unmatched := [node.name for node in nodes if node.might_be and node.name != UNNAMED_NODE]:
+        yield (
+            f"The logs don't match {_name_some(unmatched)} to a node ID, so a node might appear under both its name "
+            "and its ID. To avoid that, also pass corosync.conf."
+        )
+    elif missing := [node.name for node in nodes if logs.by_host and node.name not in logs.by_host]:
+        yield f"Logs from {_name_some(missing)} are missing."
+    if len(logs.untimed) > 1:
+        yield f"Lines without a timestamp aren't in the timeline. To export a full log, run `{JOURNALCTL_COMMAND}`."
+    yield from (str(warning) for warning in inputs.warnings if not warning.is_damage)
+
+
+def _name_some(names: list[str]) -> str:
+    return join_with_and(names) if len(names) <= _MAX_NAMED_NODES else f"{len(names)} nodes"
+
+
+def _describe_coverage(inputs: Inputs) -> str:
+    parts = []
+    bounds_ns = [lines[index].time_ns for lines in inputs.logs.by_host.values() for index in (0, -1)]
+    if inputs.capture is not None:
+        parts.append(format_count(len(inputs.sources[FileType.CAPTURE]), "packet capture"))
+        start_ns = inputs.capture.timeline[0].body.epoch_ns + inputs.merged.capture_shift_ns
+        bounds_ns += [start_ns, start_ns + inputs.capture.timeline[-1].time_ns]
+    if inputs.logs.by_host:
+        parts.append(f"log lines from {_name_some(list(inputs.logs.by_host))}")
+    first_ns = min(bounds_ns)
+    zone = to_datetime(first_ns, inputs.merged.utc_offset_ns).tzname() or ""
+    period = f"{format_time(first_ns)} to {format_time(max(bounds_ns), format_day(first_ns))} {zone}"
+    if format_time(first_ns) == format_time(max(bounds_ns)):
+        period = f"only {format_time(first_ns)} {zone}"
+    return f"The input has {join_with_and(parts)}, and covers {period.strip()}."
+
+
+def _build_json_fields(inputs: Inputs, incidents: RecordedIncidents, summary: str) -> dict[str, Any]:
+    epoch_ns = inputs.timeline[0].body.epoch_ns
+    began = to_datetime(epoch_ns, inputs.merged.utc_offset_ns)
+    return {
+        "summary": summary,
+        "outcome": msgspec.to_builtins(build_outcome(incidents.state, incidents.end_ns, inputs.timeline)),
+        "began": began.isoformat() if has_date(epoch_ns) else None,
+        **dict.fromkeys(("hints", "other_incidents", "log_messages", "unrecognized_errors"), ()),
+    }

@@ -1,0 +1,1 @@
+"""Writers that turn a timeline into transcripts and log files."""

@@ -1,0 +1,178 @@
+"""Text transcripts of a run, with one line for each event: time, node, kind, and details.
+
+The golden files of the test suite use this format.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+from typing import Any, NamedTuple
+
+import msgspec
+
+from totemviz.events.events import (
+    DatagramSent,
+    Event,
+    Intervened,
+    NodeAdded,
+    ProcessBlocked,
+    RunStarted,
+    WatchdogChanged,
+    WriteStarted,
+    get_event_kind,
+)
+from totemviz.events.timeline import Timeline
+from totemviz.formatting import format_count
+from totemviz.model.debugger.idle_rotations import is_idle_rotation_event
+from totemviz.model.narration.event_text import describe_event
+from totemviz.model.state.cluster import ClusterState
+from totemviz.protocols.corosync.effects import DaemonExited
+from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
+from totemviz.protocols.totem.effects import Log, RingId, TokenReceived
+from totemviz.protocols.totem.wire import Mcast, WireError, decode
+
+MAX_DISPLAYED_BYTES = 16
+OMITTED_FIELDS = {
+    *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
+    *((WriteStarted, "content"), (Intervened, "is_scripted"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
+    (Intervened, "arguments"),
+    *((Intervened, "has_no_effect"), (WatchdogChanged, "timeout_ns")),
+}
+"""The (body type, field) pairs that transcripts omit.
+
+They hold file contents, the author of an intervention, or details that the line's text repeats.
+"""
+
+
+class TranscriptFilter(NamedTuple):
+    """A selection of events for a transcript. An event must match every field that isn't None.
+
+    Attributes:
+        kinds: The event kinds to include, such as `fsync_started`.
+        nodes: The IDs of the nodes whose events to include.
+        events: The IDs of the events to include.
+    """
+
+    kinds: Container[str] | None = None
+    nodes: Container[int] | None = None
+    events: Container[int] | None = None
+
+    def matches(self, event: Event) -> bool:
+        """Return whether the event passes the filter."""
+        return (
+            (self.kinds is None or get_event_kind(event.body) in self.kinds)
+            and (self.nodes is None or event.node in self.nodes)
+            and (self.events is None or event.id in self.events)
+        )
+
+
+ALL_EVENTS = TranscriptFilter()
+
+
+def format_transcript(timeline: Timeline, event_filter: TranscriptFilter = ALL_EVENTS) -> Iterator[str]:
+    """Yield one transcript line for each event that passes the filter.
+
+    Each line has the time in seconds, the node's name, the kind of event, and its fields, without a newline.
+    """
+    names = {0: "·"}
+    for event in timeline:
+        if isinstance(event.body, RunStarted):
+            names.update({info.nodeid: info.name for info in event.body.nodes})
+        elif isinstance(event.body, NodeAdded):
+            names[event.body.info.nodeid] = event.body.info.name
+        if event_filter.matches(event):
+            yield format_event_line(event, names.get(event.node, str(event.node)))
+
+
+def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EVENTS) -> Iterator[str]:
+    """Yield one timestamped sentence for each event that passes the filter.
+
+    Consecutive token visits in which nothing happens are replaced by one line with their number, unless the filter
+    selects event kinds.
+    """
+    state = ClusterState()
+    idle_visits = 0
+    for visit in _group_by_token_visit(timeline):
+        is_narrated = event_filter.kinds is not None or not all(map(is_idle_rotation_event, visit))
+        idle_visits += not is_narrated and (event_filter.events is None or visit[0].id in event_filter.events)
+        for event in visit:
+            state.apply(event)
+            if is_narrated and event_filter.matches(event):
+                if idle_visits:
+                    yield f"{'':14}  ⋮ {format_count(idle_visits, 'idle token visit')}"
+                    idle_visits = 0
+                is_token = getattr(event.body, "kind", "") == "orf_token"  # The next event shows if it is a duplicate.
+                yield f"{event.time_ns / 1e9:12.6f} s  {describe_event(event, state, timeline if is_token else None)}"
+
+
+def _group_by_token_visit(timeline: Timeline) -> Iterator[list[Event]]:
+    """Yield the events in groups, starting a new group whenever a node receives the token."""
+    visit: list[Event] = []
+    for event in timeline:
+        if isinstance(event.body, TokenReceived):
+            yield visit
+            visit = []
+        visit.append(event)
+    yield visit
+
+
+def format_event_line(event: Event, name: str) -> str:
+    """Format an event as a transcript line: the time in seconds, the node's `name`, the kind, and the fields.
+
+    A `~` before the kind marks an inferred event.
+    """
+    seconds, nanoseconds = divmod(event.time_ns, 10**9)
+    time = f"{seconds:4d}.{nanoseconds:09d}"
+    mark = "~" if event.inferred else " "
+    return f"{time} {name:<6}{mark}{get_event_kind(event.body):<20} {_format_details(event)}".rstrip()
+
+
+def _format_details(event: Event) -> str:
+    body = event.body
+    if isinstance(body, Log):
+        return f"[{body.subsystem:<6}] {body.level:<7} {body.text}"
+    if isinstance(body, DatagramSent):
+        return f"to {body.target or 'all'}: {format_datagram(body.data)}"
+    return "  ".join(
+        f"{label} {_format_value(getattr(body, field))}"
+        for field, label in zip(body.__struct_fields__, body.__struct_encode_fields__, strict=True)
+        if (type(body), field) not in OMITTED_FIELDS
+    )
+
+
+def format_datagram(data: bytes) -> str:
+    """Format the type and fields of the totemsrp message in a datagram on one line.
+
+    If `data` isn't a valid message, the result is `undecodable:` followed by the reason.
+    """
+    try:
+        message = decode(data)
+    except WireError as error:
+        return f"undecodable: {error}"
+    fields = []
+    for field in message.__struct_fields__:
+        if field in ("nodeid", "target"):
+            continue
+        value = getattr(message, field)
+        if isinstance(message, Mcast) and field == "payload":
+            fields.append(f"{len(value)} bytes")
+        else:
+            fields.append(f"{field} {_format_value(value)}")
+    return f"{message.__struct_config__.tag} " + "  ".join(fields)
+
+
+def _format_value(value: Any) -> str:
+    if isinstance(value, RingId):
+        return str(value)
+    if isinstance(value, bytes):
+        hex_text = value[:MAX_DISPLAYED_BYTES].hex(" ")
+        return f"{hex_text} … ({len(value)} bytes)" if len(value) > MAX_DISPLAYED_BYTES else hex_text
+    if isinstance(value, msgspec.Struct):
+        return "(" + " ".join(_format_value(getattr(value, field)) for field in value.__struct_fields__) + ")"
+    if isinstance(value, tuple):
+        return "[" + " ".join(map(_format_value, value)) + "]"
+    if isinstance(value, dict):
+        return "{" + " ".join(f"{key}={_format_value(item)}" for key, item in value.items()) + "}"
+    if value is None or value == "":
+        return "–"
+    return str(value)

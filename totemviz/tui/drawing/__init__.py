@@ -1,1 +1,0 @@
-"""Drawing primitives that the widgets share."""

@@ -1,0 +1,243 @@
+"""The entries of the fault menu. A prompt only supplies field names, and `sim.fault_syntax` builds the fault."""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from totemviz.errors import UserError
+from totemviz.events.events import NodeInfo
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.token import InFlightPacket
+from totemviz.protocols.pmxcfs.corosync_conf import HOST_PATH
+from totemviz.sim import interventions as do
+from totemviz.sim.fault_syntax import build_intervention, find_nodeid, list_field_names, split_fault, split_words
+from totemviz.sim.host.threads import COROSYNC
+from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention, WriteFile
+from totemviz.sim.interventions.base import QNETD
+from totemviz.sim.scenario import convert_to_toml_table
+
+VALUE_ALIASES = {"here": HOST_PATH}
+"""Abbreviations that the user can type in place of a field value."""
+
+_HA_COMMAND_WITH_NODE = re.compile(r"(crm-command\s+(?:(?:migrate|relocate)\s+\S+|node-maintenance\s+\S+)\s+)(.+)")
+
+
+def parse_write_prompt(nodes: list[NodeSnapshot], node: str, path: str, content: str) -> tuple[WriteFile]:
+    """Build the intervention that writes a file to /etc/pve, from the three fields of the write prompt.
+
+    Args:
+        nodes: All nodes of the cluster.
+        node: The letter, name, or ID of the node on which to write.
+        path: The path of the file, with or without the prefix /etc/pve.
+        content: The content. A backslash followed by `n` starts a new line.
+
+    Returns:
+        A tuple with the one intervention, as `InterventionController.apply` expects.
+
+    Raises:
+        UserError: The node or the path is invalid.
+    """
+    path = path.removeprefix("/etc/pve").strip("/")
+    if not path:
+        raise UserError("Enter a path, such as qemu-server/100.conf.")
+    if any(part in ("", ".", "..") for part in path.split("/")):
+        raise UserError(f"“{path}” isn't a valid path. Remove any “//”, “.”, or “..” from it.")
+    nodeid = find_nodeid(node, [snapshot.info for snapshot in nodes])
+    return (WriteFile(node=nodeid, path=path, content=content.replace(r"\n", "\n")),)
+
+
+def _find_partition_side(text: str, nodes: list[NodeInfo]) -> list[int | str]:
+    """Return the node IDs in an answer such as "nodes A and B", which can include the QNetd host."""
+    names = re.findall(r"[^\s,]+", re.sub(r"\b(nodes?|and)\s", "", text))
+    side: list[int | str] = [name if name == QNETD else find_nodeid(name, nodes) for name in names]
+    if all(info.nodeid in side for info in nodes):
+        raise UserError("A partition needs nodes on both sides. Remove at least one node from the list.")
+    return list(dict.fromkeys(side))
+
+
+def _insert_host_name(command: str, nodes: list[NodeInfo]) -> str:
+    """Replace the letter or ID of a node in an ha-manager command, which accepts only host names."""
+    match = _HA_COMMAND_WITH_NODE.fullmatch(command)
+    if match is None:
+        return command
+    names = {info.nodeid: info.name for info in nodes}
+    return match[1] + names[find_nodeid(match[2], nodes)]
+
+
+def contains_search_terms(text: str, terms: Iterable[str]) -> bool:
+    """Return whether each search term is the start of a word in `text`, ignoring case.
+
+    For example, "hang" matches "hangs" but not "change". The placeholder `{node}` in `text` is ignored.
+    """
+    return all(re.search(rf"(?<!\w){re.escape(term)}", text.replace("{node}", ""), re.IGNORECASE) for term in terms)
+
+
+class FaultMenuEntry(NamedTuple):
+    """An entry in the fault menu. Call `build_intervention` to turn it into an action on the simulation.
+
+    Attributes:
+        label: The menu text. `{node}` is replaced with the selected node.
+        kind: The intervention class, or None if the user types a whole fault, such as `power_loss node=3`.
+        prompt: The label of the text field for the parameters, or "" if there are no parameters.
+        default: The initial content of that text field.
+        fixed_fields: The values that this entry always gives to fields of the intervention, by field name.
+        asks: The fields that the prompt asks for, in order. The user can type their values without their names.
+        node_field: The name of the intervention's field that receives the selected node.
+        keywords: More words by which the search finds this entry, separated by spaces.
+        command: The shell command whose arguments the user types, such as `ha-manager`, or "".
+    """
+
+    label: str
+    kind: type[Intervention] | None
+    prompt: str = ""
+    default: str = ""
+    fixed_fields: Mapping[str, object] = {}
+    asks: Sequence[str] = ()
+    node_field: str = "node"
+    keywords: str = ""
+    command: str = ""
+
+    @property
+    def needs_node(self) -> bool:
+        """Whether the user has to choose a node for this fault."""
+        return "{node}" in self.label
+
+    def contains(self, terms: Iterable[str], group: str) -> bool:
+        """Return whether each search term starts a word in the label, the keywords, or the group name `group`."""
+        return contains_search_terms(f"{self.label} {self.keywords} {group}", terms)
+
+    def matches(self, intervention: Intervention) -> bool:
+        """Return whether `intervention` is of this menu entry's `kind` and has the values in its `fixed_fields`.
+
+        An entry without a fixed `process` stands for corosync, so it doesn't match an intervention on another process.
+        """
+        has_fixed_fields = all(
+            getattr(intervention, field, None) == value for field, value in self.fixed_fields.items()
+        )
+        has_same_process = "process" in self.fixed_fields or getattr(intervention, "process", "") in ("", COROSYNC)
+        return self.kind is type(intervention) and has_fixed_fields and has_same_process
+
+    def format_parameters(self, intervention: Intervention) -> str:
+        """Return the text that the user would type at this entry's prompt to get `intervention`, such as `3s`.
+
+        Return "" if the intervention has no parameter to type, or more than one, or if the parameter isn't a simple
+        value.
+        """
+        preset = {"action", *Intervention.__struct_fields__, *self.fixed_fields, self.node_field}
+        values = [value for field, value in convert_to_toml_table(intervention).items() if field not in preset]
+        return str(values[0]) if len(values) == 1 and isinstance(values[0], str | int | float) else ""
+
+    def build_intervention(self, node: int, text: str, nodes: list[NodeSnapshot]) -> Intervention:
+        """Build this menu entry's intervention from the parameters that the user typed.
+
+        Args:
+            node: The ID of the selected node. It is ignored unless the entry needs a node.
+            text: The parameters, or "". A number without a unit takes the unit of the default value. The text can start
+                with the entry's `command`, because users often paste whole command lines.
+            nodes: All nodes of the cluster, which the text can refer to by letter, name, or ID.
+
+        Raises:
+            UserError: The text is invalid.
+        """
+        infos = [snapshot.info for snapshot in nodes]
+        if self.kind is None:
+            kind, typed = split_fault(text)
+        else:
+            kind = self.kind
+            typed = self._read_answer(kind, text, infos)
+        if "at" in typed:
+            raise UserError("The action is applied immediately. Remove “at”, and go to that time first.")
+        preset = dict(self.fixed_fields)
+        if self.needs_node:
+            preset[self.node_field] = node
+        fields = {name: preset[name] for name in list_field_names(kind) if name in preset}
+        try:
+            return build_intervention(kind, fields | typed, infos)
+        except UserError as error:
+            problem = str(error) if typed or self.kind is None else "Enter a value."
+            raise UserError(f"{problem} Example: {self.default}") from None
+
+    def _read_answer(self, kind: type[Intervention], text: str, nodes: list[NodeInfo]) -> dict[str, object]:
+        """Return the fields in the answer to the prompt, in which the fields in `asks` don't need their names."""
+        text = text.strip().removeprefix(self.command).strip()
+        words = split_words(self._add_default_unit(text))
+        if not words:
+            return {}
+        match self.asks:
+            case ["nodes"]:
+                return {"nodes": _find_partition_side(" ".join(words).removeprefix("nodes="), nodes)}
+            case ["command"]:
+                return {"command": _insert_host_name(" ".join(words).removeprefix("command="), nodes)}
+        return self._name_values(kind, words)
+
+    def _name_values(self, kind: type[Intervention], words: list[str]) -> dict[str, object]:
+        fields: dict[str, object] = {}
+        for word in words:
+            name, equals, value = word.partition("=")
+            unanswered = next((field for field in self.asks if field not in fields), None)
+            if unanswered == "key" and name not in list_field_names(kind):
+                if not equals:
+                    raise UserError(f"“{word}” doesn't have the form key=value. Example: {self.default}")
+                fields["key"] = name
+                fields["value"] = value
+            elif equals:
+                fields[name] = value
+            elif unanswered is not None:
+                fields[unanswered] = VALUE_ALIASES.get(word, word)
+            else:
+                raise UserError(f"“{word}” doesn't have the form field=value. Example: {self.default}")
+        return fields
+
+    def _add_default_unit(self, text: str) -> str:
+        """If the prompt asks for a duration, join a number to its unit, or to the unit of the default value."""
+        number = re.fullmatch(r"([-+.\d]+)\s*(\w*)", text)
+        default = re.fullmatch(r"\d+([a-z]+)", self.default)
+        if number is None or default is None:
+            return text
+        return number[1] + (number[2] or default[1])
+
+
+def list_packet_faults(packet: InFlightPacket) -> tuple[FaultMenuEntry, ...]:
+    """Return the fault menu entries that drop, delay, reorder, or duplicate a packet in flight."""
+    fields = {"sent_event": packet.send_event_id, "target": packet.target, "kind": packet.kind}
+    return (
+        FaultMenuEntry("Drop the packet", do.DropPacket, fixed_fields=fields),
+        FaultMenuEntry("Delay the packet", do.DelayPacket, "Additional delay", "500ms", fields, ["duration"]),
+        FaultMenuEntry("Let the next packet overtake this packet", do.ReorderPacket, fixed_fields=fields),
+        FaultMenuEntry("Duplicate the packet", do.DuplicatePacket, fixed_fields=fields),
+    )
+
+
+def list_link_faults(source: int, target: int, link_name: str) -> tuple[FaultMenuEntry, ...]:
+    """Return the fault menu entries that cut, repair, or degrade the links from one node to another.
+
+    Args:
+        source: The ID of the sending node, or 0 for any node.
+        target: The ID of the receiving node, or 0 for any node. A cut is offered only if neither ID is 0.
+        link_name: The phrase for the links in the labels, such as "the link A → B".
+    """
+    fields = {"source": source, "target": target}
+    return (
+        *((FaultMenuEntry(f"Cut {link_name}", do.CutLinkOneWay, fixed_fields=fields),) if source and target else ()),
+        FaultMenuEntry(f"Repair {link_name}", do.RestoreLinks, fixed_fields=fields),
+        FaultMenuEntry(
+            f"Set packet loss on {link_name}", do.SetPacketLoss, "Packet loss in percent", "20", fields, ["percent"]
+        ),
+        FaultMenuEntry(
+            f"Set the delay on {link_name}", do.SetLinkDelay, "One-way delay", "20ms", fields, ["delay", "jitter"]
+        ),
+    )
+
+
+QDEVICE_GROUP = "QDevice"
+"""The name of the group that is shown only if the cluster has a QDevice."""
+
+FAULT_GROUPS = {
+    name: tuple(FaultMenuEntry(**{**row, "kind": INTERVENTION_TYPES.get(row.get("kind", ""))}) for row in group)
+    for name, group in tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")).items()
+}
+ALL_FAULTS = tuple(fault for group in FAULT_GROUPS.values() for fault in group)

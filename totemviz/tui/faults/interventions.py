@@ -1,0 +1,299 @@
+"""The controller for commands that change the cluster: writes, faults, and changes to packets and links."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from functools import partial
+from itertools import count
+
+import msgspec
+
+from totemviz.events.events import DatagramSent
+from totemviz.events.labels import PACKET_LABELS
+from totemviz.events.status import Part
+from totemviz.model.narration.formatting import format_node, format_nodes
+from totemviz.model.narration.headline import find_refusal
+from totemviz.model.narration.message_text import describe_message
+from totemviz.model.narration.status_commands import describe_missing_response, render_ha_manager_status
+from totemviz.model.state.token import InFlightPacket
+from totemviz.model.state.watched_values import find_watched_path
+from totemviz.protocols.corosync.vote_table import compute_majority
+from totemviz.sim.interventions import (
+    AnyIntervention,
+    CutLinks,
+    Intervention,
+    RunHaManager,
+    SetExpectedVotes,
+    WriteFile,
+)
+from totemviz.sim.interventions.base import QNETD
+from totemviz.tui.faults.catalog import (
+    ALL_FAULTS,
+    FAULT_GROUPS,
+    QDEVICE_GROUP,
+    FaultMenuEntry,
+    list_link_faults,
+    list_packet_faults,
+    parse_write_prompt,
+)
+from totemviz.tui.faults.menu import FaultMenu
+from totemviz.tui.widgets.dialogs import MenuDialog, MenuItem, PromptDialog, PromptField
+from totemviz.tui.workspace.state import Workspace
+from totemviz.units import SECOND
+from totemviz.views.drawing.node_glyphs import get_node_letter, replace_node_ids
+
+MEMORY_STEP_MIB = 2048
+MAX_SUGGESTED_LENGTH = 60
+_MEMORY_LINE = re.compile(r"^memory: (\d{1,9})$", re.MULTILINE)
+
+
+class InterventionController:
+    """The controller that prompts the user for writes and faults, and applies them to the simulation.
+
+    The constructor takes the workspace to operate on.
+    """
+
+    def __init__(self, workspace: Workspace) -> None:
+        self.workspace = workspace
+        self._last_nodeid = 0
+
+    def apply(self, interventions: Sequence[AnyIntervention]) -> None:
+        """Apply one or more faults or writes at the cursor, as one change that can be undone, and show a notice.
+
+        If the cursor is in the past, this creates a new branch. If the first intervention is impossible, the notice
+        says why, and nothing is applied. Any other impossible intervention is skipped.
+        """
+        workspace = self.workspace
+        session = self.workspace.session
+        if workspace.lesson is not None:
+            workspace.lesson.seek_for_intervention()
+        workspace.cancel_boot()
+        old_branch = session.branch
+
+        def on_applied(_: None) -> None:
+            applied = [interventions[0]]
+            for other in interventions[1:]:  # The first intervention has already created a branch, if one was needed.
+                if not session.find_intervention_error(other):  # In the past, the menu couldn't check each node.
+                    session.intervene(msgspec.structs.replace(other, with_previous=True))
+                    applied.append(other)
+            session.advance(interventions[0].settle_ns)
+            self._announce(applied, is_new_branch=session.branch is not old_branch)
+
+        workspace.run_job(session.intervene_job(interventions[0]), on_applied)
+
+    def _announce(self, applied: list[AnyIntervention], *, is_new_branch: bool) -> None:
+        """Say what was applied, and either continue playback from there or say how to continue."""
+        workspace = self.workspace
+        session = workspace.session
+        is_write = isinstance(applied[0], WriteFile)
+        state = session.cursor.state
+        # A write isn't done yet. The narration describes its first stage, and why a command failed.
+        write = state.writes[state.write_step.write] if state.write_step else None
+        is_rejected = is_write and write is not None and write.failed
+        has_failed = is_rejected or find_refusal(state.spans, state.time_ns) is not None
+        is_narrated = is_write or has_failed
+        sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
+        if is_new_branch:
+            sentences.append("This is a new branch.")
+        if workspace.clock.playing:
+            workspace.clock.start(session.cursor_time_ns)
+        elif workspace.guiding_lesson is None and not has_failed:
+            forward, play = map(workspace.keymap.describe, ("step.next", "play"))
+            sentences.append(workspace.describe_pause() or f"Press {forward} or {play} to see what happens.")
+        else:
+            sentences.append(workspace.describe_pause())
+        workspace.show_notice(" ".join(sentences).strip())
+
+    def _describe(self, interventions: Sequence[AnyIntervention]) -> str:
+        """Describe an intervention, listing all nodes if it was applied to several."""
+        text = interventions[0].text
+        if len(interventions) > 1:
+            nodeids = [int(number) for each in interventions for number in re.findall(r"\bnode (\d+)\b", each.text)]
+            text = re.sub(r"\bnode \d+\b", lambda _: format_nodes(self.workspace.state, nodeids), text, count=1)
+        return replace_node_ids(text, self.workspace.nodes)
+
+    def _get_task_texts(self, command_id: str) -> list[str]:
+        """Return the open tasks of the lesson, beginning with those that mention a command."""
+        run = self.workspace.guiding_lesson
+        tasks = [text for text, is_done in run.tasks if not is_done] if run is not None else []
+        return sorted(tasks, key=lambda text: f"{{key:{command_id}}}" not in text)
+
+    def _find_node_in_task(self, command_id: str) -> int:
+        """Return the ID of the first node that the lesson's open tasks mention, or 0."""
+        nodeids = {get_node_letter(node): node.info.nodeid for node in self.workspace.nodes}
+        words = re.findall(r"\w+", " ".join(self._get_task_texts(command_id)))
+        return next((nodeids[word] for word in words if word in nodeids), 0)
+
+    def _find_requested_fault(self) -> Intervention | None:
+        """Return the next fault of the lesson's solution, unless the task leaves it to the learner to find one."""
+        run = self.workspace.guiding_lesson
+        tasks = " ".join(self._get_task_texts("fault"))
+        if run is None or not re.search(r"\{key:fault\}|\{fault:", tasks):
+            return None
+        return next((each for each in run.pending_interventions if not isinstance(each, WriteFile)), None)
+
+    def prompt_for_write(self, nodeid: int) -> None:
+        """Open a dialog in which the user describes a write to /etc/pve, and then apply that write.
+
+        `nodeid` is the node to suggest. For 0, it is the node in the lesson's task, or else the first online node.
+        """
+        nodes = self.workspace.nodes
+        nodeid = nodeid or self._find_node_in_task("write")
+        nodeid = nodeid or next((node.info.nodeid for node in nodes if not node.is_powered_off), 0)
+        path, content = self._suggest_write(nodeid or nodes[0].info.nodeid) if nodes else ("", "")
+        default_node = next((get_node_letter(node) for node in nodes if nodeid in (0, node.info.nodeid)), "")
+        fields = (
+            PromptField(f"Node ({', '.join(map(get_node_letter, nodes))})", default_node),
+            PromptField("Path in /etc/pve", path),
+            PromptField(r"Content (\n starts a new line)", content.replace("\n", r"\n")),
+        )
+        self.workspace.show_dialog(
+            PromptDialog("Write to /etc/pve", fields, partial(parse_write_prompt, nodes), "write"), self.apply
+        )
+
+    def _suggest_write(self, nodeid: int) -> tuple[str, str]:
+        """Return the path and the content of a write whose effect is easy to see.
+
+        In the sandbox, it gives the watched guest more memory. The lessons create a guest instead, with an unused VMID,
+        because pmxcfs rejects duplicates.
+        """
+        state = self.workspace.state
+        is_lesson = self.workspace.guiding_lesson is not None
+        if not is_lesson and (path := find_watched_path(state, nodeid)):
+            content = state.files.replicas[nodeid].entries[path].data.decode(errors="replace")
+            changed = _MEMORY_LINE.sub(lambda line: f"memory: {int(line[1]) + MEMORY_STEP_MIB}", content, count=1)
+            if changed != content and len(changed) <= MAX_SUGGESTED_LENGTH and changed.replace("\n", "").isprintable():
+                return path, changed
+        used_names = {write.path.rsplit("/", 1)[-1] for write in state.writes.values()}
+        name = next(f"{vmid}.conf" for vmid in count(100) if f"{vmid}.conf" not in used_names)
+        return f"qemu-server/{name}", f"cores: 2\nmemory: {2048 if is_lesson else 4096}\n"
+
+    def list_fault_groups(self) -> dict[str, tuple[FaultMenuEntry, ...]]:
+        """Return the entries of the fault menu by group name. The QDevice group is left out if there is no QDevice."""
+        has_qdevice = not self.workspace.session.find_intervention_error(CutLinks(nodes=(QNETD,)))
+        return {name: group for name, group in FAULT_GROUPS.items() if has_qdevice or name != QDEVICE_GROUP}
+
+    def show_fault_menu(self, nodeid: int, search: str = "") -> None:
+        """Open the fault menu for a node, with `search` in its search field.
+
+        If `nodeid` is 0, the menu opens for the node in the lesson's task, or else for the node that was used last, or
+        else for a node that needs a repair.
+        """
+        groups = self.list_fault_groups()
+        if (run := self.workspace.guiding_lesson) is not None:
+            # The faults of the whole lesson are listed first, so that the list doesn't give away this step's answer.
+            actions = [
+                action for step in run.lesson.steps for action in step.solution if isinstance(action, Intervention)
+            ]
+            needed = tuple(fault for fault in ALL_FAULTS if any(map(fault.matches, actions)))
+            others = {name: tuple(fault for fault in group if fault not in needed) for name, group in groups.items()}
+            groups = {"In this lesson": needed, **others}
+        nodeid = nodeid or self._find_node_in_task("fault") or self._last_nodeid or self._find_node_to_repair()
+        self._show_menu("Inject a fault", groups, nodeid, search)
+
+    def _find_node_to_repair(self) -> int:
+        """Return the ID of the first node that is down or has a faulty disk, or 0. During a lesson, return 0."""
+        nodes = self.workspace.nodes if self.workspace.guiding_lesson is None else []
+        for node in nodes:
+            disk = self.workspace.session.cursor.state.spans.get_current(node.info.nodeid, Part.DISK)
+            if node.state == "DOWN" or (disk is not None and not disk.is_neutral):
+                return node.info.nodeid
+        return 0
+
+    def _show_menu(
+        self, heading: str, groups: Mapping[str, Sequence[FaultMenuEntry]], nodeid: int = 0, search: str = ""
+    ) -> None:
+        run = self.workspace.guiding_lesson
+        texts = [*self._get_task_texts("fault"), run.step.text if run is not None and run.step is not None else ""]
+        requested = self._find_requested_fault()
+        menu = FaultMenu(
+            heading,
+            groups,
+            self.workspace.nodes,
+            nodeid,
+            check=self._check,
+            task_text="\n".join(texts),
+            requested=requested,
+            search=search,
+        )
+
+        def on_result(interventions: tuple[AnyIntervention, ...]) -> None:
+            self._last_nodeid = menu.nodeid
+            self.apply(interventions)
+
+        self.workspace.show_dialog(menu, on_result)
+
+    def _check(self, intervention: Intervention) -> str:
+        """Return why an intervention is impossible or has no effect, or "" if it can be applied.
+
+        For `ha-manager status`, which changes nothing, this returns the output of the command.
+        """
+        if isinstance(intervention, SetExpectedVotes) and self._is_blocked_by_qdevice(intervention):
+            return "The command would be silently ignored, because corosync also expects the QDevice's vote."
+        if (
+            isinstance(intervention, RunHaManager)
+            and intervention.command.removeprefix("ha-manager").strip() == "status"
+        ):
+            return self._render_ha_status(intervention.node)
+        return replace_node_ids(self.workspace.session.find_intervention_error(intervention), self.workspace.nodes)
+
+    def _render_ha_status(self, nodeid: int) -> str:
+        session = self.workspace.session
+        state = self.workspace.state
+        if reason := describe_missing_response(state.nodes[nodeid], self.workspace.session.cursor.state.spans):
+            return reason
+        epoch_ns = state.run.effective_epoch_ns if state.run is not None else 0
+        now_s = (epoch_ns + session.cursor_time_ns + state.nodes[nodeid].clock_ahead_ns) // SECOND
+        return "\n".join(render_ha_manager_status(state.nodes[nodeid], state.files.get_tree(nodeid), now_s))
+
+    def _is_blocked_by_qdevice(self, intervention: SetExpectedVotes) -> bool:
+        """Return whether `pvecm expected` can't restore quorum because of the QDevice's vote.
+
+        The real command fails silently in this case (`votequorum.c: recalculate_quorum`).
+        """
+        node = self.workspace.state.nodes[intervention.node]
+        qdevice_votes = self.workspace.simulation.conf.quorum.device or 0
+        would_suffice = node.quorate is False and compute_majority(intervention.votes) <= node.votes
+        return would_suffice and compute_majority(node.votes + qdevice_votes) > node.votes
+
+    def show_link_menu(self, source: int, target: int) -> None:
+        """Open the menu of faults for the links from the node ID `source` to the node ID `target`. 0 means any node."""
+        self._show_menu("Links", {"": list_link_faults(source, target, self._describe_link(source, target))})
+
+    def _describe_link(self, source: int, target: int) -> str:
+        state = self.workspace.state
+        if source and target:
+            return f"the link {format_node(state, source)} → {format_node(state, target)}"
+        if source or target:
+            return f"all links {'from' if source else 'to'} {format_node(state, source or target)}"
+        return "all links"
+
+    def choose_packet(self, event_id: int | None = None) -> None:
+        """Open the menu of faults for a packet in flight, after asking which packet if there are several.
+
+        `event_id` restricts the choice to the packets that one event sent.
+
+        If no packet is in flight, a notice says so.
+        """
+        in_flight = self.workspace.state.packets_in_flight.values()
+        packets = [packet for packet in in_flight if event_id in (None, packet.send_event_id)]
+        if not packets:
+            self.workspace.show_notice("No packet is in flight. Step until a node sends a packet.")
+        elif len(packets) == 1:
+            self._show_packet_menu(packets[0])
+        else:
+            items = [MenuItem(packet, self._describe_packet(packet)) for packet in packets]
+            menu = MenuDialog("Packets in flight", items, {"enter": "choose"})
+            self.workspace.show_dialog(menu, lambda choice: self._show_packet_menu(choice.value))
+
+    def _describe_packet(self, packet: InFlightPacket) -> str:
+        source, target = (format_node(self.workspace.state, nodeid) for nodeid in (packet.source, packet.target))
+        sent = self.workspace.session.timeline[packet.send_event_id].body
+        if isinstance(sent, DatagramSent) and sent.kind == "mcast":
+            return f"{source} → {target}: {describe_message(self.workspace.state.deliveries.read_packet(sent.data))}"
+        return f"{source} → {target}: {PACKET_LABELS.get(packet.kind, packet.kind)}"
+
+    def _show_packet_menu(self, packet: InFlightPacket) -> None:
+        link_faults = list_link_faults(packet.source, packet.target, self._describe_link(packet.source, packet.target))
+        self._show_menu(self._describe_packet(packet), {"Packet": list_packet_faults(packet), "Link": link_faults})

@@ -1,0 +1,248 @@
+"""The searchable menu of faults for nodes, links, and packets."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import ClassVar
+
+from textual import on
+from textual.app import ComposeResult
+from textual.binding import Binding, BindingType
+from textual.containers import HorizontalScroll
+from textual.content import Content
+from textual.message import Message
+from textual.reactive import var
+from textual.widgets import Input, Label, OptionList, Static
+
+from totemviz.errors import UserError
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.sim.interventions import Intervention
+from totemviz.sim.storage.disk_profiles import DISK_PROFILES
+from totemviz.tui.faults.catalog import FaultMenuEntry, contains_search_terms
+from totemviz.tui.widgets.dialogs import Dialog, MenuItem, PromptDialog, PromptField, build_menu_options
+from totemviz.views.drawing.node_glyphs import get_node_letter
+
+ALL_NODES = 0
+"""The node ID that selects all nodes in the menu."""
+
+
+class NodeButton(Static):
+    """A button in the fault menu that chooses the node to which the fault applies. A click posts `Pressed`.
+
+    Args:
+        nodeid: The ID of the node, or 0 for all nodes.
+        label: The text on the button.
+    """
+
+    @dataclass
+    class Pressed(Message):
+        """A message that the user clicked the button of the node with the ID `nodeid`, which is 0 for all nodes."""
+
+        nodeid: int
+
+    def __init__(self, nodeid: int, label: str) -> None:
+        super().__init__(Content(label))
+        self.nodeid = nodeid
+
+    def on_click(self) -> None:
+        self.post_message(self.Pressed(self.nodeid))
+
+
+class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
+    """A dialog for choosing a fault and its node. Its result is one intervention for each affected node.
+
+    Typing filters the list. A word that names a node, such as the "c" in "hang c", chooses that node.
+
+    Args:
+        heading: The title of the dialog.
+        groups: The faults, by the name of their group.
+        nodes: The nodes to choose from.
+        nodeid: The initial node. If there is no such node, the first node is used.
+        check: Returns why an intervention is impossible, or "".
+        task_text: The text of the lesson's task. A command that it quotes becomes the default of the matching prompt.
+        requested: The intervention that the lesson's task asks for. The menu offers its fault and its value.
+        search: The initial search text.
+    """
+
+    AUTO_FOCUS = "Input"
+
+    nodeid = var(ALL_NODES, init=False)
+    """The node that the fault applies to."""
+
+    def __init__(
+        self,
+        heading: str,
+        groups: Mapping[str, Sequence[FaultMenuEntry]],
+        nodes: list[NodeSnapshot],
+        nodeid: int,
+        *,
+        check: Callable[[Intervention], str],
+        task_text: str = "",
+        requested: Intervention | None = None,
+        search: str = "",
+    ) -> None:
+        self._has_node_choice = any(fault.needs_node for group in groups.values() for fault in group)
+        super().__init__(
+            heading,
+            {"enter": "choose", **({"right": "next node"} if self._has_node_choice else {}), "escape": "cancel"},
+        )
+        self._groups = groups
+        self._cluster_nodes = nodes
+        self._check = check
+        self._task_text = task_text
+        self._labels = {node.info.nodeid: get_node_letter(node) for node in nodes}
+        self._chosen_nodeid = nodeid if nodeid in self._labels else nodes[0].info.nodeid
+        self._named_nodeid: int | None = None
+        self._requested = requested
+        self._search = search
+        self._items: list[MenuItem[FaultMenuEntry]] = []
+        self._list = OptionList(compact=True)
+        self._list.can_focus = False
+
+    def compose_content(self) -> ComposeResult:
+        yield Input(self._search, placeholder="Type to search", id="search", compact=True)
+        if self._has_node_choice:
+            with HorizontalScroll(id="nodes", can_focus=False):
+                yield Label("Node")
+                yield from (NodeButton(*item) for item in (*self._labels.items(), (ALL_NODES, "all")))
+        yield Label(id="error")
+        yield self._list
+
+    def on_mount(self) -> None:
+        self._apply_search()
+        matches = (index for index, item in enumerate(self._items) if item.value and self._is_requested(item.value))
+        self._list.highlighted = next(matches, self._list.highlighted)
+
+    def _is_requested(self, fault: FaultMenuEntry) -> bool:
+        return self._requested is not None and fault.matches(self._requested)
+
+    def watch_nodeid(self) -> None:
+        for button in self.query(NodeButton):
+            button.set_class(button.nodeid == self.nodeid, "selected")
+            if button.nodeid == self.nodeid:
+                button.scroll_visible(animate=False)
+        self._fill_list(self._list.highlighted)
+
+    @on(Input.Changed)
+    def search(self, event: Input.Changed) -> None:
+        if event.value != self._search:
+            self._search = event.value
+            self._apply_search()
+
+    def _apply_search(self) -> None:
+        """Choose the node that the search text names, and list the faults that contain all other words."""
+        names = {
+            name.lower(): node.info.nodeid
+            for node in self._cluster_nodes
+            for name in (get_node_letter(node), node.info.name)
+        }
+        words = self._search.lower().strip().replace(" a ", " ").split()  # In "run a backup," the article isn't node A.
+        terms = [word for word in words if word not in names]
+        self._filter_items(terms)
+        named = next((names[word] for word in reversed(words) if word in names), None)
+        if named is None or named != self._named_nodeid:  # Otherwise, typing would undo a later choice.
+            self.nodeid = named or self._chosen_nodeid
+            self._named_nodeid = named
+        self._fill_list(self._find_matching_label(terms))
+
+    def _filter_items(self, terms: list[str]) -> None:
+        """List the faults that contain all terms, under the headings of their groups."""
+        self._items = []
+        for name, group in self._groups.items():
+            matches = [fault for fault in group if fault.contains(terms, name)]
+            matches.sort(key=lambda fault: not contains_search_terms(fault.label, terms))
+            if matches and name:
+                self._items.append(MenuItem(None, name))
+            self._items += [MenuItem(fault, fault.label) for fault in matches]
+
+    def _find_matching_label(self, terms: list[str]) -> int | None:
+        """Return the index of the first fault whose label contains all terms, or None."""
+        for index, item in enumerate(self._items):
+            if item.value is not None and contains_search_terms(item.label, terms):
+                return index
+        return None
+
+    def _fill_list(self, highlighted: int | None) -> None:
+        items = [item._replace(label=self._format_label(item.value)) if item.value else item for item in self._items]
+        self._list.set_options(build_menu_options(items or [MenuItem(None, "No fault matches your search.")], 0))
+        self._list.highlighted = highlighted
+        self.query_one("#error").display = False
+        if highlighted is None:
+            self._list.action_first()
+
+    def _format_label(self, fault: FaultMenuEntry) -> str:
+        return fault.label.replace("{node}", self._labels.get(self.nodeid, "every node"))
+
+    @on(NodeButton.Pressed)
+    def choose_node(self, event: NodeButton.Pressed) -> None:
+        self.nodeid = self._chosen_nodeid = event.nodeid
+
+    def action_cycle_node(self, step: int) -> None:
+        nodeids = [*self._labels, ALL_NODES]
+        self.nodeid = self._chosen_nodeid = nodeids[(nodeids.index(self.nodeid) + step) % len(nodeids)]
+
+    def action_move(self, rows: int) -> None:
+        for _ in range(abs(rows)):
+            if rows > 0:
+                self._list.action_cursor_down()
+            else:
+                self._list.action_cursor_up()
+
+    @on(Input.Submitted)
+    def choose_highlighted(self) -> None:
+        self._list.action_select()
+
+    @on(OptionList.OptionSelected)
+    def choose_fault(self, event: OptionList.OptionSelected) -> None:
+        """Ask for the chosen fault's parameters if it has any, and then close the menu with the interventions."""
+        fault = self._items[event.option_index].value if event.option_index < len(self._items) else None
+        if fault is None or not self.is_active:
+            return
+        is_offline = any(node.is_powered_off for node in self._cluster_nodes if node.info.nodeid == self.nodeid)
+        if is_offline and fault.needs_node and fault.kind is not None and fault.kind.needs_power:
+            error = self.query_one("#error", Label)
+            error.update(Content(f"{self._labels[self.nodeid]} is offline. Start it first, or choose another node."))
+            error.display = True
+            return
+        if not fault.prompt:
+            self.dismiss(self._build_interventions(fault, ""))
+            return
+        quoted = fault.command and re.search(rf"`{re.escape(fault.command)} ([^`]+)`", self._task_text)
+        half = " ".join([*self._labels.values()][: max(1, len(self._labels) // 2)])
+        offered = fault.format_parameters(self._requested) if self._requested and self._is_requested(fault) else ""
+        field = PromptField(
+            fault.prompt.format(disks=", ".join(DISK_PROFILES)),
+            quoted[1] if quoted else offered or fault.default.format(half=half),
+        )
+        prompt = PromptDialog(self._format_label(fault), [field], partial(self._build_interventions, fault), "apply")
+        self.query_one(".box").visible = False
+        self.app.push_screen(prompt, self._finish_prompt)
+
+    def _finish_prompt(self, interventions: tuple[Intervention, ...] | None) -> None:
+        self.dismiss(interventions)
+
+    def _build_interventions(self, fault: FaultMenuEntry, text: str) -> tuple[Intervention, ...]:
+        """Build the intervention for the chosen node, or for all nodes on which it is possible.
+
+        Raises:
+            UserError: The text is invalid, or the intervention isn't possible on any node.
+        """
+        is_for_all = self.nodeid == ALL_NODES and fault.needs_node
+        nodeids = [*self._labels] if is_for_all else [self.nodeid or self._cluster_nodes[0].info.nodeid]
+        candidates = [fault.build_intervention(nodeid, text, self._cluster_nodes) for nodeid in nodeids]
+        possible = [intervention for intervention in candidates if not self._check(intervention)]
+        if fault.prompt and not possible:
+            raise UserError(self._check(candidates[0]))
+        return tuple(possible or candidates[:1])
+
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("left,shift+tab", "cycle_node(-1)", "Previous node", show=False, priority=True),
+        Binding("right,tab", "cycle_node(1)", "Next node", show=False, priority=True),
+        Binding("up", "move(-1)", "Previous fault", show=False),
+        Binding("down", "move(1)", "Next fault", show=False),
+        Binding("pageup", "move(-10)", "Page up", show=False),
+        Binding("pagedown", "move(10)", "Page down", show=False),
+    ]

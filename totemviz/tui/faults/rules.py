@@ -1,0 +1,31 @@
+"""The menu that switches a rule of the protocols off or on in a simulation."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from totemviz.model.narration.formatting import RULE_NAMES
+from totemviz.session.comparison_runs import make_time_based_scenario
+from totemviz.session.simulation import Simulation
+from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem
+from totemviz.tui.workspace.state import Workspace
+
+
+def choose_rule(workspace: Workspace) -> None:
+    """Open a menu of the rules. Choosing one switches it, and runs the same interventions again up to the cursor."""
+    session = workspace.simulation
+    rules = session.scenario.rules
+
+    def rerun(choice: MenuChoice[str]) -> None:
+        changed = replace(rules, **{choice.value: choice.value in rules.missing})
+        scenario = replace(make_time_based_scenario(session), rules=changed)
+        simulation = Simulation(scenario, replace(session.conf, totem=replace(session.conf.totem, rules=changed)))
+        job = simulation.advance_job(session.cursor_time_ns)
+        workspace.run_job(job, lambda _: workspace.open(simulation, boot=False))
+
+    items = [
+        MenuItem(rule, name.removeprefix("the ").capitalize(), "off" if rule in rules.missing else "on")
+        for rule, name in RULE_NAMES.items()
+    ]
+    workspace.pause()
+    workspace.show_dialog(MenuDialog("Rules of the protocols", items, {"enter": "switch"}), rerun)

@@ -1,0 +1,1 @@
+"""Opening, saving, sharing, and exporting runs."""

@@ -1,0 +1,102 @@
+"""The controller that exports the Timeline view, or an animation of any view, as an SVG file."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from textual.screen import Screen
+
+from totemviz.errors import UserError
+from totemviz.events.events import Intervened
+from totemviz.fileio.atomic import write_atomic
+from totemviz.model.debugger.breakpoints import select_event_range
+from totemviz.tui.files.sharing import find_unused_filename, validate_new_filename
+from totemviz.tui.pages.timeline import TimelineView
+from totemviz.tui.terminal.frame_capture import capture_keyframes_job, choose_keyframes, remove_footer
+from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
+from totemviz.tui.workspace.state import Workspace
+from totemviz.units import SECOND
+from totemviz.views.drawing.palette import Palette
+from totemviz.views.svg.renderer import Frame, render_svg
+from totemviz.views.svg.timeline import build_incident_scene, render_timeline_svg
+
+DEFAULT_TIMELINE_WIDTH = 120
+
+
+def export_timeline(workspace: Workspace, view: TimelineView | None, palette: Palette) -> None:
+    """Ask the user for a file name, and write the Timeline view to that file as an SVG image.
+
+    Args:
+        workspace: The workspace with the session. The result or an error is shown as its notice.
+        view: The visible Timeline view, whose zoom and second run the image keeps, or None to draw the incident at the
+            cursor.
+        palette: The colors of the image.
+    """
+
+    def save(name: str) -> None:
+        if view is not None and view.scene is not None and view.picture is not None:
+            svg = render_timeline_svg(view.scene, view.size.width, palette, view.picture.axis)
+        else:
+            scene = build_incident_scene(workspace.session.timeline, workspace.session.cursor_time_ns)
+            svg = render_timeline_svg(scene, DEFAULT_TIMELINE_WIDTH, palette)
+        _write_svg(workspace, name, svg)
+
+    field = PromptField("File name", find_unused_filename("timeline", ".svg"))
+    workspace.show_dialog(PromptDialog("Export the timeline", [field], validate_new_filename, "export"), save)
+
+
+def export_animation(workspace: Workspace, screen: Screen[Any], redraw: Callable[[], None]) -> None:
+    """Ask the user for a time range and a file name, and write an animated SVG of the screen during that range.
+
+    `redraw` must update the widgets of the screen immediately.
+    """
+    session = workspace.session
+    suggested = _suggest_event_range(workspace)
+    start_text, end_text = (f"{session.timeline[index].time_ns / SECOND:.6f}s" for index in suggested)
+
+    def parse(start: str, end: str, name: str) -> tuple[range, str]:
+        # Many events can have the same time, so a suggested time stands for its exact event.
+        try:
+            first = suggested[0] if start == start_text else select_event_range(session.timeline, start, None)[1].start
+            last = suggested[1] if end == end_text else select_event_range(session.timeline, start, end)[1].stop - 1
+        except UserError as error:
+            raise ValueError(str(error).replace("--from", "From").replace("--until", "Until")) from None
+        if not 0 <= first < last:
+            raise ValueError("The end must be after the start. If the end is in the future, run the simulation first.")
+        return range(first, last + 1), validate_new_filename(name)
+
+    def record(choice: tuple[range, str]) -> None:
+        def save(frames: list[Frame]) -> None:
+            svg = render_svg(remove_footer(frames), "An animation from totemviz", theme=screen.app.ansi_theme)
+            _write_svg(workspace, choice[1], svg)
+
+        workspace.notice = ""
+        job = capture_keyframes_job(screen, session, choose_keyframes(session.timeline, choice[0]), redraw)
+        workspace.run_job(job, save, "Recording the animation")
+
+    workspace.pause()
+    fields = [
+        PromptField("From (a time such as 4.7s or 00:51:38, or a condition)", start_text),
+        PromptField("Until", end_text),
+        PromptField("File name", find_unused_filename("animation", ".svg")),
+    ]
+    workspace.show_dialog(PromptDialog("Export an animation of this view", fields, parse, "export"), record)
+
+
+def _suggest_event_range(workspace: Workspace) -> tuple[int, int]:
+    """Return the IDs of the last intervention (or else the first event) and of the event at the cursor."""
+    timeline = workspace.session.timeline
+    position = workspace.session.cursor.position
+    last = position if position > 0 else len(timeline) - 1
+    return next((index for index in range(last - 1, 0, -1) if isinstance(timeline[index].body, Intervened)), 0), last
+
+
+def _write_svg(workspace: Workspace, name: str, svg: str) -> None:
+    try:
+        write_atomic(Path(name).expanduser(), svg)
+    except (OSError, RuntimeError, ValueError) as error:
+        workspace.show_notice(f"Can't write {name}: {getattr(error, 'strerror', None) or error}.")
+    else:
+        workspace.show_notice(f"Saved the image as {name}.")

@@ -1,0 +1,275 @@
+"""The controller that opens sessions: demos, the sandbox, autosaves, and the user's own files."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import sys
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from datetime import datetime, timedelta
+from functools import partial
+from glob import glob
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from totemviz.fileio.filetypes import FileType
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.session.autosave import AutosaveSummary, list_autosaves
+from totemviz.session.jobs import Job
+from totemviz.session.serialize import prepare_session, restore_session
+from totemviz.session.session import Session
+from totemviz.session.simulation import WARM_UP_NS, Simulation
+from totemviz.session.thread_job import run_in_thread
+from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, make_default_scenario
+from totemviz.tui.files.example_recordings import introduce_recording
+from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, PromptDialog, PromptField, TextDialog
+from totemviz.tui.workspace.state import Workspace
+from totemviz.views.drawing.node_glyphs import replace_node_ids
+from totemviz.views.names import Page
+
+if TYPE_CHECKING:
+    from totemviz.recording.inputs import Inputs
+
+MAX_EVENTS_BEFORE_OPENING = 100_000
+
+SLOW_CAPTURE_BYTES = 256 << 10
+"""Captures above this size can take seconds to load if they are compressed, so they get a progress dialog."""
+
+OPEN_FILES_HELP = """\
+1. On each node, save the log:
+   {command} > NAME.log
+2. Copy the logs to this computer. You can add corosync.conf or a packet capture.
+3. Drag the files or their directory into this window, or type their paths. You can also paste a log."""
+
+
+class SessionOpener:
+    """The controller that opens demos, the sandbox, autosaved sessions, and the user's own files.
+
+    The constructor takes the workspace in which to show them.
+    """
+
+    def __init__(self, workspace: Workspace) -> None:
+        self.workspace = workspace
+
+    def open_session(
+        self,
+        session: Session,
+        restore_job: Job[None] | None = None,
+        on_error: Callable[[Exception], object] | None = None,
+    ) -> None:
+        """Show a session in the workspace, and then its diagnosis if it has one.
+
+        A recording with a problem opens in the Timeline view. For a simulation of the user's corosync.conf, a dialog
+        asks whether the cluster uses HA.
+
+        Args:
+            session: The session to show.
+            restore_job: For a saved run, the generator that replays it. It runs first, with a progress dialog.
+            on_error: Called with the exception if `restore_job` fails. By default, a dialog shows the error.
+        """
+        workspace = self.workspace
+        if restore_job is not None:
+
+            def on_cancel() -> None:
+                session.seek_to_simulated_end()
+                workspace.open(session, boot=False)
+                workspace.show_notice("Canceled. The saved run has been restored up to this point.")
+
+            workspace.run_job(
+                restore_job,
+                lambda _: workspace.open(session, boot=False),
+                "Restoring the saved run",
+                on_cancel=on_cancel,
+                on_error=on_error or self._show_error,
+            )
+            return
+        if session.cursor.position < 0 and not session.can_intervene:
+            session.cursor.move_to(0)
+        if not session.can_intervene and len(session.timeline):
+            _open_on_timeline_if_troubled(session)
+        workspace.open(session)
+        if session.example_name:
+            introduce_recording(workspace)
+        else:
+            workspace.show_report(docked=session.panel == Page.TIMELINE)
+        if isinstance(session, Simulation) and session.scenario == make_default_scenario(session.conf):
+            self._ask_about_ha(session.conf)
+
+    def _show_error(self, error: Exception) -> None:
+        self.workspace.show_dialog(TextDialog("The session can't be opened", [str(error)]))
+
+    def _ask_about_ha(self, conf: CorosyncConf) -> None:
+        """Ask whether the cluster has HA-managed guests, and then show the first lint warning.
+
+        Fencing depends on the answer, and corosync.conf doesn't contain it.
+        """
+
+        def on_result(choice: MenuChoice[bool]) -> None:
+            from totemviz.lint.report import lint_conf  # noqa: PLC0415 - slow to import
+
+            if not choice.value:
+                self.workspace.open(restore_session(make_default_scenario(conf, ha_managed=False), conf))
+            self.workspace.show_notice(
+                next((advice.text for advice in lint_conf(conf) if advice.severity != "note"), "")
+            )
+
+        items = [
+            MenuItem(True, "Yes", "A node that loses quorum is fenced, and its guests restart elsewhere."),
+            MenuItem(False, "No", "No node is fenced, and guests stay on their nodes."),
+        ]
+        self.workspace.show_dialog(
+            MenuDialog("Does your cluster have HA-managed guests?", items, {"enter": "choose"}), on_result
+        )
+
+    def open_sandbox(self) -> None:
+        """Start a new default cluster. The previous simulation is autosaved."""
+        scenario = make_default_scenario()
+        self.workspace.open(Simulation(scenario, build_cluster_conf(scenario)))
+
+    def choose_demo(self) -> None:
+        """Open a menu of the bundled demo scenarios, and open the chosen demo."""
+        from totemviz.lessons.catalog import list_demo_paths  # noqa: PLC0415 - the lesson schema is slow to import
+
+        demos = [load_scenario(path) for path in list_demo_paths()]
+        items = [MenuItem(demo, demo[0].title, " ".join(demo[0].description.split())) for demo in demos]
+        menu = MenuDialog("Demos", items, {"enter": "watch"})
+        self.workspace.show_dialog(menu, lambda choice: self.open_demo(*choice.value))
+
+    def open_demo(self, scenario: Scenario, conf: CorosyncConf | None = None) -> None:
+        """Open a scenario as a demo, at its first intervention after the cluster has started.
+
+        Once the user starts playback, the demo runs fast and pauses at each key event.
+
+        `conf` is its corosync.conf, which by default is built from the scenario.
+        """
+        conf = conf or build_cluster_conf(scenario)
+        scripted = tuple(
+            msgspec.structs.replace(intervention, scripted=True) for intervention in scenario.interventions
+        )
+        start_ns = min((int(each.at) for each in scripted if each.at >= WARM_UP_NS), default=WARM_UP_NS)
+        self.workspace.open(Simulation(msgspec.structs.replace(scenario, interventions=scripted), conf), boot=False)
+        self.workspace.start_demo(int(scenario.stop_after), start_ns)
+
+    def choose_autosave(self) -> None:
+        """Let the user continue an autosaved session other than the current session."""
+        current = self.workspace.autosaver.path if self.workspace.autosaver is not None else None
+        items = [_describe_autosave(autosave) for autosave in list_autosaves() if autosave.path != current]
+        if items:
+            menu = MenuDialog("Resume a session", items, {"enter": "resume"})
+            self.workspace.show_dialog(menu, lambda choice: self._open_autosave(choice.value))
+        else:
+            self.workspace.show_dialog(TextDialog("Resume a session", ["There is no other saved session."]))
+
+    def _open_autosave(self, autosave: AutosaveSummary) -> None:
+        try:
+            session, job = prepare_session(*load_scenario(autosave.path), autosave.path.name)
+        except (OSError, ValueError) as error:
+            self._show_error(error)
+        else:
+            self.open_session(session, job)
+
+    def prompt_for_files(self, open_lesson: Callable[[Path], None], open_dial: Callable[[str], None]) -> None:
+        """Ask the user for the paths of files from a real cluster, or for pasted text, and then open that input.
+
+        If the user enters a lesson or a dial, `open_lesson` or `open_dial` is called with its path instead.
+        """
+        from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND  # noqa: PLC0415 - most users never open a file
+
+        field = PromptField(OPEN_FILES_HELP.format(command=JOURNALCTL_COMMAND))
+        parse = partial(self._read_files, open_lesson, open_dial)
+        prompt = PromptDialog("Open my own files", [field], parse, "open", accepts_multiline=True)
+        self.workspace.show_dialog(prompt, lambda show: show())
+
+    def _read_files(
+        self, open_lesson: Callable[[Path], None], open_dial: Callable[[str], None], text: str
+    ) -> Callable[[], None]:
+        """Read the files that `text` names, or `text` itself if it was pasted, and return a function that shows them.
+
+        Raises:
+            ValueError: The input can't be read or isn't supported.
+        """
+        from totemviz.recording.input_files import InputOpener  # noqa: PLC0415 - most users never open a file
+        from totemviz.session.input_loading import open_session  # noqa: PLC0415 - most users never open a file
+
+        if not text:
+            raise ValueError("Enter a path, or paste a log.")
+        try:
+            with InputOpener() as opener:
+                inputs = opener.open_inputs(_parse_inputs(text))
+                if inputs.primary_type is FileType.LESSON:
+                    return partial(open_lesson, Path(inputs.sources[FileType.LESSON][0].path))
+                if inputs.primary_type is FileType.DIAL:
+                    return partial(open_dial, str(inputs.sources[FileType.DIAL][0].path))
+                capture_bytes = sum(source.size for source in inputs.sources[FileType.CAPTURE])
+                if capture_bytes > SLOW_CAPTURE_BYTES and sys.platform != "emscripten":  # A browser has no threads.
+                    job = run_in_thread(partial(_load_capture, inputs, opener.pop_all()))
+                    return partial(
+                        self.workspace.run_job, job, self.open_session, "Reading the capture", on_error=self._show_error
+                    )
+                return partial(self.open_session, open_session(inputs))
+        except OSError as error:
+            raise ValueError(f"Can't read {error.filename}: {error.strerror or error}.") from None
+
+
+def _load_capture(inputs: Inputs, open_files: ExitStack, on_progress: Callable[[float], None]) -> Session:
+    """Open a session on captures while reporting the progress, and then close `open_files`."""
+    from totemviz.session.input_loading import open_session  # noqa: PLC0415 - most users never open a file
+
+    with open_files:
+        inputs.on_capture_progress = on_progress
+        return open_session(inputs)
+
+
+def _open_on_timeline_if_troubled(session: Session) -> None:
+    """Let a recording open on the Timeline view if something went wrong, or if it is too long to tell right away.
+
+    Logs always open there, because they show too little of a working cluster for the Cluster view.
+    """
+    history = session.history
+    is_indexed = history.update(session.now_ns, MAX_EVENTS_BEFORE_OPENING)
+    if not is_indexed or history.has_problem or session.cursor.state.is_from_logs:
+        session.panel = Page.TIMELINE
+        if history.cards and session.cursor.position == 0:
+            session.cursor.move_to(history.cards[0].event_id)
+
+
+def _split_paths(text: str) -> list[str]:
+    """Split text into paths as a shell does. On Windows, a backslash separates directories and escapes nothing."""
+    lexer = shlex.shlex(text, posix=True)
+    lexer.whitespace_split = True
+    lexer.commenters = ""
+    if sys.platform == "win32":
+        lexer.escape = ""
+    return list(lexer)
+
+
+def _parse_inputs(text: str) -> list[str]:
+    """Interpret the text as one path (which can contain spaces), several paths or globs, or pasted content."""
+    if os.path.exists(path := os.path.expanduser(text.strip())):
+        return [path]
+    with suppress(ValueError):  # shlex rejects an unbalanced quote, such as an apostrophe.
+        words = [os.path.expanduser(word) for word in _split_paths(text)]
+        names = [name for word in words for name in (word.strip("*") and sorted(glob(word))) or [word]]
+        if len(words) == 1 or any(map(os.path.exists, names)):
+            return names
+    return [text]
+
+
+def _describe_autosave(autosave: AutosaveSummary) -> MenuItem[AutosaveSummary]:
+    """Return a menu item with an autosave's date, title, virtual time, and last intervention."""
+    nodes = (NodeSnapshot(info, 0) for info in autosave.nodes)
+    last = f", after “{replace_node_ids(autosave.interventions[0], nodes)}”" if autosave.interventions else ""
+    detail = f"{autosave.title}, at {autosave.cursor_time_ns / 1e9:.0f} s{last}"
+    return MenuItem(autosave, format_relative_date(autosave.saved_at_s), detail)
+
+
+def format_relative_date(time_s: float) -> str:
+    """Format a Unix time as "Today 18:35", "Yesterday 21:04", or "Mon 14 Dec 21:04"."""
+    now = datetime.now().astimezone()
+    time = datetime.fromtimestamp(time_s).astimezone()
+    days = {now.date(): "Today", now.date() - timedelta(days=1): "Yesterday"}
+    return f"{days.get(time.date()) or time.strftime('%a %d %b')} {time:%H:%M}"

@@ -1,0 +1,130 @@
+"""The controller for saving a run to a file, and for sharing it as a string or a link."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from functools import partial
+from itertools import chain, count
+from pathlib import Path
+
+from totemviz.fileio.atomic import write_atomic
+from totemviz.session.serialize import SHARE_URL_FRAGMENT, describe_private_data, encode_share_string, serialize_session
+from totemviz.session.simulation import Simulation
+from totemviz.sim.scenario import Scenario, dump_scenario
+from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
+from totemviz.tui.workspace.state import Workspace
+
+# A longer share string doesn't fit a small terminal, so only a preview of it is shown.
+MAX_SHOWN_CHARS = 500
+MAX_PREVIEW_CHARS = 60
+
+
+class SaveAndShareController:
+    """The controller that saves the open session to a file, or shares it as a string or a link.
+
+    The constructor takes the workspace to operate on.
+    """
+
+    def __init__(self, workspace: Workspace) -> None:
+        self.workspace = workspace
+        self._saved: tuple[Simulation, str] | None = None
+
+    @property
+    def _saved_path(self) -> str:
+        """The file that this session was last saved to, which can be overwritten, or ""."""
+        return self._saved[1] if self._saved is not None and self._saved[0] is self.workspace.session else ""
+
+    def share(self) -> None:
+        """Copy the simulation to the clipboard as a share string or a link, and offer to save it to a file.
+
+        If the simulation includes the user's own files, ask for confirmation first. A recording can't be shared,
+        so a notice says to share its files.
+        """
+        workspace = self.workspace
+        session = self.workspace.session
+        if isinstance(session, Simulation):
+            workspace.pause()
+            workspace.refresh()
+            scenario = serialize_session(session)
+            if private := describe_private_data(scenario):
+                field = PromptField(
+                    f"This run contains {private}, which anyone who receives it can read. Type yes to continue."
+                )
+                prompt = PromptDialog("Share your own files?", [field], _require_yes, "continue")
+                workspace.show_dialog(prompt, lambda _: self._share(scenario))
+            else:
+                self._share(scenario)
+        else:
+            workspace.show_notice("To share a recording, share the files that you opened.")
+
+    def _share(self, scenario: Scenario) -> None:
+        text = encode_share_string(scenario)
+        instructions = "To open this run, use `totemviz run STRING` with this string:"
+        if page := self.workspace.settings.page:
+            text = f"{page}{SHARE_URL_FRAGMENT}{text}"
+            instructions = "This link opens the run as you see it now:"
+        self.workspace.copy_to_clipboard(text)
+        if len(text) <= MAX_SHOWN_CHARS:
+            label = (
+                f"{instructions}\n\n{text}\n\n"
+                "It has been copied to the clipboard, if your terminal allows that. To save the run, enter a file name:"
+            )
+        else:
+            fallback = "share the file" if page else "print the string with `totemviz export FILE --share`"
+            label = (
+                f"{instructions}\n\n{text[:MAX_PREVIEW_CHARS]}…\n\nIt has {len(text)} characters. "
+                f"All of them have been copied to the clipboard, if your terminal allows that. Otherwise, save the run "
+                f"to a file, and {fallback}. File name:"
+            )
+        field = PromptField(label, self._saved_path or find_unused_filename("session", ".toml"))
+        prompt = PromptDialog("Save or share this run", [field], partial(self._save, scenario), "save")
+        self.workspace.show_dialog(prompt, self._report_saved)
+
+    def _save(self, scenario: Scenario, name: str) -> str:
+        """Save the scenario and return `name`. Only this session's own file can be overwritten.
+
+        Raises:
+            ValueError: The file exists or can't be written.
+        """
+        if not name or name != self._saved_path:
+            validate_new_filename(name)
+        try:
+            write_atomic(
+                Path(name).expanduser(), dump_scenario(scenario), private=bool(describe_private_data(scenario))
+            )
+        except (OSError, RuntimeError, ValueError) as error:
+            reason = getattr(error, "strerror", None) or error
+            raise ValueError(f"Can't write {name}: {reason}. Enter another name.") from None
+        self._saved = self.workspace.simulation, name
+        return name
+
+    def _report_saved(self, name: str) -> None:
+        notice = f"Saved. To open the file, run `totemviz {shlex.quote(str(Path(name).expanduser()))}`."
+        self.workspace.show_notice(notice)
+        if notice not in self.workspace.exit_message:
+            self.workspace.exit_message = f"{self.workspace.exit_message}\n{notice}".strip()
+
+
+def _require_yes(text: str) -> bool:
+    if text.lower() != "yes":
+        raise ValueError("Type yes, or press Esc to cancel.")
+    return True
+
+
+def find_unused_filename(stem: str, suffix: str) -> str:
+    """Return a file name that doesn't exist in the current directory, such as `session.toml` or `session-2.toml`.
+
+    `suffix` includes the dot.
+    """
+    names = chain([stem + suffix], (f"{stem}-{number}{suffix}" for number in count(2)))
+    return next(name for name in names if not Path(name).exists())
+
+
+def validate_new_filename(name: str) -> str:
+    """Return `name`, or raise `ValueError` if it is empty or the file already exists."""
+    if not name:
+        raise ValueError("Enter a file name.")
+    if os.path.lexists(os.path.expanduser(name)):
+        raise ValueError(f"{name} already exists. Enter another name.")
+    return name

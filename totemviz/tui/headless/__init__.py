@@ -1,0 +1,1 @@
+"""Running the app without a terminal, to record its screens."""

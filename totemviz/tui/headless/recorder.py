@@ -1,0 +1,135 @@
+"""Runs the app without a terminal, and records its screen as an SVG image.
+
+Example:
+    async with record_app(restore_session(*load_scenario(path)), size=(100, 30)) as recorder:
+        await recorder.press("w", "enter")
+        await recorder.step("right", count=12)
+        svg = recorder.render("A write travels to all nodes")
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from tempfile import TemporaryDirectory
+from typing import TYPE_CHECKING
+from unittest.mock import patch
+
+from textual.pilot import Pilot
+
+from totemviz.session.jobs import run_job
+from totemviz.session.session import Session
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.headless.idle_wait import wait_until_settled
+from totemviz.tui.settings import Settings
+from totemviz.tui.terminal.frame_capture import (
+    FINAL_DURATION_S,
+    MAX_FRAMES,
+    STEP_DURATION_S,
+    capture_keyframes_job,
+    capture_screen,
+    choose_keyframes,
+)
+from totemviz.views.svg.renderer import Frame, render_svg
+
+if TYPE_CHECKING:
+    from totemviz.lessons.schema import Lesson
+
+
+class ScreenRecorder:
+    """Operates an app that runs without a terminal, and collects screenshots as the frames of an SVG image.
+
+    Use `record_app` to get an instance. Each coroutine returns when the screen is up to date.
+
+    Attributes:
+        app: The running app. After changing its session directly, call `refresh`.
+        frames: The frames so far.
+    """
+
+    def __init__(self, app: TotemvizApp, pilot: Pilot[None]) -> None:
+        self.app = app
+        self.frames: list[Frame] = []
+        self._pilot = pilot
+
+    def capture(self, duration_s: float = STEP_DURATION_S) -> None:
+        """Add the current screen as a frame that the animation shows for `duration_s` seconds."""
+        self.frames.append(Frame(capture_screen(self.app.screen), duration_s))
+
+    async def refresh(self) -> None:
+        """Redraw the screen, without adding a frame."""
+        self.app.workspace.refresh()
+        await wait_until_settled(self.app)
+
+    async def press(self, *keys: str) -> None:
+        """Press keys, given as characters or Textual key names, without adding a frame."""
+        for key in keys:
+            await self._pilot.press(key)
+            await wait_until_settled(self.app)
+
+    async def run_command(self, command_id: str) -> None:
+        """Run a command from `commands.COMMANDS`, without adding a frame."""
+        await self.app.run_command(command_id)
+        await wait_until_settled(self.app)
+
+    async def step(self, key: str = "right", count: int = 1, duration_s: float = STEP_DURATION_S) -> None:
+        """Press a key `count` times, and after each press add a frame that is shown for `duration_s` seconds."""
+        for _ in range(count):
+            await self.press(key)
+            self.capture(duration_s)
+
+    async def play(self, duration_ns: int, frame_count: int = 1, duration_s: float = STEP_DURATION_S) -> None:
+        """Advance by `duration_ns` of virtual time in `frame_count` equal parts, and add a frame after each part.
+
+        The animation shows each frame for `duration_s` seconds.
+        """
+        for _ in range(frame_count):
+            self.app.workspace.session.advance(duration_ns // frame_count)
+            self.app.workspace.show_notice("")
+            await wait_until_settled(self.app)
+            self.capture(duration_s)
+
+    def replay(self, events: range, max_frames: int = MAX_FRAMES) -> None:
+        """Add up to `max_frames` frames that show the existing events with the IDs in `events`.
+
+        A short range gets one frame per step, and a long range becomes a time lapse. The cursor is restored afterward.
+        """
+        screen = self.app.simulator
+        session = self.app.workspace.session
+        keyframes = choose_keyframes(session.timeline, events, max_frames)
+        self.frames += run_job(capture_keyframes_job(screen, session, keyframes, screen.redraw_now))
+
+    def render(self, title: str, *, still_index: int = -1) -> str:
+        """Return the frames as an animated SVG image that pauses at its end, or the current screen if there are none.
+
+        Args:
+            title: The description for screen readers.
+            still_index: The index of the frame to show in viewers that don't animate.
+        """
+        *frames, last = self.frames or [Frame(capture_screen(self.app.screen))]
+        frames.append(last._replace(duration_s=max(last.duration_s, FINAL_DURATION_S)))
+        return render_svg(frames, title, still_index=still_index, theme=self.app.ansi_theme)
+
+
+@asynccontextmanager
+async def record_app(
+    source: Session | Lesson | None, size: tuple[int, int] = (100, 30), settings: Settings | None = None
+) -> AsyncIterator[ScreenRecorder]:
+    """Return an async context manager that runs the app without a terminal, and provides a recorder for its screen.
+
+    The user's lesson progress and autosaves are neither read nor changed.
+
+    Args:
+        source: The session or the lesson to open, or None for the start screen.
+        size: The (columns, rows) of the screen.
+        settings: The settings, or None for the defaults.
+    """
+    with TemporaryDirectory(prefix="totemviz-") as directory, patch.dict(os.environ, TOTEMVIZ_STATE_DIR=directory):
+        if source is None or isinstance(source, Session):
+            app = TotemvizApp(source, settings, start_screen=source is None)
+        else:
+            app = TotemvizApp(None, settings, on_start=lambda app: app.simulator.lessons.start(source))
+        app.animation_level = "none"
+        async with app.run_test(size=size) as pilot:
+            await wait_until_settled(app)
+            yield ScreenRecorder(app, pilot)

@@ -1,0 +1,154 @@
+"""The help, which lists the keys, the mouse actions, the symbols, and the glossary, and can be searched."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import zip_longest
+from typing import ClassVar, NamedTuple
+
+from rich.cells import cell_len
+from textual import on
+from textual.app import ComposeResult
+from textual.binding import Binding, BindingType
+from textual.containers import VerticalScroll
+from textual.content import Content
+from textual.widgets import Input, Static
+
+from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.tui.commands.table import CommandGroup, Keymap
+from totemviz.tui.widgets.dialogs import Dialog
+
+MOUSE_ACTIONS = (
+    ("Click", "Select a node, or go to an event."),
+    ("Right-click", "Open a node's fault menu. You can also double-click."),
+    ("Drag", "Move through time with the bar at the bottom. To select text, hold Shift."),
+    ("Hover", "Hover over a term in the Cluster view to see what it means."),
+)
+SYMBOLS = (
+    ("◆", "The token, in amber. Only the node that has the token can send messages."),
+    ("seq, aru", "The token's fields: the latest message number, and the number up to which all were received."),
+    ("Blue", "Data, such as a write or a message. The letter next to it names the node that sent it."),
+    ("◌", "A delay. A packet or a repair can still complete this."),
+    ("Red", "A problem. A red arrow means “waits for,” so the arrows lead to the cause."),
+    ("Violet", "A membership change. On the time bar, it is marked with ╂."),
+    ("Green", "Success. A finished step is marked with ✓."),
+    ("▲", "An action that you took."),
+    ("✖", "A failure, such as a lost packet or a node that is offline."),
+    ("◂", "In the Timeline view, a label for the short bar on its left."),
+    ("×3", "In the Timeline view, how often a step happened. The card has the time of the first occurrence."),
+    ("?", "A value that the recording doesn't contain."),
+)
+KEY_COLUMN_WIDTH = 36
+MIN_TERM_WIDTH = 6
+MAX_WIDTH = 84
+
+
+class HelpSection(NamedTuple):
+    """A section of the help dialog, with its `heading` and its `entries`, which are (term, explanation) pairs."""
+
+    heading: str
+    entries: Sequence[tuple[str, str]]
+
+
+def _draw_section(section: HelpSection, width: int) -> Iterator[Content]:
+    """Yield the lines of a section. The terms form a column, or headings if the screen is narrow."""
+    yield Content.styled(section.heading, "bold $accent")
+    indent = min(max(MIN_TERM_WIDTH, *(cell_len(term) for term, _ in section.entries)), width // 4) + 2
+    for term, text in section.entries:
+        label = Content.styled(term, "bold")
+        if cell_len(term) >= indent:
+            yield label
+            label = Content()
+        for line in Content(text).wrap(max(8, width - indent)):
+            yield label.pad_right(indent - label.cell_length) + line.rstrip()
+            label = Content()
+    yield Content()
+
+
+class HelpDialog(Dialog[None]):
+    """The searchable help dialog, which lists the keys, the mouse actions, the symbols, and the glossary.
+
+    Args:
+        keymap: The commands and their keys.
+        view_help: The name and the description of the current view, or None.
+        search: The initial search text.
+    """
+
+    AUTO_FOCUS = "Input"
+
+    def __init__(self, keymap: Keymap, view_help: tuple[str, str] | None = None, search: str = "") -> None:
+        super().__init__("Help and glossary", {"down": "scroll", "escape": "close"})
+        keys = {
+            group: [
+                (command.key_label, command.title)
+                for command in keymap.values()
+                if command.keys and command.group is group
+            ]
+            for group in CommandGroup
+        }
+        keys[CommandGroup.LESSON].append(("a to f", "Answer a question"))
+        self._key_sections = [HelpSection(group.value, entries) for group, entries in keys.items() if entries]
+        self._text_sections = [
+            *([HelpSection("This view", [view_help])] if view_help else []),
+            HelpSection("Mouse", MOUSE_ACTIONS),
+            HelpSection("Legend", SYMBOLS),
+            HelpSection("Glossary", sorted(GLOSSARY.items(), key=lambda entry: entry[0].lower())),
+        ]
+        self._search = search.lower()
+        self._text = Static()
+
+    def compose_content(self) -> ComposeResult:
+        yield Input(self._search, placeholder="Type to search", id="search", compact=True)
+        with VerticalScroll(can_focus=False):
+            yield self._text
+
+    def on_mount(self) -> None:
+        self._draw()
+
+    def on_resize(self) -> None:
+        self._draw()
+
+    @on(Input.Changed)
+    def search(self, event: Input.Changed) -> None:
+        if event.value.endswith("?"):  # The key that opens the help also closes it.
+            self.action_cancel()
+        self._search = event.value.strip().lower()
+        self._draw()
+        self.query_one(VerticalScroll).scroll_home(animate=False)
+
+    def _filter(self, sections: list[HelpSection]) -> list[HelpSection]:
+        """Return the matching entries, beginning with those whose term matches."""
+        found = []
+        for heading, entries in sections:
+            matches = [entry for entry in entries if self._search in " ".join(entry).lower()]
+            matches.sort(key=lambda entry: (entry[0].lower() != self._search, self._search not in entry[0].lower()))
+            found += [HelpSection(heading, matches)] if matches else []
+        return found
+
+    def _draw(self) -> None:
+        width = min(MAX_WIDTH, self.size.width) - 7
+        keys = self._filter(self._key_sections)
+        texts = self._filter(self._text_sections)
+        if self._search or width < 2 * KEY_COLUMN_WIDTH:
+            sections = [*reversed(texts), *keys] if self._search else [*keys, *texts]
+            lines = [line for section in sections for line in _draw_section(section, width)]
+        else:
+            left, right = (
+                [line for section in column for line in _draw_section(section, KEY_COLUMN_WIDTH)]
+                for column in ([keys[0], *keys[2:4]], [keys[1], *keys[4:]])
+            )
+            pairs = zip_longest(left, right, fillvalue=Content())
+            lines = [first.pad_right(KEY_COLUMN_WIDTH + 1 - first.cell_length) + second for first, second in pairs]
+            lines += [line for section in texts for line in _draw_section(section, width)]
+        self._text.update(Content("\n").join(lines) if lines else "Nothing matches your search.")
+
+    def action_scroll_text(self, lines: int) -> None:
+        self.query_one(VerticalScroll).scroll_relative(y=lines, animate=False)
+
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("down", "scroll_text(2)", show=False),
+        Binding("up", "scroll_text(-2)", show=False),
+        Binding("pagedown", "scroll_text(12)", show=False),
+        Binding("pageup", "scroll_text(-12)", show=False),
+        Binding("enter,f1", "cancel", show=False, priority=True),
+    ]

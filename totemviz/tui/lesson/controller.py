@@ -1,0 +1,299 @@
+"""The controller that guides the user through a lesson.
+
+While a question is open, the user can only answer it. No key, click, or command can change the cluster or move past the
+event that the question is about.
+"""
+
+from __future__ import annotations
+
+from functools import cached_property, partial
+
+from totemviz.errors import UserError
+from totemviz.lessons.catalog import load_all_lessons
+from totemviz.lessons.challenges import is_challenge
+from totemviz.lessons.learner_actions import WhatIfAction
+from totemviz.lessons.outage_variants import STARTUP_NS, LessonVariant
+from totemviz.lessons.paper_scenarios import PAPER_LESSON
+from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.schema import Lesson
+from totemviz.lessons.task_solver import solve_task_job
+from totemviz.lessons.tracks import COURSE_ORDER
+from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
+from totemviz.sim.interventions import Intervention, WriteFile
+from totemviz.sim.scenario import build_cluster_conf, make_default_scenario
+from totemviz.tui.lesson.paper_differences import PaperDifferenceController
+from totemviz.tui.lesson.placeholders import find_mentioned_commands, find_mentioned_step_size, validate_ui_references
+from totemviz.tui.lesson.repairs import RepairController
+from totemviz.tui.lesson.text import LessonText, build_lesson_text
+from totemviz.tui.widgets.dialogs import TextDialog
+from totemviz.tui.workspace.state import Workspace
+from totemviz.views.cluster.revealable_layers import Layer, resolve_layers
+
+
+class LessonController:
+    """Starts lessons, handles answers and hints, and decides what the lesson shows and allows.
+
+    The constructor takes the workspace to operate on. Most members require a lesson in `workspace.lesson`.
+    """
+
+    def __init__(self, workspace: Workspace) -> None:
+        self.workspace = workspace
+        self.paper_differences = PaperDifferenceController(workspace)
+        self._own_simulation: Simulation | None = None
+        self._repairs: RepairController | None = None
+        self._text_cache: tuple[object, LessonText] | None = None
+
+    @cached_property
+    def lessons(self) -> dict[str, Lesson]:
+        """All bundled lessons, by name."""
+        return load_all_lessons()
+
+    @property
+    def run(self) -> LessonRun:
+        """The lesson in progress. Use this only while the workspace has a lesson."""
+        assert self.workspace.lesson is not None
+        return self.workspace.lesson
+
+    # Starting
+
+    def start(self, lesson: Lesson) -> None:
+        """Open a lesson at the step where the user left off, or a challenge (a diagnosis exercise) from its start.
+
+        Raises:
+            LessonError: The lesson refers to a key, a fault, or a part of the screen that doesn't exist.
+        """
+        workspace = self.workspace
+        validate_ui_references(lesson)
+        workspace.save_progress()
+        if not is_challenge(lesson):
+            self._open(workspace.progress.resume(lesson))
+        elif workspace.settings.page:  # In a browser, redrawing a progress bar would slow this down to minutes.
+            self._open(LessonRun.open(lesson))
+        else:
+            workspace.run_job(LessonRun.open_job(lesson), self._open, "Simulating the outage")
+
+    def _open(self, run: LessonRun) -> None:
+        if self.workspace.lesson is None and isinstance(self.workspace.session, Simulation):
+            self._own_simulation = self.workspace.session
+        self.workspace.open(run.session, run, boot=False)
+        if warning := self.workspace.progress.warning:
+            self.workspace.progress.warning = ""
+            self.workspace.show_notice(warning)
+
+    def find_next_lesson(self) -> Lesson | None:
+        """Return the first unfinished lesson, or None if the user has finished all lessons.
+
+        The search starts at the current or most recent lesson, and wraps around at the end of the course.
+        """
+        progress = self.workspace.progress
+        last = self.run.lesson.name if self.workspace.lesson is not None else next(reversed(progress.records), "")
+        start = COURSE_ORDER.index(last) if last in COURSE_ORDER else 0
+        names = (*COURSE_ORDER[start:], *COURSE_ORDER[:start])
+        return next((self.lessons[name] for name in names if name not in progress.finished_names), None)
+
+    def continue_course(self) -> None:
+        """Save the progress, and start the next unfinished lesson. If all are finished, show the course summary."""
+        self.workspace.save_progress()
+        if (lesson := self.find_next_lesson()) is not None:
+            self.start(lesson)
+        else:
+            self._show_course_summary()
+
+    def _show_course_summary(self) -> None:
+        """Show the course summary, with the values of the user's own cluster if the user has opened one."""
+        from totemviz.lessons.course_summary import build_course_summary  # noqa: PLC0415
+        from totemviz.report.renderers import render_text  # noqa: PLC0415 - needed only after the last lesson
+
+        default = build_cluster_conf(make_default_scenario())
+        own = self.workspace.session if self.workspace.lesson is None else self._own_simulation
+        conf = own.conf if isinstance(own, Simulation) and own.conf.nodes != default.nodes else default
+        summary = build_course_summary(conf, is_own_cluster=conf is not default)
+        self.workspace.show_dialog(
+            TextDialog("Course summary", render_text(summary, min(76, self.workspace.text_width)))
+        )
+
+    # What the lesson shows
+
+    @property
+    def shown_names(self) -> tuple[str, ...]:
+        """The names of the parts of the screen that the lesson's current step shows.
+
+        Each is a layer (a kind of detail) of the Cluster view, such as `stages`, or a page, such as `log`.
+        """
+        return self.run.lesson.get_shown_names(min(self.run.index, len(self.run.lesson.steps) - 1))
+
+    @property
+    def text(self) -> LessonText:
+        """The content of the lesson panel."""
+        run = self.run
+        key: tuple[object, ...] = (run, run.progress_key, run.hints_shown, run.near_miss_text, run.retry_feedback)
+        key += (run.tasks, run.partial_order)
+        if self._text_cache is None or self._text_cache[0] != key:
+            next_lesson = self.find_next_lesson() if run.finished else None
+            self._text_cache = key, build_lesson_text(run, self.workspace.keymap, next_lesson)
+        return self._text_cache[1]
+
+    def _list_instructions(self) -> list[str]:
+        """Return the texts that can tell the user to press a key now, beginning with the most specific text."""
+        run = self.run
+        if run.step is None:
+            return []
+        if run.question is not None:
+            return [run.retry_feedback, run.question.question]
+        open_tasks = [text for text, is_done in run.tasks if not is_done]
+        return [run.near_miss_text, *open_tasks, *run.step.hints, run.step.text]
+
+    @property
+    def step_size(self) -> StepSize:
+        """The size of an arrow key's step that suits the lesson's current instruction."""
+        layers = resolve_layers(self.shown_names)
+        size = find_mentioned_step_size(" ".join(self._list_instructions()))
+        if size is None:
+            return StepSize.STAGE if layers & {Layer.STAGES, Layer.PMXCFS} else StepSize.HOP
+        return size if layers or size is not StepSize.STAGE else StepSize.HOP
+
+    def list_useful_commands(self) -> list[str]:
+        """Return the IDs of the commands that help with the lesson's current step, in the footer's order."""
+        run = self.run
+        if self.can_advance:
+            return ["lesson.next"]
+        mentioned = find_mentioned_commands(" ".join(self._list_instructions()))
+        if run.step is None or run.is_paused:
+            return mentioned
+        interventions = [action for action in run.step.solution if isinstance(action, Intervention)]
+        needed = ["write" if isinstance(action, WriteFile) else "fault" for action in interventions]
+        return [*dict.fromkeys(("step.next", *needed, "lesson.hint", *mentioned, "play"))]
+
+    # What the lesson allows
+
+    @property
+    def can_advance(self) -> bool:
+        """Whether the lesson is only waiting for the user to read the text and continue."""
+        return self.run.finished or self.run.phase is Phase.EXPLAIN or self.run.needs_new_session
+
+    @property
+    def allows_what_if(self) -> bool:
+        """Whether the user can run the "What if" command, because the step needs it or the lesson is finished."""
+        step = self.run.step
+        return step is None or any(isinstance(action, WhatIfAction) for action in step.solution)
+
+    def get_freeze_reason(self, direction: int | None = None) -> str:
+        """Return a message that says why the lesson currently blocks an action, or "" if the action is allowed.
+
+        `direction` is 1 for a move forward in time, -1 for a move backward, and None for a change to the cluster. A
+        lesson blocks actions while it waits for an answer or for the user to continue. Once the step's task is done,
+        the user can still move between the start of the run and that point.
+        """
+        run = self.run
+        is_reviewing = run.phase in (Phase.OBSERVE, Phase.EXPLAIN) and direction is not None
+        if not run.is_paused or (is_reviewing and (direction == -1 or not run.is_at_pause_point)):
+            return ""
+        if run.question is None:
+            return f"Press {self.workspace.keymap.describe('lesson.next')} to continue the lesson."
+        if not run.question.choices:
+            return "Answer the question first. Type a time, and then press Enter."
+        return "Answer the question first. Press the letter of your answer."
+
+    # Commands
+
+    def answer(self, number: int) -> None:
+        """Answer the lesson's open question, and save the progress. If no question is open, do nothing.
+
+        `number` is the zero-based index of a choice or, if the question asks for a time, a duration in nanoseconds. An
+        invalid answer only shows a notice.
+        """
+        run = self.run
+        if run.question is None:
+            return
+        try:
+            run.answer(number)
+        except ValueError:
+            self.workspace.show_notice(self.get_freeze_reason())
+            return
+        self.workspace.save_progress()
+        self.workspace.show_notice("")
+
+    def advance(self) -> None:
+        """Continue to the next step or the next lesson. If a task or a question is open, show a reminder instead."""
+        workspace = self.workspace
+        run = self.run
+        if run.offers_dial:
+            workspace.show_dial(run)
+            return
+        if not self.can_advance:
+            advice = f"Follow the instruction marked ▸. For a hint, press {workspace.keymap.describe('lesson.hint')}."
+            workspace.show_notice(self.get_freeze_reason() or advice)
+            return
+        workspace.pause()
+        if run.finished and is_challenge(run.lesson):
+            self._close_challenge(run)
+        elif run.finished and run.lesson.name == PAPER_LESSON:
+            self.paper_differences.show_menu(self.continue_course)
+        elif run.finished:
+            self.continue_course()
+        else:
+            if not run.needs_new_session:
+                run.next_step()
+            try:
+                run.switch_session()
+            except UserError as error:  # In a browser, the recording is downloaded now.
+                workspace.show_error(error)
+                return
+            workspace.save_progress()
+            workspace.show_notice("")
+
+    def _close_challenge(self, run: LessonRun) -> None:
+        """Offer the repairs if one of them helps against the outage, and otherwise replay the outage."""
+        assert run.lesson.variant is not None
+        if not run.lesson.variant.prevented_by:
+            self._replay_outage(run.lesson.variant, run.session, run.session.cursor_time_ns)
+            return
+        if self._repairs is None or self._repairs.run is not run:
+            self._repairs = RepairController(self.workspace, run, partial(self._replay_outage, run.lesson.variant))
+        self._repairs.show_menu()
+
+    def _replay_outage(self, variant: LessonVariant, session: Session, end_ns: int) -> None:
+        """Rewind a run of an outage to its first fault, and play it as a demo up to the virtual time `end_ns`."""
+        session.panel = ""
+        self.workspace.open(session)
+        faults = variant.find_intervention_events(session.timeline)  # A repair can remove the fault.
+        session.cursor.move_to(faults[0].id if faults else session.timeline.position_at(STARTUP_NS))
+        self.workspace.start_demo(end_ns)
+
+    def show_hint(self) -> None:
+        """Show the next hint for the lesson's task. If all hints have been shown, perform the task for the user.
+
+        If no task is open, show how to continue instead.
+        """
+        workspace = self.workspace
+        run = self.run
+        if run.finished or run.is_paused:
+            workspace.show_notice(self.get_freeze_reason())
+        elif run.reveal_hint():
+            workspace.refresh()
+        else:
+            workspace.pause()
+            workspace.run_job(solve_task_job(run), lambda _: workspace.show_notice(""), "Completing the task")
+
+    def toggle_free_play(self) -> None:
+        """Leave the lesson to experiment with its cluster (free play), or return to the lesson where it was left.
+
+        The experiments are kept as a branch.
+        """
+        workspace = self.workspace
+        run = self.run
+        workspace.pause()
+        if run.in_free_play:
+            workspace.set_autosave(False)
+            run.end_free_play()
+            workspace.show_notice("You are back in the lesson. Your experiments are kept as a branch.")
+            return
+        run.start_free_play()
+        workspace.save_progress()
+        workspace.set_autosave(True)
+        notice = f"To return to the lesson, press {workspace.keymap.describe('lesson.next')}."
+        if "states" in self.shown_names and run.session.can_intervene and not workspace.simulation.scenario.ha.nodes:
+            notice += " This cluster has no HA-managed guests, so no node will be fenced."
+        workspace.show_notice(notice)

@@ -1,0 +1,100 @@
+"""The menus of lessons, levels, and challenges."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+
+from totemviz.formatting import format_count
+from totemviz.lessons.catalog import load_all_levels
+from totemviz.lessons.challenges import CHALLENGE_LESSON, CHALLENGE_PREFIX, list_challenges
+from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED
+from totemviz.lessons.puzzles.level import Level
+from totemviz.lessons.schema import Lesson
+from totemviz.lessons.tracks import MENU_TRACKS, PUZZLE_TRACK, Track
+from totemviz.tui.commands.table import Command
+from totemviz.tui.lesson.controller import LessonController
+from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem
+from totemviz.tui.workspace.state import Workspace
+
+
+def add_progress_to_title(entry: Command, finished: Collection[str]) -> Command:
+    """Return an entry of the start menu with the user's progress added to its title, such as "(3/8)".
+
+    `finished` has the names of the finished lessons and challenges. An entry that opens neither lessons nor challenges
+    is returned unchanged.
+    """
+    if (track := next((each for each in MENU_TRACKS if entry.id == f"track.{each.name}"), None)) is not None:
+        count = f"{sum(name in finished for name in track.lessons)}/{len(track.lessons)}"
+        return entry._replace(title=f"{entry.title} ({count})")
+    if entry.id == "challenges":
+        return entry._replace(
+            title=f"{entry.title} ({sum(name.startswith(CHALLENGE_PREFIX) for name in finished)} solved)"
+        )
+    return entry
+
+
+def choose_lesson(controller: LessonController, tracks: Sequence[Track]) -> None:
+    """Open a menu of the lessons in `tracks`, with the user's progress, and start the chosen lesson.
+
+    A track is a part of the course. `tracks` must not be empty.
+    """
+    workspace = controller.workspace
+    progress = controller.workspace.progress
+    workspace.save_progress()
+    progress.reload()
+    headings = [f"{track.title} ({track.describe_progress(progress.finished_names)})" for track in tracks]
+    items: list[MenuItem[Lesson]] = []
+    for track, heading in zip(tracks, headings, strict=True):
+        if len(tracks) > 1:
+            items.append(MenuItem(None, heading))
+        lessons = [controller.lessons[name] for name in track.lessons]
+        items += [MenuItem(each, f"{progress.get_glyph(each)} {each.title}", each.summary) for each in lessons]
+    unfinished = (controller.lessons[name] for name in tracks[0].lessons if name not in progress.finished_names)
+    selected = controller.find_next_lesson() if len(tracks) > 1 else next(unfinished, None)
+
+    def start(choice: MenuChoice[Lesson]) -> None:
+        if choice.key == "r":
+            workspace.lesson = None  # Otherwise, its progress would be saved again.
+            workspace.progress.restart(choice.value)
+        controller.start(choice.value)
+
+    keys = {"enter": "open", "r": "restart"}
+    workspace.show_dialog(MenuDialog("Lessons" if len(tracks) > 1 else headings[0], items, keys, selected), start)
+
+
+def choose_level(workspace: Workspace, start: Callable[[Level], None]) -> None:
+    """Open a menu of the levels of "Break the protocol," and call `start` with the chosen one.
+
+    The first unsolved level is highlighted. A solved level shows the length of the user's shortest solution.
+    """
+    progress = workspace.progress
+    levels = load_all_levels()
+    items = []
+    progress.reload()
+    for level in levels:
+        count = progress.get_fewest_moves(level.name)
+        detail = f"Solved in {format_count(count, 'move')}" if count else level.task
+        detail += f", but {level.fewest_moves} would do" if count > level.fewest_moves else ""
+        items.append(MenuItem(level, f"{progress.get_glyph(level)} {level.number:>2}  {level.title}", detail))
+    unsolved = next((level for level in levels if level.name not in progress.finished_names), None)
+    heading = f"{PUZZLE_TRACK.title} ({PUZZLE_TRACK.describe_progress(progress.finished_names)})"
+    workspace.show_dialog(MenuDialog(heading, items, {"enter": "play"}, unsolved), lambda choice: start(choice.value))
+
+
+def choose_challenge(controller: LessonController) -> None:
+    """Open a menu of the challenges (exercises in diagnosing an outage), and start the chosen one.
+
+    The first unsolved challenge is highlighted.
+    """
+    challenges = list_challenges(controller.lessons[CHALLENGE_LESSON])
+    solved = controller.workspace.progress.finished_names
+    unsolved = [challenge for challenge in challenges if challenge.name not in solved]
+    items = [
+        MenuItem(
+            each, f"{GLYPH_FINISHED if each.name in solved else GLYPH_NOT_STARTED} {each.number:>2}  {each.summary}"
+        )
+        for each in challenges
+    ]
+    heading = f"Challenges ({len(challenges) - len(unsolved)} of {len(challenges)} solved)"
+    menu = MenuDialog(heading, items, {"enter": "start"}, next(iter(unsolved), None))
+    controller.workspace.show_dialog(menu, lambda choice: controller.start(choice.value.build_lesson()))

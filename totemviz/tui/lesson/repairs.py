@@ -1,0 +1,79 @@
+"""The last part of a challenge, in which the learner tests changes to the cluster against the same outage."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Literal, NamedTuple, TypeAlias
+
+from totemviz.lessons.outage_variants import STARTUP_NS
+from totemviz.lessons.repairs import Damage, Repair, measure_damage, simulate_repair_job
+from totemviz.lessons.runner import LessonRun
+from totemviz.session.session import Session
+from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem
+from totemviz.tui.workspace.state import Workspace
+from totemviz.units import SECOND
+
+BAR_WIDTH = 12
+
+_Choice: TypeAlias = Repair | Literal["unchanged"]
+
+
+class _Trial(NamedTuple):
+    session: Session
+    damage: Damage
+
+
+class RepairController:
+    """The menu of repairs for a solved challenge, which fills with the result of each repair that the learner tries.
+
+    Args:
+        workspace: The workspace to operate on.
+        run: The solved challenge.
+        watch: Called with a run of the outage and its last virtual time, to show that run in the simulator.
+    """
+
+    def __init__(self, workspace: Workspace, run: LessonRun, watch: Callable[[Session, int], None]) -> None:
+        self.workspace = workspace
+        self.run = run
+        self._watch = watch
+        self._end_ns = run.session.cursor_time_ns
+        self._trials: dict[_Choice, _Trial] = {}
+        self._record("unchanged", run.session)
+
+    def show_menu(self, highlighted: _Choice = Repair.SECOND_LINK) -> None:
+        """Open the menu. Enter runs the outage with the chosen repair, or shows a run that is already known."""
+        node_count = self.run.lesson.scenario.cluster.nodes
+        items: list[MenuItem[_Choice]] = [MenuItem("unchanged", "As it happened", self._describe("unchanged"))]
+        items += [MenuItem(repair, repair.describe(node_count), self._describe(repair)) for repair in Repair]
+        heading = "Which fix would have helped?"
+        menu = MenuDialog(heading, items, {"enter": "run", "w": "watch"}, highlighted, is_stacked=True)
+        self.workspace.show_dialog(menu, self._choose)
+
+    def _choose(self, choice: MenuChoice[_Choice]) -> None:
+        def show(session: Session) -> None:
+            self._record(choice.value, session)
+            if choice.key == "w" or choice.value == "unchanged":
+                self._watch(session, self._end_ns)
+            else:
+                self.show_menu(choice.value)
+
+        if isinstance(choice.value, Repair) and choice.value not in self._trials:
+            job = simulate_repair_job(self.run.lesson.build_repair_scenario(), choice.value, self._end_ns)
+            self.workspace.run_job(job, show, "Running the outage again")
+        else:
+            show(self._trials[choice.value].session)
+
+    def _record(self, choice: _Choice, session: Session) -> None:
+        if choice not in self._trials:
+            self._trials[choice] = _Trial(session, measure_damage(session, STARTUP_NS, self._end_ns))
+
+    def _describe(self, choice: _Choice) -> str:
+        if choice not in self._trials:
+            return "Not tried yet"
+        damage = self._trials[choice].damage
+        original = self._trials["unchanged"].damage
+        measure = 0 if original.downtime_ns else 1
+        length = min(BAR_WIDTH, round(BAR_WIDTH * damage[measure] / max(1, original[measure])))
+        verdict = "✓ helps" if damage.is_less_than(original) else "✗ no help"
+        figures = f"guests down {damage.downtime_ns // SECOND} s, no quorum {damage.without_quorum_ns // SECOND} s"
+        return f"{'█' * length:░<{BAR_WIDTH}} {figures}  {'' if choice == 'unchanged' else verdict}".rstrip()

@@ -1,0 +1,207 @@
+"""The controller for the second run in the Timeline view."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import NamedTuple
+
+from totemviz.session import comparison_runs as compare
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import Scenario, load_scenario
+from totemviz.tui.navigation.branches import HOST_MODEL_DESCRIPTIONS
+from totemviz.tui.widgets.dialogs import JobRunner, MenuDialog, MenuItem
+from totemviz.tui.workspace.playback_clock import FRAME_BUDGET_S
+from totemviz.tui.workspace.state import Workspace
+from totemviz.units import SECOND
+from totemviz.views.drawing.node_glyphs import replace_node_ids
+from totemviz.views.names import Page
+from totemviz.views.timeline.scene import DisplayedRun, KnownFault
+
+PAUSED_BUDGET_S = 0.15
+"""The time for which the second run is simulated between two frames while playback is paused."""
+
+LOOKAHEAD_NS = 300 * SECOND
+"""How far beyond the cursor the second run is simulated, if the session is known that far."""
+
+
+class _Option(NamedTuple):
+    """Something to compare the session with.
+
+    Attributes:
+        title: The name in the menu.
+        create: Returns the second run, or None if the option no longer applies.
+        fault: The fault of an example recording, or None.
+        key: A stable identifier for an option whose title can change. If it is "", the title identifies the option.
+        remark: A sentence for the notice that introduces the second run, or "".
+    """
+
+    title: str
+    create: Callable[[], compare.ComparisonRun | None]
+    fault: KnownFault | None = None
+    key: str = ""
+    remark: str = ""
+
+
+class ComparisonRunController:
+    """The controller for the second run that the Timeline view shows next to the session, for comparison.
+
+    The constructor takes the workspace to operate on. Call `update` before each frame.
+    """
+
+    def __init__(self, workspace: Workspace) -> None:
+        self.workspace = workspace
+        self._option: _Option | None = None
+        self._comparison: compare.ComparisonRun | None = None
+        self._session: Session | None = None
+        self._scenario: Scenario | None = None
+        self._notice = ""
+
+    @property
+    def run(self) -> DisplayedRun | None:
+        """The second run as the Timeline view draws it, or None if no comparison is active."""
+        if self._comparison is None:
+            return None
+        label = replace_node_ids(self._comparison.label, self.workspace.nodes)
+        return DisplayedRun(self._comparison.history, self._comparison.offset_ns, label)
+
+    @property
+    def fault(self) -> KnownFault | None:
+        """The fault of the bundled example recording, for the Timeline view.
+
+        This is None unless the recording is being compared with a simulation of that fault.
+        """
+        return None if self._option is None else self._option.fault
+
+    def update(self) -> bool:
+        """Simulate the second run for a fraction of a second, and return whether it has caught up with the session.
+
+        Without a comparison, the result is True. The second run restarts if the user has changed the session's run, and
+        ends if another session was opened.
+        """
+        session = self.workspace.session
+        if session is not self._session:
+            self._start(None)
+        elif self._option is not None and self._get_scenario() != self._scenario:  # The user has changed the run.
+            self._start(self._option)
+        if self._comparison is None:
+            return True
+        until_ns = min(max(session.now_ns, session.cursor_time_ns), session.cursor_time_ns + LOOKAHEAD_NS)
+        budget_s = FRAME_BUDGET_S if self.workspace.clock.playing else PAUSED_BUDGET_S
+        return JobRunner(self._comparison.advance_job(until_ns)).run_for(budget_s)
+
+    def _start(self, option: _Option | None) -> None:
+        self._scenario = self._get_scenario()
+        self._session = self.workspace.session
+        self._comparison = None if option is None else option.create()
+        self._option = None if self._comparison is None else option
+        self.workspace.is_comparing = self._comparison is not None
+
+    def _get_scenario(self) -> Scenario | None:
+        session = self.workspace.session
+        return compare.make_time_based_scenario(session) if isinstance(session, Simulation) else None
+
+    def _list_options(self) -> list[_Option]:
+        """Return the comparisons that need no further input, from the most to the least useful."""
+        session = self.workspace.session
+        if not isinstance(session, Simulation):
+            return self._list_example_options(session)
+        other = HostModel.MEASURED if session.scenario.host_model is HostModel.ARTICLE else HostModel.ARTICLE
+        options = [_Option(f"The same run in the {other} model", partial(compare.compare_host_models, session))]
+        if (root := compare.find_root_cause(session)) is not None:
+            action = session.history.describe(root)
+            create = partial(compare.compare_without_root_cause, session)
+            options.append(_Option(f"The same run without “{action}”", create, key="root_cause"))
+        for branch in session.branches:
+            if branch is not session.branch:
+                name = replace_node_ids(branch.name, self.workspace.nodes)
+                options.append(_Option(f"The branch “{name}”", partial(compare.compare_with_branch, session, branch)))
+        return options
+
+    @staticmethod
+    def _list_example_options(session: Session) -> list[_Option]:
+        from totemviz.lessons.recordings import find_recording  # noqa: PLC0415 - only for recordings
+
+        if not session.example_name:
+            return []
+        example = find_recording(session.example_name)
+        fault_ns = example.get_fault_time_ns(session.timeline)
+        create = partial(compare.compare_with_scenario, *example.load_scenario(), fault_ns)
+        event = example.find_fault_event(session.timeline)
+        fault = KnownFault(example.fault, fault_ns if event is None else event.time_ns)
+        title = f"A simulation of the same {'writes' if example.starts_with_write else 'fault'}"
+        return [_Option(title, create, fault, remark=example.simulation_remark)]
+
+    def set_visible(self, visible: bool) -> None:
+        """Start or end the comparison with a second run, without switching to the Timeline view.
+
+        A simulation is compared with the same run in the other host model, and an example recording with a simulation
+        of its fault. For any other session, no comparison starts.
+        """
+        self._start(next(iter(self._list_options()), None) if visible else None)
+
+    def set_run(self, comparison: compare.ComparisonRun) -> None:
+        """Start a comparison with a second run that the caller has prepared, without switching to the Timeline view."""
+        self._start(_Option(comparison.label, lambda: comparison))
+
+    def show_next(self) -> None:
+        """Show the next available second run in the Timeline view, or end the comparison after the last one.
+
+        If the session has no ready-made comparisons, this opens the menu of `choose`.
+        """
+        self.update()
+        options = self._list_options()
+        session = self.workspace.session
+        if isinstance(session, Simulation) and not session.has_disk_fault and len(options) > 1:
+            options = [*options[1:], options[0]]  # The host models differ only in how they treat a slow disk.
+        keys = [option.key or option.title for option in options]
+        if self._option is None and not options:
+            self.choose()
+        elif self._option is None:
+            self._show(options[0])
+        else:
+            key = self._option.key or self._option.title
+            following = options[keys.index(key) + 1 :] if key in keys else []
+            self._show(following[0] if following else None)
+
+    def choose(self) -> None:
+        """Pause playback, open a menu of runs to compare the session with, and show the choice in the Timeline view.
+
+        For a recording, the menu also has all demo scenarios.
+        """
+        from totemviz.lessons.catalog import list_demo_paths  # noqa: PLC0415 - the lesson schema is slow to import
+
+        session = self.workspace.session
+        items = [MenuItem(option, option.title) for option in self._list_options()]
+        if not isinstance(session, Simulation):
+            items.append(MenuItem(None, "Demos (the fault starts at the cursor)"))
+            for scenario, conf in map(load_scenario, list_demo_paths()):
+                create = partial(compare.compare_with_scenario, scenario, conf, session.cursor_time_ns)
+                items.append(MenuItem(_Option(f"The demo “{scenario.title}”", create), scenario.title))
+        self.workspace.pause()
+        menu = MenuDialog("Compare this run with", items, {"enter": "compare"})
+        self.workspace.show_dialog(menu, lambda choice: self._show(choice.value))
+
+    def _show(self, option: _Option | None) -> None:
+        workspace = self.workspace
+        self._start(option)
+        workspace.show_page(Page.TIMELINE)
+        if option is None or self._comparison is None:
+            workspace.show_notice("The comparison has ended.")
+            return
+        workspace.remove_demo_pauses()  # They concern only the first run, and the cards keep every step in view.
+        model = self._comparison.world.scenario.host_model
+        is_other_model = isinstance(workspace.session, Simulation) and workspace.simulation.scenario.host_model != model
+        remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else option.remark
+        if workspace.is_demo_unfinished and not workspace.clock.playing:
+            remark = f"Press {workspace.keymap.describe('play')} to run both to the end."
+        place = "upper" if is_other_model and model is HostModel.ARTICLE else "lower"
+        self._notice = f"The {place} timeline shows {option.title[0].lower()}{option.title[1:]}. {remark}".strip()
+        workspace.show_notice(self._notice)
+
+    def dismiss_notice(self) -> None:
+        """Clear the notice about the second run if it is still shown, because it applies only to the Timeline view."""
+        if self.workspace.notice == self._notice:
+            self.workspace.show_notice("")

@@ -1,0 +1,114 @@
+"""The Textual widget of the Cluster view."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from textual import events
+from textual.message import Message
+from textual.reactive import var
+
+from totemviz.tui.widgets.canvas_widget import CanvasWidget
+from totemviz.views.cluster.layout import measure_ideal_height
+from totemviz.views.cluster.revealable_layers import ALL_LAYERS, Layer
+from totemviz.views.cluster.scene import ClusterScene, MarkedPacket
+from totemviz.views.cluster.scene_builder import build_scene, is_too_fast_to_follow
+from totemviz.views.cluster.scene_renderer import draw_scene
+from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.context import RenderContext
+
+_RIGHT_BUTTON = 3
+
+
+class ClusterView(CanvasWidget):
+    """The widget of the Cluster view, which shows the nodes and their ring.
+
+    Attributes:
+        revealed: The layers to show.
+        selected_node: The ID of the selected node, or 0.
+        marked_packets: In a puzzle, the packets to choose from and the learner's moves. Set it before `render_context`.
+        phase: The wall-clock time in seconds, which moves the token during fast playback.
+    """
+
+    DEFAULT_CSS = """
+    ClusterView {
+        width: 1fr;
+        height: 1fr;
+    }
+    """
+
+    revealed: var[frozenset[Layer]] = var(ALL_LAYERS, init=False)
+    selected_node: var[int] = var(0, init=False)
+    marked_packets: tuple[MarkedPacket, ...] | None = None
+    phase: var[float] = var(0.0, init=False)
+
+    @dataclass
+    class FaultsRequested(Message):
+        """A message that the user right-clicked or double-clicked the node with the ID `nodeid` to see its faults."""
+
+        nodeid: int
+
+    @dataclass
+    class LinkClicked(Message):
+        """A message that the user clicked the faulty link from the node ID `source` to `target` (0 is the QDevice)."""
+
+        source: int
+        target: int
+
+    @dataclass
+    class PacketClicked(Message):
+        """A message that the user clicked a packet.
+
+        `event_id` is the ID of the event that sent the packet. `target` is the ID of the recipient, or 0 for any.
+        """
+
+        event_id: int
+        target: int = 0
+
+    def __init__(self, *, id: str | None = None, classes: str | None = None) -> None:
+        super().__init__(id=id, classes=classes)
+        self._scene: ClusterScene | None = None
+
+    @property
+    def scene(self) -> ClusterScene | None:
+        """What the widget shows, or None if it has no render context."""
+        if self._scene is None and self.render_context is not None:
+            self._scene = build_scene(self.render_context, self.revealed, self.phase)
+            if self.marked_packets is not None:
+                self._scene = replace(self._scene, marked_packets=self.marked_packets)
+        return self._scene
+
+    def get_ideal_height(self, width: int) -> int:
+        """Return the number of rows that the view needs at `width` columns, or 0 if it has nothing to show."""
+        return measure_ideal_height(self.scene, width) if self.scene else 0
+
+    def watch_render_context(self) -> None:
+        self._scene = None
+        self.request_redraw()
+
+    def watch_revealed(self) -> None:
+        self._scene = None
+        self.request_redraw()
+
+    def watch_phase(self) -> None:
+        if self.render_context is not None and is_too_fast_to_follow(self.render_context):
+            self._scene = None
+            self.request_redraw()
+
+    def watch_selected_node(self) -> None:
+        self.request_redraw()
+
+    def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
+        assert self.scene is not None
+        return draw_scene(self.scene, width, height, selected=self.selected_node, flat=self.palette.flat)
+
+    def handle_click(self, hotspot: Hotspot, event: events.Click) -> bool:
+        if hotspot.link is not None:
+            self.post_message(self.LinkClicked(*hotspot.link))
+        elif hotspot.event_id >= 0:
+            self.post_message(self.PacketClicked(hotspot.event_id, hotspot.nodeid))
+        elif hotspot.nodeid and (event.button == _RIGHT_BUTTON or event.chain == 2):
+            self.post_message(self.FaultsRequested(hotspot.nodeid))
+        else:
+            return super().handle_click(hotspot, event)
+        return True

@@ -1,0 +1,250 @@
+"""The Events page of the Details view, which draws only the visible rows and so handles runs of any length."""
+
+from __future__ import annotations
+
+import re
+from bisect import bisect_right
+from collections.abc import Callable
+
+from rich.cells import cell_len
+
+from totemviz.events.events import Event, get_event_kind
+from totemviz.events.incremental_index import MAX_EVENTS_PER_SYNC, IncrementalIndex
+from totemviz.events.timeline import Timeline
+from totemviz.formatting import format_virtual_time
+from totemviz.model.narration.event_text import describe_event, get_event_style
+from totemviz.model.narration.formatting import format_node, format_wall_time
+from totemviz.session.session import Session
+from totemviz.tui.pages.details.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
+from totemviz.tui.widgets.canvas_widget import INDEXING_DELAY_S
+from totemviz.tui.widgets.delayed_call import call_after_delay
+from totemviz.tui.widgets.messages import SeekToEvent
+from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import CURSOR_BACKGROUND, Tone
+from totemviz.views.drawing.text import Line, fit_text, wrap_text
+
+
+class FilteredEventIndex(IncrementalIndex):
+    """A mapping between row numbers and the IDs of the events that match a predicate.
+
+    Call `sync` with a timeline to update the index. Its length is the number of matching events so far.
+
+    Args:
+        predicate: Returns whether an event gets a row. None matches all events.
+    """
+
+    def __init__(self, predicate: Callable[[Event], bool] | None = None) -> None:
+        self._predicate = predicate
+        super().__init__()
+
+    def _reset(self) -> None:
+        self._ids: list[int] = []
+
+    def sync(self, timeline: Timeline, budget: int = MAX_EVENTS_PER_SYNC) -> bool:
+        return super().sync(timeline, budget if self._predicate is not None else len(timeline))
+
+    def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
+        if (predicate := self._predicate) is not None:
+            self._ids += (event.id for event in timeline.iter_range(first, end) if predicate(event))
+
+    def __len__(self) -> int:
+        return self._processed_count if self._predicate is None else len(self._ids)
+
+    def has_scanned(self, event_id: int) -> bool:
+        """Return whether the index has been built up to and including this event."""
+        return event_id < self._processed_count
+
+    def get_event_id(self, row: int) -> int:
+        """Return the ID of the event in a zero-based row, which must be less than the length of the index."""
+        return row if self._predicate is None else self._ids[row]
+
+    def find_row(self, event_id: int) -> int:
+        """Return the row of the last matching event at or before `event_id`, or -1 if there is none."""
+        if self._predicate is None:
+            return min(event_id, self._processed_count - 1)
+        return bisect_right(self._ids, event_id) - 1
+
+
+LOADING_TEXT = "Loading…"
+MAX_NAME_WIDTH = 12
+TIMESTAMP_WIDTH = 16
+"""The number of cells in front of the node name in each row."""
+
+FULL_TEXT_ROWS = 2
+
+
+def measure_name_column(context: RenderContext) -> int:
+    """Return the width of the event list's column of node names, in cells, including its padding."""
+    return (
+        min(MAX_NAME_WIDTH, max((len(format_node(context.state, nodeid)) for nodeid in context.state.nodes), default=1))
+        + 2
+    )
+
+
+class EventListPage(ScrollingPage):
+    """A page with a list of events that scrolls to follow the cursor. Assign to `render_context` to draw it.
+
+    The arrow keys highlight a row without moving the cursor, and Enter moves the cursor to that row's event.
+
+    Args:
+        id: The Textual ID of the widget.
+        predicate: Returns whether to list an event. None lists all events.
+    """
+
+    help_text = "Each line is one event. Select a line without moving in time, and then press Enter to go to its event."
+
+    def __init__(self, *, id: str | None = None, predicate: Callable[[Event], bool] | None = None) -> None:
+        super().__init__(id=id)
+        self.index = FilteredEventIndex(predicate)
+        self.browsed_row: int | None = None
+        self._position = -2
+
+    # Methods for subclasses
+
+    def format_event(self, event: Event, context: RenderContext) -> str:
+        """Return the description in an event's row. Subclasses can override this."""
+        return describe_event(event, context.state, context.timeline)
+
+    def format_timestamp(self, event: Event, context: RenderContext) -> str:
+        """Return the text in the time column of an event's row, 13 cells wide. Subclasses can override this."""
+        state = context.state
+        if not state.has_times:
+            return " " * 13
+        has_date = state.run is not None and state.run.epoch_ns and not state.is_simulated
+        return f"{format_wall_time(state, event.time_ns) if has_date else format_virtual_time(event.time_ns):>13}"
+
+    def choose_initial_row(self, context: RenderContext) -> int | None:
+        """Return the index of the row to highlight after the cursor has moved, or None to stay at the cursor's event.
+
+        Subclasses can override this. The default is None.
+        """
+        return None
+
+    def format_empty_message(self) -> str:
+        """Return the text to show when the list is empty."""
+        return "There are no events yet."
+
+    # Drawing
+
+    def set_filter(self, predicate: Callable[[Event], bool] | None) -> None:
+        """Show only the events that match `predicate`, or all events if it is None."""
+        self.index = FilteredEventIndex(predicate)
+        self.browsed_row = None
+        self.request_redraw()
+
+    def describe_highlighted(self, event: Event, context: RenderContext, width: int, height: int) -> list[Line]:
+        """Return the lines below the list, which say more about the highlighted event.
+
+        The default is the wrapped text of an event that is too long for its row. Subclasses can override this.
+        """
+        text = self.format_event(event, context)
+        if context.playing or cell_len(text) <= width - TIMESTAMP_WIDTH - measure_name_column(context):
+            return []
+        return [[(f" {part}", Tone.HEAD)] for part in wrap_text(text, width - 2, FULL_TEXT_ROWS)]
+
+    def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
+        canvas = Canvas(width, height)
+        timeline = context.timeline
+        index = self.index
+        if not (is_indexed := index.sync(timeline)):
+            call_after_delay(self, INDEXING_DELAY_S, self.request_redraw)
+        if context.position != self._position:
+            self._position = context.position
+            self.browsed_row = self.choose_initial_row(context)
+        if not len(index) or not (is_indexed or index.has_scanned(context.position)):
+            self.place_window(0, height, None, 0)
+            canvas.put(1, 0, self.format_empty_message() if is_indexed else LOADING_TEXT, Tone.DIM)
+            return canvas
+        center = index.find_row(context.position) if self.browsed_row is None else self.browsed_row
+        width -= SCROLLBAR_WIDTH
+        if center >= 0:
+            footer = self.describe_highlighted(timeline[index.get_event_id(center)], context, width, height)
+            height = max(1, height - len(footer))
+            for y, line in enumerate(footer, height):
+                canvas.put_line(0, y, line, width)
+        subject = index, center, is_indexed
+        for y, row in enumerate(self.place_window(len(index), height, subject, center - height * 2 // 3)):
+            self._draw_row(canvas, y, timeline[index.get_event_id(row)], context, is_browsed=row == center)
+        return canvas
+
+    def _draw_row(self, canvas: Canvas, y: int, event: Event, context: RenderContext, *, is_browsed: bool) -> None:
+        name = fit_text(format_node(context.state, event.node) if event.node else "", measure_name_column(context))
+        marker = "▸" if event.id == context.position else "›" if is_browsed else " "
+        style = get_event_style(event)
+        if marker != " ":
+            canvas.shade(0, y, canvas.width, 1, CURSOR_BACKGROUND if marker == "▸" else Tone.BLOCK)
+            tones = [Tone.HEAD if marker == "▸" else Tone.TEXT] * 3
+        elif event.id > context.position:
+            tones = [Tone.DIM] * 3
+        else:
+            tones = [Tone.DIM, Tone.TOKEN if style.is_token else Tone.HEAD, Tone(style.tone)]
+        texts = f"{marker}{self.format_timestamp(event, context)}  ", name, self.format_event(event, context)
+        canvas.put_line(0, y, [*zip(texts, tones, strict=True)], canvas.width - SCROLLBAR_WIDTH)
+        canvas.hotspots.append(Hotspot(Region(0, y, canvas.width, 1), event_id=event.id))
+
+    # Navigation
+
+    def move(self, rows: int) -> None:
+        if self.render_context is None or not len(self.index):
+            return
+        row = self.index.find_row(self.render_context.position) if self.browsed_row is None else self.browsed_row
+        self.browsed_row = max(0, min(len(self.index) - 1, row + rows))
+        self.request_redraw()
+
+    def activate(self) -> None:
+        """Move the cursor to the event in the highlighted row, or else to the last listed event up to the cursor."""
+        position = self.render_context.position if self.render_context is not None else -1
+        row = self.index.find_row(position) if self.browsed_row is None else self.browsed_row
+        if 0 <= row < len(self.index):
+            self.post_message(SeekToEvent(self.index.get_event_id(row)))
+
+
+class EventsPage(EventListPage):
+    """The Events page. Assign to `render_context` to list the events that match the context's `event_filter`."""
+
+    _filter: Callable[[Event], bool] | None = None
+
+    def watch_render_context(self) -> None:
+        if self.render_context is not None and self.render_context.event_filter is not self._filter:
+            self._filter = self.render_context.event_filter
+            self.set_filter(self._filter)
+        else:
+            self.request_redraw()
+
+    def format_empty_message(self) -> str:
+        return "No event matches the filter." if self._filter is not None else super().format_empty_message()
+
+
+def compile_event_filter(query: str, session: Session) -> Callable[[Event], bool] | None:
+    """Return a predicate for the events that match a query such as `B token 39`, or None if the query is empty.
+
+    Words that are node labels (case-sensitive) restrict the filter to those nodes. Every other word must occur in the
+    kind or the description of the event, ignoring case. A number doesn't match part of a longer number. The events
+    must be those of `session`.
+    """
+    state = session.cursor.state
+    letters = {(node.info.letter or node.info.name): nodeid for nodeid, node in state.nodes.items()}
+    nodes = {letters[word] for word in query.split() if word in letters}
+    patterns = [_compile_search_term(word) for word in query.split() if word not in letters]
+    if not nodes and not patterns:
+        return None
+
+    def matches(event: Event) -> bool:
+        if nodes and event.node not in nodes:
+            return False
+        kind = get_event_kind(event.body)
+        missing = [pattern for pattern in patterns if not pattern.search(kind)]
+        if not missing:
+            return True
+        text = describe_event(event, state, session.timeline).lower()
+        return all(pattern.search(text) for pattern in missing)
+
+    return matches
+
+
+def _compile_search_term(word: str) -> re.Pattern[str]:
+    if word.isdigit():
+        return re.compile(rf"(?<!\d){word}(?!\d)")
+    return re.compile(re.escape(word.lower()))

@@ -1,0 +1,219 @@
+"""The Files page of the Details view, which shows /etc/pve on one node and compares it with another node."""
+
+from __future__ import annotations
+
+import difflib
+from itertools import zip_longest
+
+from textual import events
+
+from totemviz.events.timeline import detect_recording_source
+from totemviz.formatting import format_count
+from totemviz.model.narration.formatting import format_node
+from totemviz.model.state.file_trees import FileTree
+from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
+from totemviz.tui.pages.details.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
+from totemviz.views.drawing import node_glyphs
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import CURSOR_BACKGROUND, Tone
+from totemviz.views.drawing.text import Line, wrap_text
+
+MIN_TREE_WIDTH = 36
+MAX_TREE_WIDTH = 64
+SAME = " "
+DIFFERS = "≠"
+ONLY_LOCAL = "+"
+ONLY_ON_PEER = "−"
+MARK_TONES = {SAME: Tone.FAINT, DIFFERS: Tone.PROBLEM, ONLY_LOCAL: Tone.SUCCESS, ONLY_ON_PEER: Tone.PROBLEM}
+MAX_COMPARED_LINES = 400
+"""The limit for a diff, whose running time can grow with the square of the number of lines."""
+DIFF_CONTEXT_LINES = 2
+ADDED_NODE_NOTE = "The simulator doesn't list added nodes in this file. A real cluster lists all of its nodes here."
+
+
+def compare_trees(tree: FileTree, peer_tree: FileTree) -> dict[str, str]:
+    """Compare two nodes' copies of /etc/pve, and return a mark for each path in either copy, in tree order.
+
+    The marks are `SAME`, `DIFFERS` (in content or metadata), `ONLY_LOCAL` (only in `tree`), and `ONLY_ON_PEER`.
+    """
+    marks: dict[str, str] = {}
+    for path in sorted({*tree, *peer_tree}, key=lambda path: path.split("/")):
+        if path not in peer_tree:
+            marks[path] = ONLY_LOCAL
+        elif path not in tree:
+            marks[path] = ONLY_ON_PEER
+        else:
+            marks[path] = SAME if tree[path] == peer_tree[path] else DIFFERS
+    return marks
+
+
+class FilesPage(ScrollingPage):
+    """The Files page, which compares the selected node's /etc/pve with the newest copy that differs from it.
+
+    The left side shows the tree. The right side shows the content of the selected file, or its differences from the
+    other node's file. Assign to `render_context` to draw the page.
+    """
+
+    help_text = (
+        "/etc/pve on the selected node, compared with another node. An entry can differ (≠), exist only on this node "
+        "(+), or exist only on the other node (−). The right side shows its content or the differences."
+    )
+
+    def __init__(self, *, id: str | None = None) -> None:
+        super().__init__(id=id)
+        self.selected_path = ""
+        self._paths: list[str] = []
+        self._rows = range(0)
+
+    def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
+        canvas = Canvas(width, height)
+        state = context.state
+        nodeid = context.selected_node or state.token.node or min(state.nodes, default=0)
+        tree = state.files.get_tree(nodeid)
+        if tree is None:
+            self._rows = self.place_window(0, height, None, 0)
+            canvas.put_line(1, 0, [(_explain_unknown_files(context, nodeid), Tone.DIM)])
+            return canvas
+        peer_id = self._choose_peer(context, nodeid)
+        peer_tree = state.files.get_tree(peer_id)
+        marks = compare_trees(tree, peer_tree if peer_tree is not None else tree)
+        self._paths = list(marks)
+        if self.selected_path not in marks:
+            self.selected_path = _choose_path(marks)
+        tree_width = max(MIN_TREE_WIDTH, min(MAX_TREE_WIDTH, width // 2))
+        rows = height - 1
+        selected_index = self._paths.index(self.selected_path) if self._paths else 0
+        self._rows = self.place_window(len(self._paths), rows, self.selected_path, selected_index - rows // 2)
+        canvas.put_line(0, 0, _draw_heading(context, nodeid, peer_id, tree, peer_tree, marks))
+        self._put_tree(canvas, tree, peer_tree or {}, marks, tree_width)
+        content = self._draw_content(tree, peer_tree, rows)
+        if self.selected_path == "corosync.conf" and any(node.is_added for node in context.nodes):
+            note = wrap_text(ADDED_NODE_NOTE, width - tree_width - SCROLLBAR_WIDTH - 2, rows)
+            content[:0] = ([(line, Tone.DIM)] for line in (*note, ""))
+        for y, line in zip_longest(range(1, height), content[:rows]):
+            canvas.put_line(tree_width, y, [("│ ", Tone.FAINT), *(line or [])], width - SCROLLBAR_WIDTH)
+        return canvas
+
+    def _put_tree(self, canvas: Canvas, tree: FileTree, peer_tree: FileTree, marks: dict[str, str], width: int) -> None:
+        for y, row in enumerate(self._rows, start=1):
+            path = self._paths[row]
+            is_selected = path == self.selected_path
+            entry = tree.get(path) or peer_tree[path]
+            size = "" if entry.is_directory else f"{entry.size} B"
+            version = f"v{entry.version}"
+            details = f"{size:>8} {version:>6} "
+            name = _draw_entry(path, entry, marks[path], is_selected)
+            canvas.put_line(0, y, name, width - len(details))
+            canvas.put_right(width, y, details, Tone.DIM)
+            if is_selected:
+                canvas.shade(0, y, width, 1, CURSOR_BACKGROUND)
+
+    def _choose_peer(self, context: RenderContext, nodeid: int) -> int:
+        """Return the ID of the peer with the newest tree, or 0 if none is known. Prefer peers whose trees differ."""
+        state = context.state
+        own_tree = context.state.files.get_tree(nodeid)
+        peers = (peer for peer in sorted(state.files.replicas) if peer != nodeid)
+        return max(
+            peers, key=lambda peer: (state.files.get_tree(peer) != own_tree, state.nodes[peer].version), default=0
+        )
+
+    def _draw_content(self, tree: FileTree, peer_tree: FileTree | None, rows: int) -> list[Line]:
+        local = tree.get(self.selected_path)
+        remote = (peer_tree or {}).get(self.selected_path)
+        entry = local if local is not None else remote
+        if entry is not None and entry.is_directory:
+            paths = tree if local is not None else peer_tree or ()
+            count = sum(path.rpartition("/")[0] == self.selected_path for path in paths)
+            return [[(f"a directory with {format_count(count, 'entry').replace('entrys', 'entries')}", Tone.DIM)]]
+        if peer_tree is not None and local != remote:
+            return _draw_diff(local, remote)[:rows]
+        return [[(line, Tone.TEXT)] for line in _decode_lines(local)[:rows]]
+
+    # Navigation
+
+    def move(self, rows: int) -> None:
+        if self._paths:
+            index = self._paths.index(self.selected_path) + rows if self.selected_path in self._paths else 0
+            self.selected_path = self._paths[max(0, min(len(self._paths) - 1, index))]
+            self.request_redraw()
+
+    def on_click(self, event: events.Click) -> None:
+        if 1 <= event.y <= len(self._rows):
+            self.selected_path = self._paths[self._rows[event.y - 1]]
+            self.request_redraw()
+
+
+def _draw_heading(
+    context: RenderContext, nodeid: int, peer_id: int, tree: FileTree, peer_tree: FileTree | None, marks: dict[str, str]
+) -> Line:
+    node = context.state.nodes[nodeid]
+    line: Line = [(f" {node_glyphs.get_node_letter(node)} ", Tone.HEAD)]
+    line.append((f" /etc/pve, version {node.version}, {len(tree)} entries", Tone.TEXT))
+    if peer_id and peer_tree is not None:
+        peer = context.state.nodes[peer_id]
+        different = sum(mark != SAME for mark in marks.values())
+        line += [
+            ("   compared with ", Tone.DIM),
+            (node_glyphs.get_node_letter(peer), Tone.HEAD),
+            (f" (version {peer.version}): ", Tone.DIM),
+        ]
+        line.append(
+            (f"{different} differ{'s' if different == 1 else ''}", Tone.PROBLEM)
+            if different
+            else ("identical", Tone.SUCCESS)
+        )
+    return line
+
+
+def _draw_entry(path: str, entry: TreeEntry, mark: str, is_selected: bool) -> Line:
+    name = "  " * path.count("/") + entry.name + ("/" if entry.is_directory else "")
+    tone = Tone.HEAD if is_selected or entry.is_directory else Tone.TEXT
+    return [(mark, MARK_TONES[mark]), ("›" if is_selected else " ", Tone.HEAD), (name, tone)]
+
+
+def _explain_unknown_files(context: RenderContext, nodeid: int) -> str:
+    source = detect_recording_source(context.timeline)
+    reason = f"a {source} doesn't contain them" if context.is_recording else "pmxcfs isn't running"
+    return f"The files of {format_node(context.state, nodeid)} are unknown, because {reason}."
+
+
+def _choose_path(marks: dict[str, str]) -> str:
+    """Return the first path that differs between the nodes, or else the first path, or "" if there is none."""
+    for path, mark in marks.items():
+        if mark != SAME:
+            return path
+    return next(iter(marks), "")
+
+
+def _decode_lines(entry: TreeEntry | None) -> list[str]:
+    if entry is None:
+        return []
+    try:
+        return entry.data.decode().expandtabs().split("\n")
+    except UnicodeDecodeError:
+        return [entry.data[start : start + 16].hex(" ") for start in range(0, len(entry.data), 16)]
+
+
+def _draw_diff(local: TreeEntry | None, remote: TreeEntry | None) -> list[Line]:
+    """Draw a line diff of two entries, with `+` for lines only in `local` and `−` for those in `remote`."""
+    lines: list[Line] = []
+    if local is not None and remote is not None:
+        sides = f"{ONLY_ON_PEER} other node (v{remote.version}), {ONLY_LOCAL} this node (v{local.version})"
+        lines.append([(sides, Tone.DIM)])
+    old = _decode_lines(remote)
+    new = _decode_lines(local)
+    if max(len(old), len(new)) > MAX_COMPARED_LINES:
+        lines.append([(f"Only the first {MAX_COMPARED_LINES} lines are compared.", Tone.DIM)])
+        old = old[:MAX_COMPARED_LINES]
+        new = new[:MAX_COMPARED_LINES]
+    groups = [*difflib.SequenceMatcher(None, old, new).get_grouped_opcodes(DIFF_CONTEXT_LINES)]
+    for group in groups or [[("equal", 0, len(old), 0, len(new))]]:
+        if first := group[0][3]:
+            lines.append([(f"⋮ from line {first + 1}", Tone.FAINT)])
+        for tag, old_start, old_end, start, end in group:
+            changed = {ONLY_ON_PEER: old[old_start:old_end], ONLY_LOCAL: new[start:end]}
+            for sign, texts in ({SAME: new[start:end]} if tag == "equal" else changed).items():
+                tone = Tone.DIM if sign == SAME else Tone.TEXT
+                lines += ([(f"{sign} ", MARK_TONES[sign]), (text, tone)] for text in texts)
+    return lines

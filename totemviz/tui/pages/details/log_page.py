@@ -1,0 +1,122 @@
+"""The Log page of the Details view, which shows the daemons' log messages and explains the current message."""
+
+from __future__ import annotations
+
+from totemviz.events import events as ev
+from totemviz.events.events import Event
+from totemviz.model.narration.formatting import format_node, format_wall_time
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.effects import LogLevel
+from totemviz.tui.pages.details.events_page import EventListPage, FilteredEventIndex
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import Line, measure_line, wrap_text
+
+MIN_HEIGHT_FOR_EXPLANATION = 7
+EXPLANATION_ROWS = 2
+
+
+class LogPage(EventListPage):
+    """The Log page, which lists the log messages of the selected node, or of all nodes if none is selected.
+
+    Debug and trace messages are left out, and the bottom rows explain the current message. Assign to `render_context`
+    to draw the page.
+    """
+
+    help_text = (
+        "The log from the selected node, or from all nodes. The bottom rows explain the current line, and name the "
+        "function that logged it."
+    )
+
+    def __init__(self, *, id: str | None = None) -> None:
+        super().__init__(id=id, predicate=self._is_log)
+        self._node = self._since_ns = 0
+        self._clock_changes = FilteredEventIndex(lambda event: isinstance(event.body, ev.ClockSet))
+
+    def watch_render_context(self) -> None:
+        context = self.render_context
+        if context is not None and (context.selected_node, context.hides_cause) != (self._node, self._since_ns > 0):
+            self._node = context.selected_node
+            self._since_ns = 0
+            if context.hides_cause:
+                from totemviz.lessons.outage_variants import STARTUP_NS  # noqa: PLC0415 - already loaded during a lesson
+
+                self._since_ns = STARTUP_NS
+            self.set_filter(self._is_log)
+        self.request_redraw()
+
+    def format_timestamp(self, event: Event, context: RenderContext) -> str:
+        """Return the event's time of day on its node's own clock, or its virtual time if the run has no date."""
+        if event.inferred:  # The line has no timestamp.
+            return " no time"
+        if context.state.run is None or not context.state.run.epoch_ns:
+            return super().format_timestamp(event, context)
+        return f" {format_wall_time(context.state, event.time_ns + self._get_clock_offset_ns(event))}"
+
+    def choose_initial_row(self, context: RenderContext) -> int | None:
+        """Return the row to highlight: 0 while the user has to diagnose an outage, or else None for the cursor's."""
+        return 0 if context.hides_cause else None
+
+    def _is_log(self, event: Event) -> bool:
+        body = event.body
+        if not isinstance(body, totem.Log) or self._node not in (0, event.node) or event.time_ns < self._since_ns:
+            return False
+        return body.level not in (LogLevel.DEBUG, LogLevel.TRACE)
+
+    def format_empty_message(self) -> str:
+        context = self.render_context
+        assert context is not None
+        name = format_node(context.state, context.selected_node) if context.selected_node else ""
+        if context.hides_cause:
+            return f"{name} logged nothing." if name else "No node logged anything."
+        if context.is_recording and name:
+            return f"The recording has no log messages from {name}."
+        if context.is_recording and not context.state.is_from_logs:
+            return "A capture contains no log. To see one here, open the node's log together with the capture."
+        return "The log is empty."
+
+    # Drawing
+
+    def format_event(self, event: Event, context: RenderContext) -> str:
+        body = event.body
+        assert isinstance(body, totem.Log)
+        level = "" if body.level in (LogLevel.INFO, LogLevel.NOTICE) else f"{body.level}: "
+        return f"[{body.subsystem:<6}] {level}{body.text}"
+
+    def _get_clock_offset_ns(self, event: Event) -> int:
+        """Return how far the node's wall clock was ahead when the node logged the message."""
+        assert self.render_context is not None
+        self._clock_changes.sync(self.render_context.timeline)
+        for row in range(self._clock_changes.find_row(event.id), -1, -1):
+            change = self.render_context.timeline[self._clock_changes.get_event_id(row)]
+            if change.node == event.node and isinstance(change.body, ev.ClockSet):
+                return change.body.ahead_ns
+        return 0
+
+    def describe_highlighted(self, event: Event, context: RenderContext, width: int, height: int) -> list[Line]:
+        full_text = super().describe_highlighted(event, context, width, height)
+        has_room = height >= MIN_HEIGHT_FOR_EXPLANATION
+        return [*full_text, *_explain_log_message(event, width)] if has_room else full_text
+
+
+def _explain_log_message(event: Event, width: int) -> list[Line]:
+    """Return `EXPLANATION_ROWS` + 1 lines with the upstream source and the meaning of a log message.
+
+    `event` must have a `Log` body, and `width` is in cells.
+    """
+    body = event.body
+    assert isinstance(body, totem.Log)
+    from totemviz.events.logcatalog.matcher import find_message  # noqa: PLC0415 - the catalog is slow to load
+
+    message = find_message(body)
+    explanation = message.meaning if message is not None else "There is no explanation for this line."
+    heading: Line = [
+        ("─ ", Tone.FAINT),
+        (message.source if message is not None else "Unknown source", Tone.HEAD),
+        (" ", Tone.DIM),
+    ]
+    heading.append(("─" * max(0, width - measure_line(heading)), Tone.FAINT))
+    texts = wrap_text(explanation, width - 2, EXPLANATION_ROWS)
+    lines = [heading, *([(f" {text}", Tone.TEXT)] for text in texts)]
+    lines += [[] for _ in range(EXPLANATION_ROWS - len(texts))]
+    return lines

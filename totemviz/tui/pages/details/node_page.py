@@ -1,0 +1,323 @@
+"""The Node page of the Details view, which shows the selected node, the token holder, or the first node."""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+
+from totemviz.events import events as ev
+from totemviz.events.events import Event
+from totemviz.events.labels import GATHER_REASONS
+from totemviz.events.state_table import Severity, load_table
+from totemviz.events.status import Part, State
+from totemviz.formatting import format_clock_skew, format_count, format_duration, format_seconds, format_time_ago
+from totemviz.model.analysis.packet_causes import find_last_event
+from totemviz.model.narration.formatting import format_node, format_nodes, format_pmxcfs_mode, format_votes
+from totemviz.model.narration.status_text import format_time_left, list_labels
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
+from totemviz.model.state.stalls import find_stall
+from totemviz.protocols.corosync.effects import QuorumChanged
+from totemviz.protocols.totem.effects import TotemTimer
+from totemviz.tui.pages.details.events_page import FilteredEventIndex
+from totemviz.tui.pages.details.scrolling_page import TextPage
+from totemviz.tui.widgets.canvas_widget import INDEXING_DELAY_S
+from totemviz.tui.widgets.delayed_call import call_after_delay
+from totemviz.units import MS, SECOND
+from totemviz.views.drawing import node_glyphs
+from totemviz.views.drawing.context import RenderContext, choose_displayed_node
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import Line
+
+LABEL_WIDTH = 17
+TIMER_BAR_WIDTH = 14
+SLOW_FSYNC_NS = 100 * MS
+FSYNC_HISTORY_LENGTH = 40
+SPARKLINE_GLYPHS = "▁▂▃▄▅▆▇█"
+"""Bars for fsync durations from 100 µs to 1 s, with two steps for each power of ten."""
+LOOK_BACK_EVENTS = 3_000
+CRITICAL_TIMERS = (TotemTimer.TOKEN_LOSS, TotemTimer.CONSENSUS, TotemTimer.TOKEN_WARNING)
+"""The timers whose expiry indicates a problem. The others expire routinely."""
+
+
+class NodePage(TextPage):
+    """The Node page, which shows the selected node's Totem state, timers, quorum, and disk.
+
+    Without a selection, it shows the node that has the token. While the user has to diagnose an outage, it shows the
+    output of `ha-manager status` and `pvecm status` instead. Assign to `render_context` to draw the page.
+    """
+
+    help_text = "The state, timers, quorum, and disk of the selected node."
+
+    def __init__(self, *, id: str | None = None) -> None:
+        super().__init__(id=id)
+        self._fsyncs = FilteredEventIndex(lambda event: isinstance(event.body, ev.FsyncFinished))
+
+    def list_lines(self, context: RenderContext, width: int) -> list[Line]:
+        nodeid = choose_displayed_node(context.selected_node, context.state)
+        node = context.state.nodes.get(nodeid)
+        if node is None:
+            return [[(" No nodes have been detected yet.", Tone.DIM)]]
+        if context.hides_cause:
+            return draw_status_commands(context, nodeid)
+        if not self._fsyncs.sync(context.timeline):
+            call_after_delay(self, INDEXING_DELAY_S, self.request_redraw)
+        lines = [_draw_title(node, context.state), *_draw_problems(context, nodeid)]
+        if node.is_powered_off:
+            return lines
+        return [
+            *lines,
+            *_draw_totem_state(node, context),
+            *_draw_cpg_groups(context.state, nodeid),
+            *_draw_quorum(node, context.state),
+            *_draw_pmxcfs(node, context.state),
+            *_draw_ha(node, context),
+            *_draw_disk(node, context.now_ns),
+            *_draw_fsync_history(self._list_recent_fsyncs(context, nodeid)),
+        ]
+
+    def _list_recent_fsyncs(self, context: RenderContext, nodeid: int) -> list[Event]:
+        """Return the node's recent `FsyncFinished` events, oldest first."""
+        if not self._fsyncs.has_scanned(context.position):
+            return []  # The events that have been indexed so far might be outdated.
+        rows = range(self._fsyncs.find_row(context.position), -1, -1)
+        events = (context.timeline[self._fsyncs.get_event_id(row)] for row in rows[:LOOK_BACK_EVENTS])
+        return [event for event in events if event.node == nodeid][::-1]
+
+
+def _draw_title(node: NodeSnapshot, state: ClusterState) -> Line:
+    title: Line = [(f" {node_glyphs.get_node_letter(node)} ", Tone.HEAD)]
+    if node.info.letter:
+        title.append((f"{node.info.name}, ", Tone.TEXT))
+    if not state.is_from_logs:  # For logs, the ID can be a guess.
+        title.append((f"node ID {node.info.nodeid}", Tone.TEXT))
+    if state.is_simulated:
+        title.append((f", {format_count(node.info.votes, 'vote')}", Tone.DIM))
+    return title
+
+
+def _draw_problems(context: RenderContext, nodeid: int) -> list[Line]:
+    """Draw every notable state of a node's parts, with its duration and its timer."""
+    now_ns = context.now_ns
+    lines = []
+    for span in context.state.spans.list_problems(now_ns):
+        labels = list_labels(span, partial(format_nodes, context.state), now_ns)
+        if span.node != nodeid or not labels:
+            continue
+        text = (
+            f"{'≈ ' if span.is_inferred else ''}{labels[0]}, for {_format_running_time(span.get_duration_ns(now_ns))}"
+        )
+        if left := format_time_left([span], now_ns):
+            text += f" ({left} left)"
+        tone = Tone.TEXT if span.row.severity is Severity.INFO else Tone.PROBLEM
+        lines.append(_draw_field(load_table().parts[span.status.part].title, text, tone))
+    return lines
+
+
+def _draw_cpg_groups(state: ClusterState, nodeid: int) -> list[Line]:
+    """Draw the members of each CPG group that a node is in, as node/PID pairs."""
+    lines = [
+        _draw_field("", f"{group}: " + " ".join(f"{format_node(state, each.nodeid)}/{each.pid}" for each in members))
+        for (owner, group), members in sorted(state.files.joined_groups.items())
+        if owner == nodeid
+    ]
+    return [[(f" {'CPG groups':<{LABEL_WIDTH}}", Tone.DIM), *lines[0][1:]], *lines[1:]] if lines else []
+
+
+def _draw_fsync_history(fsyncs: list[Event]) -> list[Line]:
+    """Draw a sparkline of recent fsync durations."""
+    durations_ns = [event.body.took_ns for event in fsyncs if isinstance(event.body, ev.FsyncFinished)]
+    heights = (round(2 * math.log10(max(1, took_ns) / (MS / 10))) for took_ns in durations_ns[-FSYNC_HISTORY_LENGTH:])
+    bars = "".join(SPARKLINE_GLYPHS[max(0, min(7, height))] for height in heights)
+    return [_draw_field("fsync history", bars)] if bars else []
+
+
+def _format_if_known(value: int) -> str:
+    return str(value) if value >= 0 else "?"
+
+
+def _format_running_time(duration_ns: int) -> str:
+    """Format an age or a countdown. From 10 s on, it is rounded down to whole seconds, as in the Cluster view."""
+    return format_seconds(duration_ns) if 10 * SECOND <= duration_ns < 1000 * SECOND else format_duration(duration_ns)
+
+
+def _draw_field(label: str, text: str, tone: Tone = Tone.TEXT) -> Line:
+    return [(f" {label:<{LABEL_WIDTH}}", Tone.DIM), (text, tone)]
+
+
+def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
+    """Draw a bar for each running timer. It fills up until the timer expires, as in the Cluster view."""
+    from totemviz.model.state.timers import list_running_timers  # noqa: PLC0415 - not needed for the first frame
+
+    lines: list[Line] = []
+    for timer in list_running_timers(node, context.state, context.timeline):
+        if timer.deadline_ns < context.now_ns and not find_stall(context.state.spans, node.info.nodeid, Part.COROSYNC):
+            continue  # The timer has expired and wasn't restarted.
+        left_ns = max(0, timer.deadline_ns - context.now_ns)
+        fraction = left_ns / timer.length_ns
+        text = f" {_format_running_time(left_ns)} left of {format_duration(timer.length_ns)}" if left_ns else " due"
+        filled = round(max(0.0, 1 - fraction) * TIMER_BAR_WIDTH)
+        urgent = fraction < 0.25 and timer.name in CRITICAL_TIMERS
+        lines.append(
+            [
+                *_draw_field(timer.name, ""),
+                ("█" * filled, Tone.PROBLEM if urgent else Tone.DIM),
+                ("░" * (TIMER_BAR_WIDTH - filled), Tone.FAINT),
+                (text, Tone.PROBLEM if urgent else Tone.TEXT),
+            ]
+        )
+    return lines
+
+
+def _draw_messages(node: NodeSnapshot, context: RenderContext) -> list[Line]:
+    """Draw the node's aru and the highest sequence number in its membership."""
+    nodeid = node.info.nodeid
+    multicasts = context.state.multicasts
+    if (received := multicasts.receive_states.get(nodeid)) is None:
+        return []
+    aru = multicasts.get_aru(nodeid, received.ring_id)
+    newest = max((aru, *(seq for ring_id, seq in multicasts.messages if ring_id == received.ring_id)))
+    return [_draw_field("messages", f"aru {_format_if_known(aru)}, highest seq on the ring {_format_if_known(newest)}")]
+
+
+def _draw_membership(node: NodeSnapshot, state: ClusterState) -> Line:
+    name = "new membership" if node.state in ("COMMIT", "RECOVERY") else "membership"
+    nodeids = node.ring_members
+    ring_id = node.ring_id
+    if node.state == "GATHER":  # Until it commits, a node stays in its old membership, whose quorum still applies.
+        name = "old membership"
+        nodeids = node.members
+        ring_id = node.members_ring_id
+    if not nodeids:
+        return _draw_field("membership", "none" if node.state in ("DOWN", "STARTING") else "?")
+    return _draw_field(name, f"{ring_id if ring_id and ring_id.seq else '?'} with {format_nodes(state, nodeids)}")
+
+
+def _draw_state(node: NodeSnapshot, context: RenderContext) -> Line:
+    text, tone = node_glyphs.draw_state_name(node)
+    if node.state_text and node.state != "OPERATIONAL":
+        text += f": {GATHER_REASONS.get(node.state_text, node.state_text)}"
+    if node.is_inferred:
+        text += " (inferred)"
+    elif node.state and context.state.is_from_logs:
+        text += " when last logged"
+    elif node.state and context.state.is_simulated:  # A capture can begin later than the state.
+        text += f", for {_format_running_time(max(0, context.now_ns - node.state_since_ns))}"
+    return _draw_field("state", text, tone)
+
+
+def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
+    state = context.state
+    lines = [_draw_state(node, context), _draw_membership(node, state)]
+    if node.proc and node.state in FORMING_STATES:
+        lines.append(_draw_field("proc set", format_nodes(state, sorted(node.proc))))
+    if node.failed and node.state in FORMING_STATES:
+        lines.append(_draw_field("fail set", format_nodes(state, node.failed), Tone.PROBLEM))
+    if find_stall(state.spans, node.info.nodeid, Part.COROSYNC):
+        lines.append(_draw_field("", "This node's membership and quorum status might be out of date.", Tone.DIM))
+    if node.state == "DOWN" or state.is_from_logs:
+        return lines
+    lines += _draw_timers(node, context)
+    lines.append(_draw_field("send queue", f"{_format_if_known(node.queue)} waiting"))
+    return lines + _draw_messages(node, context)
+
+
+def _draw_quorum(node: NodeSnapshot, state: ClusterState) -> list[Line]:
+    if node.quorate is None:
+        return [_draw_field("votes", "none without corosync" if node.state == "DOWN" else "?", Tone.DIM)]
+    mark = (" ✓", Tone.SUCCESS) if node.quorate else (" ✖", Tone.PROBLEM)
+    lines = [[*_draw_field("votes", _format_vote_sum(node, state) + format_votes(node) or "?"), mark]]
+    is_outdated = node.state == "GATHER" or node.quorum_ring_id != node.ring_id
+    if is_outdated and node.votes != ev.UNKNOWN:
+        lines.append(_draw_field("", "counted in the previous membership", Tone.DIM))
+    return lines
+
+
+def _format_vote_sum(node: NodeSnapshot, state: ClusterState) -> str:
+    """Return a prefix such as `A 1 + B 1 = `, or "" if the members' votes don't add up to the node's count."""
+    members = (state.nodes[nodeid] for nodeid in node.members if nodeid in state.nodes)
+    votes = {node_glyphs.get_node_letter(member): member.info.votes for member in members}
+    if node.qdevice_votes:
+        votes["QDevice"] = node.qdevice_votes
+    if len(votes) < 2 or sum(votes.values()) != node.votes:
+        return ""
+    return " + ".join(f"{name} {count}" for name, count in votes.items()) + " = "
+
+
+def _draw_pmxcfs(node: NodeSnapshot, state: ClusterState) -> list[Line]:
+    lines = []
+    mode = format_pmxcfs_mode(node)
+    if node.dcdb_mode == "SYNCED" and node.quorate is False:
+        mode += " within its partition"
+    if mode and not find_stall(state.spans, node.info.nodeid, Part.PMXCFS):  # A stalled pmxcfs has an outdated mode.
+        lines.append(_draw_field("pmxcfs mode", mode))
+    versions = []
+    if node.pmxcfs_alive and node.version >= 0:
+        versions.append(f"version {node.version}")
+    if node.durable_version >= 0:
+        versions.append(f"durable up to version {node.durable_version}")
+    if versions:
+        lines.append(_draw_field("/etc/pve", ", ".join(versions)))
+    return lines
+
+
+def _draw_ha(node: NodeSnapshot, context: RenderContext) -> list[Line]:
+    """Draw the state of the node's LRM, and the offset of the clock by which HA measures time."""
+    lines = []
+    if text := node.lrm_state.replace("_", " "):
+        if context.state.spans.get_state(node.info.nodeid, Part.LOCK) is State.OK:
+            text += f", renewed its HA lock {format_time_ago(context.now_ns - node.ha_lock_renewed_ns)}"
+        lines.append(_draw_field("LRM", text))
+    if node.clock_ahead_ns:
+        lines.append(_draw_field("wall clock", format_clock_skew(node.clock_ahead_ns), Tone.PROBLEM))
+    return lines
+
+
+def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
+    """Draw the node's disk type, and the duration of the current or last fsync."""
+    if not node.disk:
+        return []
+    lines = [_draw_field("disk type", node.disk)]
+    if node.fsync_since_ns >= 0:
+        waits_ns = now_ns - node.fsync_since_ns
+        lines.append(
+            _draw_field(
+                "fsync",
+                f"waiting for {_format_running_time(waits_ns)}",
+                Tone.PROBLEM if waits_ns > SLOW_FSYNC_NS else Tone.TEXT,
+            )
+        )
+    elif node.last_fsync_ns >= 0:
+        lines.append(_draw_field("fsync", f"the last call took {format_duration(node.last_fsync_ns)}"))
+    return lines
+
+
+def draw_status_commands(context: RenderContext, nodeid: int) -> list[Line]:
+    """Return the styled lines that `ha-manager status` and `pvecm status` would print on a node at the cursor.
+
+    If the node or its pmxcfs doesn't respond, the only line says so.
+    """
+    from totemviz.model.narration import status_commands  # noqa: PLC0415 - needed only in challenges
+
+    node = context.state.nodes[nodeid]
+    name = node.info.name
+    if reason := status_commands.describe_missing_response(node, context.state.spans):
+        return [[(f" {reason}", Tone.TEXT)]]
+    tree = context.state.files.get_tree(nodeid)
+    last = find_last_event(context.timeline, "quorum_changed", nodeid, context.position)
+    quorum = context.timeline[last].body if last is not None else None
+    began_ns = context.state.run.effective_epoch_ns if context.state.run is not None else 0
+    now_s = (began_ns + context.now_ns + node.clock_ahead_ns) // SECOND
+    assert isinstance(quorum, QuorumChanged | None)
+    outputs = {
+        "ha-manager status": "\n".join(status_commands.render_ha_manager_status(node, tree, now_s)),
+        "pvecm status": status_commands.render_pvecm_status(node, quorum, tree, now_s),
+    }
+    lines: list[Line] = []
+    for command, text in outputs.items():
+        lines += [
+            [(f" root@{name}:~# ", Tone.DIM), (command, Tone.HEAD)],
+            *([(f" {line}", Tone.TEXT)] for line in text.splitlines()),
+            [],
+        ]
+    return lines

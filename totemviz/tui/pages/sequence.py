@@ -1,0 +1,122 @@
+"""The Textual widget of the Sequence view."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Hashable
+
+from textual import events
+
+from totemviz.tui.widgets.canvas_widget import CanvasWidget, Navigable
+from totemviz.tui.widgets.messages import SeekToEvent
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.sequence.folding import Detail, fold_rows
+from totemviz.views.sequence.painter import SequencePainter
+from totemviz.views.sequence.rows import Row, RowBuilder, RowKind
+
+CHUNK_EVENTS = 1_000
+
+# The diagram is built from the chunk of events that contains the cursor, and this many chunks around it.
+CHUNKS_BEFORE = 2
+CHUNKS_AFTER = 1
+
+FAR_CHUNKS = 8
+"""If that leaves the screen partly empty, the diagram begins at least this many chunks earlier, at a multiple of it."""
+
+DETAIL_NOTICES = {
+    Detail.ESSENTIAL: "Repeated laps are folded, and HA and status messages are hidden.",
+    Detail.ALL_MESSAGES: "Showing HA and status messages too.",
+    Detail.ALL_PACKETS: "Showing every packet.",
+}
+
+_NO_LOGGED_ROWS = "This view draws none of these log lines. Press 4 to read them."
+
+
+class SequenceDiagramView(CanvasWidget, Navigable):
+    """The Sequence view, which draws the packets around the cursor, with one lifeline per node and time running down.
+
+    The view follows the cursor, so the arrow keys and the mouse wheel move the cursor instead of scrolling.
+
+    Attributes:
+        detail: How much the diagram shows.
+    """
+
+    help_text = (
+        "Time runs from top to bottom, and each node has a lifeline. An arrow from ◆ is a hop of the token, with its "
+        "seq, aru, and rtr. An arrow from ● is a message. A red lifeline means that the node lacks a message or is "
+        "blocked, and a violet one means that it is forming a new membership."
+    )
+
+    def __init__(self, *, id: str | None = None) -> None:
+        super().__init__(id=id)
+        self.detail = Detail.ESSENTIAL
+        self._builders: dict[bool, tuple[Hashable, RowBuilder]] = {}
+        self._stops: list[int] = []
+        self._current = 0
+
+    def _build_rows(self, context: RenderContext, *, is_far: bool) -> tuple[list[Row], int]:
+        """Return the rows around the cursor, and the ID of the next event. The rows are kept, so stepping is cheap."""
+        chunk = CHUNK_EVENTS + 4 * len(context.state.nodes) ** 2  # Each round of join messages grows quadratically.
+        number = max(0, context.position) // chunk
+        first = max(0, (number // FAR_CHUNKS - 1) * FAR_CHUNKS if is_far else number - CHUNKS_BEFORE)
+        key = context.timeline, first, chunk, context.event_filter
+        if is_far not in self._builders or self._builders[is_far][0] != key:
+            start = context.session.cursor.fork(context.timeline, first * chunk - 1)
+            self._builders[is_far] = key, RowBuilder(start.state)
+        builder = self._builders[is_far][1]
+        end = (number + 1 + CHUNKS_AFTER) * chunk
+        builder.add_events(context.timeline[builder.end : end], context.event_filter)
+        rows = builder.rows[: bisect_left(builder.rows, end, key=lambda row: row.event.id)]
+        if self.detail is not Detail.ALL_PACKETS:
+            rows = [row for row in rows if row.kind is not RowKind.CONTROL]
+        return rows, min(end, builder.end)
+
+    def _fold_rows(self, context: RenderContext, *, is_far: bool) -> tuple[list[Row], int, int]:
+        """Return the folded rows around the cursor, the index of the cursor's row, and the ID of the next event."""
+        rows, end = self._build_rows(context, is_far=is_far)
+        if not rows:
+            return [], 0, end
+        current_row = rows[max(0, bisect_right(rows, context.position, key=lambda row: row.event.id) - 1)]
+        rows = fold_rows(rows, self.detail, current_row)
+        return rows, rows.index(current_row), end
+
+    def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
+        canvas = Canvas(width, height)
+        visible = max(1, height - 1)
+        rows, current, end = self._fold_rows(context, is_far=False)
+        if len(rows) < visible and context.position >= (CHUNKS_BEFORE + 1) * CHUNK_EVENTS:
+            rows, current, end = self._fold_rows(context, is_far=True)
+        if not rows or not context.nodes:
+            self._stops = []
+            text = _NO_LOGGED_ROWS if context.state.is_from_logs else "There are no events yet."
+            canvas.put(1, 0, text if context.event_filter is None else "No nearby event matches the filter.", Tone.DIM)
+            return canvas
+        top = max(0, min(current - visible * 2 // 3, len(rows) - visible))
+        next_ids = [*(row.event.id for row in rows[top + 1 : top + visible + 1]), end]
+        rows = rows[top : top + visible]
+        self._stops = [max(row.event.id, next_id - 1) for row, next_id in zip(rows, next_ids, strict=False)]
+        self._current = current - top
+        SequencePainter(canvas, context).draw(rows, self._stops, self._current)
+        return canvas
+
+    def zoom(self) -> str:
+        self.detail = Detail((self.detail + 1) % len(Detail))
+        self.request_redraw()
+        return DETAIL_NOTICES[self.detail]
+
+    def move(self, rows: int) -> None:
+        if self.canvas.height and self._stops:  # Reading the canvas brings the stops up to date.
+            self.post_message(SeekToEvent(self._stops[max(0, min(len(self._stops) - 1, self._current + rows))]))
+
+    def move_page(self, pages: int) -> None:
+        self.move(pages * self.size.height)
+
+    def on_mouse_scroll_down(self, event: events.MouseScrollDown) -> None:
+        event.stop()
+        self.move(1)
+
+    def on_mouse_scroll_up(self, event: events.MouseScrollUp) -> None:
+        event.stop()
+        self.move(-1)

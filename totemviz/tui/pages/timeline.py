@@ -1,0 +1,304 @@
+"""The Textual widget of the Timeline view."""
+
+from __future__ import annotations
+
+import asyncio
+
+from textual import events, work
+from textual.geometry import Offset
+from textual.reactive import var
+
+from totemviz.model.analysis.why import Change, Topic, choose_topic, explain, find_card
+from totemviz.session.reruns import find_action_effects_job
+from totemviz.session.simulation import Simulation
+from totemviz.tui.widgets.canvas_widget import CanvasWidget, Navigable
+from totemviz.tui.widgets.delayed_call import call_after_delay
+from totemviz.tui.widgets.dialogs import JobRunner
+from totemviz.tui.widgets.messages import CommandRequested, SeekToEvent, SeekToTime
+from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.timeline.scene import DisplayedRun, Explanation, KnownFault, Stop, TimelineScene
+from totemviz.views.timeline.scene_renderer import RenderedTimeline, draw_timeline, measure_axis_width
+from totemviz.views.timeline.viewport import Viewport
+
+EVENTS_PER_FRAME = 40_000
+"""The number of events that one frame indexes. A large recording appears from left to right, and keys keep working."""
+
+INDEXING_DELAY_S = 0.05
+
+RERUN_SLICE_S = 0.005
+"""How long a rerun works before it lets the app handle other messages. One key press takes many messages."""
+
+PROGRESS_STEP = 0.1
+
+WHEEL_ZOOM_FACTOR = 1.5
+WHEEL_SCROLL_COLUMNS = 8
+
+
+class TimelineView(CanvasWidget, Navigable):
+    """The widget of the Timeline view, which shows an incident's steps, the components' states, and plots over time.
+
+    The widget posts `SeekToEvent` and `SeekToTime` to move the cursor.
+
+    Args:
+        explains: Whether to show only the causes of the event at the cursor, with their detailed steps.
+        id: The Textual ID of the widget.
+
+    Attributes:
+        comparison: A second run to show next to that of the session on the same axis, or None.
+        fault: The fault of the session's recording, or None.
+        lists_all_steps: Whether the steps that aren't in the main chain are shown too.
+    """
+
+    DEFAULT_CSS = """
+    TimelineView {
+        width: 1fr;
+        height: 1fr;
+    }
+    """
+
+    comparison: var[DisplayedRun | None] = var(None, init=False)
+    fault: var[KnownFault | None] = var(None, init=False)
+    lists_all_steps = var(False, init=False)
+
+    def __init__(self, *, explains: bool = False, id: str | None = None) -> None:
+        super().__init__(id=id)
+        self._explains = explains
+        self._viewport = Viewport()
+        self._scene: TimelineScene | None = None
+        self._picture: RenderedTimeline | None = None
+        self._explanation: Explanation | None = None
+        self._topic: Topic | None = None
+        self._scrolled_rows = 0
+
+    # Drawing
+
+    @property
+    def picture(self) -> RenderedTimeline | None:
+        """The picture on the screen, or None if there is nothing to show."""
+        canvas = self.canvas
+        return self._picture if self._picture is not None and self._picture.canvas is canvas else None
+
+    @property
+    def scene(self) -> TimelineScene | None:
+        """What the picture on the screen shows, or None if there is no picture."""
+        return None if self.picture is None else self._scene
+
+    def fit(self) -> None:
+        """Undo any zooming and scrolling, and redraw. A view that shows causes switches to the event at the cursor."""
+        self._viewport.reset()
+        self._explanation = None
+        self._scrolled_rows = 0
+        self.request_redraw()
+
+    def watch_comparison(self) -> None:
+        self.request_redraw()
+
+    def watch_lists_all_steps(self) -> None:
+        self.request_redraw()
+
+    def watch_fault(self) -> None:
+        self.request_redraw()
+
+    def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
+        if not len(context.timeline):
+            self._scene = None
+            return Canvas(width, height)
+        scene = self._build_scene(context)
+        if self._scene is None or [run.history for run in scene.runs] != [run.history for run in self._scene.runs]:
+            self._viewport.reset()
+        axis = self._viewport.choose_axis(scene, measure_axis_width(scene, width), is_playing=context.playing)
+        self._scene = scene
+        self._picture = draw_timeline(scene, width, height, flat=self.palette.flat, axis=axis)
+        self._scrolled_rows = min(
+            max(self._scrolled_rows, self._picture.scroll_range[0]), self._picture.scroll_range[-1]
+        )
+        return self._picture.canvas
+
+    def _build_scene(self, context: RenderContext) -> TimelineScene:
+        session = context.session
+        history = session.history
+        is_complete = history.update(max(session.now_ns, context.now_ns), EVENTS_PER_FRAME)
+        if not is_complete:
+            call_after_delay(self, INDEXING_DELAY_S, self._continue_indexing)
+        own_run = DisplayedRun(history, fault=self.fault)
+        runs = (own_run, *filter(None, [self.comparison]))
+        scenario = session.branch.scenario if session.branch is not None and not context.in_lesson else None
+        can_explain = self._explains and is_complete and not context.playing and context.position >= 0
+        return TimelineScene(
+            runs,
+            context.now_ns,
+            context.position,
+            can_grow=session.can_intervene,
+            planned_end_ns=int(scenario.stop_after) if scenario is not None and scenario.interventions else 0,
+            lists_all_steps=self.lists_all_steps,
+            explanation=self._explain(context) if can_explain else None,
+            scroll=self._scrolled_rows,
+            in_lesson=context.in_lesson,
+            is_behind=not (is_complete or context.playing),
+        )
+
+    def _continue_indexing(self) -> None:
+        if self.render_context is not None and not self.render_context.playing:
+            self._viewport.reset()
+        self.request_redraw()
+
+    def _explain(self, context: RenderContext) -> Explanation:
+        """Return the explanation for the cursor. It stays while the user moves through its steps."""
+        session = context.session
+        history = session.history
+        known = None
+        if self._scene is not None and self._scene.runs[0].history is history:
+            known = self._explanation
+            if known is not None and Stop(context.now_ns, context.position) in self._scene.list_stops():
+                return known
+        topic = choose_topic(history, context.position, context.now_ns, context.picked_event_id)
+        if known is not None and topic == self._topic:
+            return known
+
+        self.workers.cancel_node(self)
+        self._viewport.reset()
+        self._topic = topic
+        self._scrolled_rows = 0
+        card = find_card(history, topic) if isinstance(topic, Change) else None
+        title = "Causes of one event" if card is None else f"Causes of “{history.describe(card)}”"
+        self._explanation = Explanation(title, explain(history, session.cursor, topic))
+        if isinstance(session, Simulation):
+            self._rerun(session, topic)
+        return self._explanation
+
+    @work
+    async def _rerun(self, session: Simulation, topic: Topic) -> None:
+        """Run the reruns between frames, and add their results to the explanation unless the user has moved on."""
+        history = session.history
+        runner = JobRunner(find_action_effects_job(session, topic))
+        is_done = False
+        while not is_done:
+            is_paused = self.render_context is not None and not self.render_context.playing
+            if self._explanation is None or session.history is not history or not (is_paused and self.size):
+                self._explanation = None
+                return
+            is_done = runner.run_for(RERUN_SLICE_S)
+            shown_progress = self._explanation.rerun_progress
+            if is_done:
+                reasons = explain(history, session.cursor, topic, runner.result)
+                self._explanation = Explanation(self._explanation.title, reasons)
+                self.request_redraw()
+            elif shown_progress is None or runner.progress >= shown_progress + PROGRESS_STEP:
+                self._explanation = self._explanation._replace(rerun_progress=runner.progress)
+                self.request_redraw()
+            await asyncio.sleep(0)
+
+    # Keys
+
+    def move(self, rows: int) -> None:
+        """Ask the screen to move the cursor to the next step of an incident, or to the previous one if `rows` < 0.
+
+        Only the sign of `rows` matters. While the view explains an event, the cursor moves along its chain of causes.
+        If there is no further step, nothing happens.
+        """
+        if self.picture is None or (scene := self._scene) is None or (context := self.render_context) is None:
+            return
+        # On a slow connection, keys arrive faster than frames are drawn, so the scene's cursor can be out of date.
+        here = Stop(context.session.cursor_time_ns, context.session.cursor.position)
+        stops = [stop for stop in scene.list_stops() if stop != Stop(here.time_ns)]
+        if rows > 0:
+            target = min((stop for stop in stops if stop > here), default=None)
+        else:
+            target = max((stop for stop in stops if stop < here), default=None)
+        if target is not None:
+            self._scrolled_rows = 0
+            self._seek(*target)
+
+    def move_page(self, pages: int) -> None:
+        """Scroll down through the rows that don't fit, or up if `pages` is negative.
+
+        If all rows fit, scroll the time axis instead, by half its width per page. Positive values go to the future.
+        """
+        if (picture := self.picture) is None or self._scene is None:
+            return
+        if len(picture.scroll_range) > 1:
+            self._scroll_rows(pages * max(1, self.size.height // 4))
+        else:
+            self._scroll_axis(pages * picture.axis.width // 2)
+
+    def activate(self) -> None:
+        """Show the moment at the cursor in the Cluster view."""
+        self.post_message(CommandRequested("view.cluster"))
+
+    def zoom(self) -> str:
+        """Switch to the next zoom level, and return a notice that names it.
+
+        The levels are two magnifications, the whole run, and then the incident again.
+        """
+        if self.picture is None or self._scene is None:
+            return ""
+        period = self._viewport.cycle_zoom(self._scene)
+        self.request_redraw()
+        return f"Showing {period}."
+
+    def _seek(self, time_ns: int, event_id: int = -1) -> None:
+        """Ask to move the cursor to an event if it happened at the given time, or else to that time."""
+        if self._scene is None:
+            return
+        history = self._scene.runs[0].history
+        if event_id >= 0 and history.timeline[event_id].time_ns == time_ns:
+            self.post_message(SeekToEvent(event_id))
+        else:
+            self.post_message(SeekToTime(min(max(0, time_ns), history.end_ns)))
+
+    def _scroll_rows(self, rows: int) -> None:
+        self._scrolled_rows += rows
+        self.request_redraw()
+
+    def _scroll_axis(self, columns: int) -> None:
+        if self._scene is not None:
+            self._viewport.scroll(columns, self._scene)
+            self.request_redraw()
+
+    # The mouse
+
+    def _find_time_ns(self, offset: Offset) -> int | None:
+        """Return the time under the pointer, or None if the pointer is to the left of the axis."""
+        if self._picture is None or offset.x < self._picture.left:
+            return None
+        return self._picture.axis.to_time_ns(offset.x - self._picture.left + 0.5)
+
+    def on_mouse_down(self, event: events.MouseDown) -> None:
+        target = next((hotspot for hotspot in self.find_hotspots(event) if hotspot.tooltip), None)
+        if target is not None and target.time_ns is not None:
+            self._seek(target.time_ns, target.event_id)
+        elif (time_ns := self._find_time_ns(event.offset)) is not None:
+            self._seek(time_ns)
+
+    def on_mouse_move(self, event: events.MouseMove) -> None:
+        if event.button and event.delta_x and (time_ns := self._find_time_ns(event.offset)) is not None:
+            self._seek(time_ns)
+
+    def handle_click(self, hotspot: Hotspot, event: events.Click) -> bool:
+        """Ignore the click, because the cursor has already moved when the button was pressed."""
+        return True
+
+    def on_mouse_scroll_up(self, event: events.MouseScrollUp) -> None:
+        self._turn_wheel(event, -1)
+
+    def on_mouse_scroll_down(self, event: events.MouseScrollDown) -> None:
+        self._turn_wheel(event, 1)
+
+    def on_mouse_scroll_left(self) -> None:
+        self._scroll_axis(-WHEEL_SCROLL_COLUMNS)
+
+    def on_mouse_scroll_right(self) -> None:
+        self._scroll_axis(WHEEL_SCROLL_COLUMNS)
+
+    def _turn_wheel(self, event: events.MouseEvent, direction: int) -> None:
+        """Zoom around the pointer. With Shift, scroll the axis, and to the left of the axis, scroll the text."""
+        event.stop()
+        time_ns = self._find_time_ns(event.offset)
+        if event.shift:
+            self._scroll_axis(direction * WHEEL_SCROLL_COLUMNS)
+        elif time_ns is None:
+            self._scroll_rows(direction)
+        else:
+            self._viewport.zoom(WHEEL_ZOOM_FACTOR**-direction, time_ns)
+            self.request_redraw()

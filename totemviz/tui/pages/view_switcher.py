@@ -1,0 +1,106 @@
+"""The container for the four views, which creates each view when it is first shown."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, cast
+
+from textual.reactive import var
+from textual.widget import Widget
+from textual.widgets import ContentSwitcher
+
+from totemviz.tui.pages.cluster import ClusterView
+from totemviz.tui.widgets.canvas_widget import CanvasWidget
+from totemviz.views.cluster.revealable_layers import ALL_LAYERS, Layer
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import Palette
+from totemviz.views.names import Page
+
+if TYPE_CHECKING:
+    from totemviz.tui.pages.timeline import TimelineView
+
+
+def _create_timeline(*, explains: bool = False) -> TimelineView:
+    from totemviz.tui.pages.timeline import TimelineView
+
+    return TimelineView(explains=explains)
+
+
+def _create_view(page: Page) -> Widget:
+    """Create the widget of a page. The imports are local, because the first frame needs only the Cluster view."""
+    if page is Page.CLUSTER:
+        return ClusterView()
+    if page.view == Page.TIMELINE:
+        return _create_timeline(explains=page is Page.WHY)
+    from totemviz.tui.pages.details.events_page import EventsPage
+    from totemviz.tui.pages.details.files_page import FilesPage
+    from totemviz.tui.pages.details.log_page import LogPage
+    from totemviz.tui.pages.details.node_page import NodePage
+    from totemviz.tui.pages.details.packet_page import PacketPage
+    from totemviz.tui.pages.details.source_code_page import SourceCodePage
+    from totemviz.tui.pages.sequence import SequenceDiagramView
+
+    widgets: dict[Page, type[CanvasWidget]] = {
+        Page.SEQUENCE: SequenceDiagramView,
+        Page.EVENTS: EventsPage,
+        Page.LOG: LogPage,
+        Page.PACKET: PacketPage,
+        Page.SOURCE: SourceCodePage,
+        Page.FILES: FilesPage,
+        Page.NODE: NodePage,
+    }
+    return widgets[page]()
+
+
+def _get_view_id(page: Page) -> str:
+    return f"{page}-view"
+
+
+class ViewSwitcher(ContentSwitcher):
+    """The container for the views, which shows the one that is assigned to `page` and creates it on first use.
+
+    Only the visible view is redrawn, so hidden views cost nothing.
+    """
+
+    BLANK = True  # The container has nothing of its own to draw, so Textual can skip its styles.
+
+    page = var(Page.CLUSTER, init=False)
+
+    def __init__(self) -> None:
+        view = _create_view(Page.CLUSTER)
+        view.id = _get_view_id(Page.CLUSTER)
+        super().__init__(view, initial=view.id)
+
+    @property
+    def timeline(self) -> TimelineView | None:
+        """The widget of the current page if that belongs to the Timeline view, and otherwise None."""
+        return cast("TimelineView", self.visible_content) if self.page.view == Page.TIMELINE else None
+
+    def watch_page(self, page: Page) -> None:
+        view_id = _get_view_id(page)
+        if not self.query_children(f"#{view_id}"):
+            view = _create_view(page)
+            view.id = view_id
+            self.mount(view)  # `add_content` would add the view later, but the screen draws it right away.
+        self.current = view_id
+        if self.timeline is not None:
+            self.timeline.fit()
+
+    def show(
+        self, context: RenderContext, palette: Palette, revealed: frozenset[Layer] = ALL_LAYERS, phase: float = 0.0
+    ) -> None:
+        """Redraw the current page.
+
+        Args:
+            context: The session and the playback state.
+            palette: The colors.
+            revealed: The kinds of detail (layers) that the Cluster view shows.
+            phase: The wall-clock time in seconds, which moves the token during fast playback.
+        """
+        view = self.visible_content
+        if isinstance(view, ClusterView):
+            view.revealed = revealed
+            view.selected_node = context.selected_node
+            view.phase = phase
+        if isinstance(view, CanvasWidget):
+            view.palette = palette
+            view.render_context = context

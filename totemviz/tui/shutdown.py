@@ -1,0 +1,140 @@
+"""Shutdown handling that saves the user's work and restores the terminal.
+
+This covers a normal quit, a crash, SIGTERM, SIGINT, and a closed terminal (SIGHUP). SIGKILL can't be handled, but the
+periodic autosave limits the loss to about one second of work.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+import sys
+import threading
+import time
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from textual.app import App
+
+from totemviz.tui.workspace.state import Workspace
+
+EXIT_SIGNALS = ("SIGHUP", "SIGTERM", "SIGINT")
+AUTOSAVE_INTERVAL_S = 1.0
+WARNING_INTERVAL_S = 60.0
+SHUTDOWN_TIMEOUT_S = 3.0
+"""The time allowed for restoring the terminal after a signal. A closed terminal never responds."""
+
+
+class ExitResult(NamedTuple):
+    """The outcome of running the app.
+
+    Attributes:
+        code: The process exit code.
+        message: Text to print after the terminal has been restored.
+        warning: A warning to print before the message, or "".
+    """
+
+    code: int
+    message: str
+    warning: str = ""
+
+
+class ShutdownGuard:
+    """Autosaves the user's work periodically, and saves it and exits cleanly on SIGHUP, SIGTERM, or SIGINT.
+
+    The constructor takes the app to exit and the workspace to save. Call `start` from the running app, and `stop` after
+    it has exited.
+    """
+
+    def __init__(self, app: App[Any], workspace: Workspace) -> None:
+        self._app = app
+        self._workspace = workspace
+        self._has_terminal = sys.stdin is not None and sys.stdin.isatty()
+        self._last_warning_s = 0.0
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._previous_handlers: dict[int, Any] = {}
+
+    def start(self) -> None:
+        """Install the signal handlers and start the autosave timer. Call this from the running app."""
+        self._loop = asyncio.get_running_loop()
+        for name in EXIT_SIGNALS:
+            with suppress(AttributeError, OSError, ValueError):  # Not every platform supports every signal.
+                signum = getattr(signal, name)
+                self._previous_handlers[signum] = signal.signal(signum, self._handle_signal)
+        self._app.set_interval(AUTOSAVE_INTERVAL_S, self.poll)
+        self.poll()
+
+    def poll(self) -> None:
+        """Autosave the session, and warn the user if that fails. A timer calls this every second.
+
+        If the terminal was closed without a SIGHUP, the app exits instead.
+        """
+        if self._has_terminal and not os.isatty(sys.stdin.fileno()):
+            self._handle_signal(signal.SIGHUP)
+            return
+        if (autosaver := self._workspace.autosaver) is None:
+            return
+        autosaver.save()
+        if autosaver.error and time.monotonic() - self._last_warning_s > WARNING_INTERVAL_S:
+            self._last_warning_s = time.monotonic()
+            hint = f"To save it elsewhere, press {self._workspace.keymap.describe('share')}."
+            text = f"Your work isn't being saved. {autosaver.error}. {hint}"
+            self._app.notify(text, severity="error", timeout=WARNING_INTERVAL_S / 2)
+
+    def _handle_signal(self, signum: int, _frame: object = None) -> None:
+        """Save the user's work and exit cleanly.
+
+        The event loop can be blocked on a terminal that accepts no output, such as a hung SSH connection. In that case,
+        a timer thread saves the work and ends the process without cleanup.
+        """
+        fallback = threading.Timer(SHUTDOWN_TIMEOUT_S, self._exit_immediately, (signum,))
+        fallback.daemon = True
+        fallback.start()
+        assert self._loop is not None
+        self._loop.call_soon_threadsafe(self._exit_cleanly, signum)
+
+    def stop(self) -> None:
+        """Save the user's work and restore the previous signal handlers."""
+        self._workspace.save_all()
+        for signum, handler in self._previous_handlers.items():
+            signal.signal(signum, handler)
+
+    def _exit_cleanly(self, signum: int) -> None:
+        self._workspace.save_all()
+        self._app.exit(return_code=128 + signum)
+
+    def _exit_immediately(self, signum: int) -> None:
+        try:
+            self._workspace.save_all()
+        finally:
+            os._exit(128 + signum)
+
+
+async def run_with_shutdown_guard(app: App[Any], workspace: Workspace) -> ExitResult:
+    """Run an app until it exits for any reason, and return its exit code and final messages.
+
+    If the autosave failed, the message contains the session as a share string, so that no work is lost.
+    """
+    guard = ShutdownGuard(app, workspace)
+    app.call_later(guard.start)
+    try:
+        await app.run_async()
+    finally:
+        guard.stop()
+    code = app.return_code or 0
+    autosaver = workspace.autosaver
+    if autosaver is None or not autosaver.has_unsaved_changes:
+        resume_hint = (
+            "Your session is saved. To continue it, run `totemviz --resume`." if workspace.has_autosaved else ""
+        )
+        return ExitResult(code, f"{workspace.exit_message}\n{resume_hint}")
+    from totemviz.session import serialize  # noqa: PLC0415 - the simulator isn't needed for the first frame
+
+    session = serialize.serialize_session(autosaver.session)
+    warning = (
+        f"Your session couldn't be saved. {autosaver.error}. To restore it from this string, run `totemviz run STRING`."
+    )
+    private = serialize.describe_private_data(session)
+    privacy_note = f"\nThe string contains {private}. Share it only with people you trust." if private else ""
+    return ExitResult(code, serialize.encode_share_string(session), warning + privacy_note)

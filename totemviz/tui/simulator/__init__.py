@@ -1,0 +1,1 @@
+"""The main screen. `workspace_screen` arranges and updates its widgets, and `screen` adds the actions."""

@@ -1,0 +1,88 @@
+"""The choice of keys for the footer of the simulator."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.tui.widgets.footer import KeyHint
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.names import Page
+
+_PAGE_KEYS = {
+    Page.CLUSTER: (KeyHint("subject"), KeyHint("tab.why")),
+    Page.TIMELINE: (
+        KeyHint("compare.next"),
+        KeyHint("tab.why"),
+        KeyHint("timeline.steps"),
+        KeyHint("down", "card"),
+        KeyHint("zoom"),
+    ),
+    Page.WHY: (KeyHint("down", "cause", priority=1), KeyHint("back", "back", priority=1), KeyHint("page.down")),
+    Page.SEQUENCE: (KeyHint("down", "row"), KeyHint("zoom", "detail")),
+    Page.EVENTS: (KeyHint("tab.next"), KeyHint("down")),
+    Page.LOG: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down")),
+    Page.FILES: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down")),
+    Page.NODE: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down", "scroll")),
+}
+_DEFAULT_PAGE_KEYS = (KeyHint("tab.next"), KeyHint("down", "scroll"))
+
+
+def _describe_play_key(context: RenderContext) -> str:
+    return "pause" if context.playing else "run"
+
+
+def choose_lesson_footer_hints(context: RenderContext, page: Page, command_ids: Iterable[str]) -> tuple[KeyHint, ...]:
+    """Return the keys that the footer shows during a lesson, in order.
+
+    Args:
+        context: The current frame, which says whether playback is running.
+        page: The visible view or page. Its own keys are added, unless it is the Cluster view.
+        command_ids: The IDs of the commands that the lesson's step needs, which come first.
+    """
+    hints = [KeyHint(each, _describe_play_key(context) if each == "play" else "") for each in command_ids]
+    hints += _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS) if page is not Page.CLUSTER else ()
+    return tuple({hint.command_ids: hint for hint in (*hints, KeyHint("back"))}.values())
+
+
+def choose_footer_hints(
+    context: RenderContext,
+    page: Page,
+    step_size: StepSize,
+    *,
+    has_lesson: bool,
+    suggested_model: str,
+    is_comparing: bool,
+) -> tuple[KeyHint, ...]:
+    """Return the keys that the footer shows outside of a guided lesson, in order.
+
+    Args:
+        context: The current frame, with the session and the playback state.
+        page: The visible view or page, whose own keys are included.
+        step_size: The current step size, which a caption shows.
+        has_lesson: Whether the user has left a lesson to experiment, and needs a key to return to it.
+        suggested_model: The name of the host model to offer for comparison, or "".
+        is_comparing: Whether the Timeline view has a second run, which the user needs a key to close.
+    """
+    session = context.session
+    page_keys = _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
+    hints = [KeyHint("lesson.next", "lesson", priority=1)] if has_lesson else []
+    # A single step changes almost nothing in the Timeline view, so the view's own keys matter more than the step size.
+    size_hint = KeyHint("step.size", f"by {step_size}", priority=-1 if page in (Page.TIMELINE, Page.WHY) else 0)
+    hints += [
+        KeyHint("step.next", priority=2),
+        KeyHint("faster") if context.playing else size_hint,
+        KeyHint("play", _describe_play_key(context), priority=2),
+    ]
+    if suggested_model:
+        hints.append(KeyHint("compare.next", f"{suggested_model} model", priority=2))
+        page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
+    elif is_comparing and page is Page.TIMELINE:
+        hints += [KeyHint("back", "close", priority=1), KeyHint("compare.next", "switch")]
+        page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
+    if not session.can_intervene:
+        return *hints, *page_keys
+    if page is Page.CLUSTER:
+        # A narrow screen has space for only one of these beside the comparison, and the fault menu has the repairs.
+        return *hints, KeyHint("write", priority=0 if suggested_model else 1), KeyHint("fault", priority=1), *page_keys
+    return *hints, *page_keys, KeyHint("write"), KeyHint("fault")

@@ -1,0 +1,403 @@
+"""The commands and mouse actions of the main screen, and the rules for when they are allowed."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from textual import on
+from textual.binding import Binding, BindingType
+from textual.geometry import Region
+
+from totemviz.model.debugger.step_sizes import STEP_DESCRIPTIONS, StepSize
+from totemviz.tui.commands.table import build_bindings
+from totemviz.tui.pages.cluster import ClusterView
+from totemviz.tui.simulator.workspace_screen import WorkspaceScreen
+from totemviz.tui.widgets.canvas_widget import Navigable
+from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
+from totemviz.tui.widgets.messages import (
+    CommandRequested,
+    NodeClicked,
+    QuestionAnswered,
+    SeekToEvent,
+    SeekToTime,
+)
+from totemviz.tui.workspace.state import Workspace
+from totemviz.views.cluster.revealable_layers import Layer, Subject
+from totemviz.views.drawing.context import choose_displayed_node
+from totemviz.views.names import CHALLENGE_PAGES, DETAILS_PAGES, Page
+
+ANSWER_KEYS = "abcdef"
+
+
+class SimulatorScreen(WorkspaceScreen):
+    """The main screen, with an `action_*` method for each command.
+
+    Args:
+        session: The initial session.
+        settings: The user's settings.
+        throttle: Delays redraws until the terminal has displayed the previous frame.
+    """
+
+    BINDINGS: ClassVar[list[BindingType]] = [
+        *build_bindings(is_global=False),
+        *(Binding(key, f"answer({index})", show=False, priority=True) for index, key in enumerate(ANSWER_KEYS)),
+    ]
+
+    # What is allowed now
+
+    def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
+        """Return whether Textual can run an action for a key. `parameters` is ignored.
+
+        All actions are enabled except `answer`, which requires that a multiple-choice question is open and no text
+        field has the focus. Otherwise, the letters keep their other bindings.
+        """
+        if action != "answer":
+            return True
+        run = self.workspace.lesson
+        return run is not None and run.question is not None and bool(run.question.choices) and self.focused is None
+
+    def _allow(self, objection: str) -> bool:
+        """Return whether there is no objection to a command. If there is one, show it."""
+        if objection:
+            self.workspace.show_notice(objection)
+        return not objection
+
+    def _can_inspect(self) -> bool:
+        if not self.workspace.state.nodes:
+            return self._allow("No nodes are known at this point.")
+        return self._allow("This command would give away the cause. Read the logs instead." if self.hides_cause else "")
+
+    def _can_move(self, direction: int = 1) -> bool:
+        return self.workspace.lesson is None or self._allow(self.lessons.get_freeze_reason(direction))
+
+    def _can_change(self) -> bool:
+        if not self.workspace.session.can_intervene:
+            return self._allow("This is a recording, so it can't be changed.")
+        return (self.workspace.lesson is None or self._allow(self.lessons.get_freeze_reason())) and self._can_inspect()
+
+    def _can_leave_lesson_path(self) -> bool:
+        advice = f"This isn't part of the lesson. To experiment, press {self.workspace.keymap.describe('lesson.free')}."
+        return self._allow(advice if self.workspace.guiding_lesson is not None else "")
+
+    # The mouse
+
+    @on(NodeClicked)
+    def toggle_node(self, message: NodeClicked) -> None:
+        self.selected_node = 0 if self.selected_node == message.nodeid else message.nodeid
+
+    @on(ClusterView.FaultsRequested)
+    def show_node_faults(self, message: ClusterView.FaultsRequested) -> None:
+        self.selected_node = message.nodeid
+        self.action_inject_fault()
+
+    @on(ClusterView.LinkClicked)
+    def show_link_faults(self, message: ClusterView.LinkClicked) -> None:
+        if not self.workspace.session.can_intervene:
+            self.action_links()
+        elif self._can_change():
+            self.interventions.show_link_menu(message.source, message.target)
+
+    @on(ClusterView.PacketClicked)
+    def show_packet_faults(self, message: ClusterView.PacketClicked) -> None:
+        if self._can_change():
+            self.interventions.choose_packet(message.event_id)
+
+    @on(SeekToEvent)
+    def seek_to_event(self, message: SeekToEvent) -> None:
+        self.playback.seek_to_event(message.event_id)
+
+    @on(SeekToTime)
+    def seek_to_time(self, message: SeekToTime) -> None:
+        self.playback.seek_to_time(message.time_ns)
+
+    # Moving in time
+
+    def action_step(self, backward: bool = False) -> None:
+        if self._can_move(-1 if backward else 1):
+            self.subjects.record_step()
+            self.playback.step(self.step_size, backward=backward, follow_writes=Layer.PMXCFS in self.revealed)
+
+    def action_choose_step_size(self) -> None:
+        def on_result(choice: MenuChoice[StepSize]) -> None:
+            self.step_size = choice.value
+
+        items = [MenuItem(size, size.value, description) for size, description in STEP_DESCRIPTIONS.items()]
+        self.workspace.show_dialog(MenuDialog("Step size", items, {"enter": "choose"}, self.step_size), on_result)
+
+    def action_play(self, backward: bool = False) -> None:
+        if self.workspace.clock.playing or self._can_move(-1 if backward else 1):
+            self.playback.toggle_play(backward=backward)
+
+    def action_change_speed(self, steps: int) -> None:
+        self.playback.change_speed(steps)
+
+    def action_go_to_start(self) -> None:
+        if self._can_move(-1):
+            self.playback.seek_to_event(0)
+
+    def action_go_to_end(self) -> None:
+        if self._can_move():
+            self.playback.seek_to_end()
+
+    def action_go_to(self) -> None:
+        if self._can_move(-1):
+            self.playback.prompt_for_target()
+
+    def action_go_to_problem(self, direction: int) -> None:
+        if self._can_move(direction) and self._can_inspect():
+            self.playback.seek_to_problem(self.scrubber.list_problem_times(self.workspace.session.timeline), direction)
+
+    def action_breakpoints(self) -> None:
+        self.playback.show_breakpoints()
+
+    # Looking around
+
+    @on(Workspace.PageRequested)
+    def show_requested_page(self, message: Workspace.PageRequested) -> None:
+        self.action_show(message.name)
+
+    def action_show(self, name: str) -> None:
+        """Switch to a view or to a page of the Details view.
+
+        `name` is a `Page` value, or `details` for the page of the Details view that was shown last. While the user has
+        to diagnose an outage, any page other than Log and Node only shows a notice.
+        """
+        page = self._details_page if name == "details" else Page(name)
+        if not self.hides_cause or page in CHALLENGE_PAGES or self._can_inspect():
+            if page is Page.WHY and self.page is not Page.WHY:
+                self._page_before_why = self.page
+            if page is not Page.TIMELINE and self.workspace.is_comparing:
+                self.comparison.dismiss_notice()
+            self.page = page
+            self.workspace.session.panel = "" if page is Page.CLUSTER else page.value
+
+    def action_cycle_page(self, step: int) -> None:
+        """Show the next (`step` is 1) or previous (-1) page of the Details view, wrapping around at the ends.
+
+        From another view, switch to the page of the Details view that was shown last.
+        """
+        pages = CHALLENGE_PAGES if self.hides_cause else DETAILS_PAGES
+        self.action_show(pages[(pages.index(self.page) + step) % len(pages)] if self.page in pages else "details")
+
+    def action_cycle_node(self, step: int) -> None:
+        """Select the next (`step` is 1) or previous (-1) node, wrapping around at the ends.
+
+        Between the last node and the first, no node is selected, except on the Node and Files pages.
+        """
+        nodeids = [0, *sorted(self.workspace.state.nodes)]
+        current = self.selected_node
+        if self.page in (Page.NODE, Page.FILES) and len(nodeids) > 1:  # These pages always show a node.
+            nodeids = nodeids[1:]
+            current = choose_displayed_node(current, self.workspace.state)
+        self.selected_node = nodeids[((nodeids.index(current) if current in nodeids else 0) + step) % len(nodeids)]
+
+    def action_move(self, rows: int) -> None:
+        """Move down by `rows` in the current view, or up if negative. A view without rows selects another node."""
+        if isinstance(view := self.views.visible_content, Navigable):
+            view.move(rows)
+        else:
+            self.action_cycle_node(rows)
+
+    def action_move_page(self, pages: int) -> None:
+        if self.lesson_panel is not None and self.lesson_panel.can_scroll:
+            self.lesson_panel.scroll_text(pages)
+        elif isinstance(view := self.views.visible_content, Navigable):
+            view.move_page(pages)
+
+    def action_change_subject(self) -> None:
+        if self._can_leave_lesson_path() and self._can_inspect():
+            if self.page is Page.CLUSTER:
+                self.subjects.choose_next()
+            self.page = Page.CLUSTER
+            names = (f"[{subject}]" if subject is self.subjects.subject else subject for subject in Subject)
+            self.workspace.show_notice(f"Subject: {' · '.join(names)}")
+
+    def action_zoom(self) -> None:
+        if isinstance(view := self.views.visible_content, Navigable) and (notice := view.zoom()):
+            self.workspace.show_notice(notice)
+
+    def action_toggle_all_steps(self) -> None:
+        """Show the Timeline view with its list of all steps, or hide that list if it is visible."""
+        was_visible = self.page is Page.TIMELINE
+        self.action_show(Page.TIMELINE)
+        if (timeline := self.views.timeline) is not None:
+            timeline.lists_all_steps = not (was_visible and timeline.lists_all_steps)
+
+    def action_filter(self) -> None:
+        if self._can_inspect():
+            self.action_show(Page.SEQUENCE if self.page is Page.SEQUENCE else Page.EVENTS)
+            self._filter.display = True
+            self.set_focus(self._filter)
+
+    def action_back(self) -> None:
+        """Handle Escape: close the event filter, the "why" page, or the comparison, or else deselect the node.
+
+        Closing the "why" page or the comparison returns to the view that the user came from. During a lesson, both stay
+        open. If none of this applies, return to the run's dial, or else go to the start screen.
+        """
+        is_guided = self.workspace.guiding_lesson is not None
+        if self._filter.display:
+            self._clear_filter()
+        elif self.page is Page.WHY and not is_guided:
+            self.action_show(self._page_before_why)
+        elif self.page is Page.TIMELINE and self.workspace.is_comparing and not is_guided:
+            self.comparison.set_visible(False)
+            self.action_show(self._page_before_comparison)
+            self.workspace.show_notice("")
+        elif self.selected_node:
+            self.selected_node = 0
+        elif self.workspace.return_to_dial is not None:
+            self.workspace.return_to_dial()
+        else:
+            self.post_message(CommandRequested("menu"))
+
+    def action_show_value_origins(self) -> None:
+        from totemviz.tui.simulator.origin_and_link_dialogs import show_value_origins
+
+        if self._can_inspect():
+            show_value_origins(self.workspace, choose_displayed_node(self.selected_node, self.workspace.state))
+
+    def action_compare(self) -> None:
+        if self._can_inspect():
+            self.branches.choose_comparison(self.selected_node)
+
+    def action_compare_runs(self, choose: bool = False) -> None:
+        if self._can_inspect():
+            if not self.workspace.is_comparing:
+                self._page_before_comparison = self._page_before_why if self.page is Page.WHY else self.page
+            (self.comparison.choose if choose else self.comparison.show_next)()
+
+    def action_explain(self) -> None:
+        if self.page is Page.WHY and self.views.timeline is not None:
+            self.views.timeline.fit()
+        self.action_show(Page.WHY)
+
+    def action_show_report(self) -> None:
+        if self._allow("" if self.workspace.session.build_report else "Only logs and captures can be diagnosed."):
+            self.workspace.show_report()
+
+    def action_show_recording_description(self) -> None:
+        from totemviz.tui.files.example_recordings import show_recording_description
+
+        if self._allow("" if self.workspace.session.example_name else "Only example recordings have a description."):
+            show_recording_description(self.workspace)
+
+    def action_links(self) -> None:
+        from totemviz.tui.simulator.origin_and_link_dialogs import format_link_status
+
+        session = self.workspace.session
+        if not session.can_intervene:
+            self.workspace.show_dialog(
+                TextDialog("Links", format_link_status(self.workspace.state, session.cursor_time_ns))
+            )
+        elif self._can_change():
+            self.interventions.show_link_menu(self.selected_node, 0)
+
+    def action_copy_view(self) -> None:
+        view = self.views.visible_content
+        assert view is not None
+        lines = [strip.text.rstrip() for strip in view.render_lines(Region(0, 0, *view.outer_size))]
+        self.workspace.copy_to_clipboard("\n".join(lines).strip("\n") + "\n")
+        self.workspace.show_notice("The view has been copied to the clipboard, if your terminal allows that.")
+
+    def action_share(self) -> None:
+        self.sharing.share()
+
+    def action_export_timeline(self) -> None:
+        from totemviz.tui.files.export import export_timeline
+
+        if self._can_inspect():
+            export_timeline(self.workspace, self.views.timeline, self.palette)
+
+    def action_export_animation(self) -> None:
+        from totemviz.tui.files.export import export_animation
+
+        if self._can_inspect():
+            export_animation(self.workspace, self, self.redraw_now)
+
+    # Changing the cluster
+
+    def action_write(self) -> None:
+        if self._can_change():
+            self.interventions.prompt_for_write(self.selected_node)
+
+    def action_inject_fault(self, search: str = "") -> None:
+        if self._can_change():
+            self.interventions.show_fault_menu(self.selected_node, search)
+
+    def action_change_packet(self) -> None:
+        if self._can_change():
+            self.interventions.choose_packet()
+
+    def action_undo(self) -> None:
+        if self._can_change():
+            self.branches.undo()
+
+    def action_redo(self) -> None:
+        if self._can_change():
+            self.branches.redo()
+
+    def action_what_if(self) -> None:
+        is_allowed = self.workspace.guiding_lesson is None or self.lessons.allows_what_if
+        if self._can_change() and (is_allowed or self._can_leave_lesson_path()):
+            self.branches.branch_without_cause()
+
+    def action_branches(self) -> None:
+        if self._can_change():
+            self.branches.show_branch_menu()
+
+    def action_switch_rules(self) -> None:
+        from totemviz.tui.faults.rules import choose_rule
+
+        if self._can_change() and self._can_leave_lesson_path():
+            choose_rule(self.workspace)
+
+    def action_switch_host_model(self) -> None:
+        if self._can_change() and self._can_leave_lesson_path():
+            self.branches.switch_host_model()
+
+    # Lessons
+
+    def action_confirm(self) -> None:
+        """Handle Enter, which continues a lesson or acts on the current row of the view.
+
+        A lesson has priority if it is waiting for Enter, or if it is showing the Timeline view. Otherwise, a view with
+        rows activates its current row. In the Cluster view, Enter returns to a lesson that the user has left.
+        """
+        view = self.views.visible_content
+        run = self.workspace.lesson
+        is_guided = run is not None and not run.in_free_play
+        # Activating the Timeline view would leave the page that the step is about.
+        is_continuing = is_guided and (
+            self.lessons.can_advance or self.lessons.run.offers_dial or self.page is Page.TIMELINE
+        )
+        if isinstance(view, Navigable) and not is_continuing:
+            view.activate()
+        elif run is not None and run.in_free_play:
+            self.lessons.toggle_free_play()
+        elif run is not None:
+            self.lessons.advance()
+
+    def action_answer(self, number: int) -> None:
+        self.lessons.answer(number)
+
+    @on(QuestionAnswered)
+    def answer(self, message: QuestionAnswered) -> None:
+        if self.workspace.lesson is not None:
+            self.lessons.answer(message.number)
+
+    def action_hint(self) -> None:
+        if self._allow("" if self.workspace.guiding_lesson else "Hints are available only in a lesson."):
+            self.lessons.show_hint()
+
+    async def action_open_level(self) -> None:
+        """Open the first unsolved level of "Break the protocol" that the lesson names."""
+        levels = self.workspace.lesson.lesson.levels if self.workspace.lesson is not None else ()
+        if self._allow("" if levels else "No puzzle belongs to this screen. All puzzles are on the start screen."):
+            self.workspace.save_progress()
+            name = min(levels, key=self.workspace.progress.finished_names.__contains__)
+            await self.run_action(f"app.open_lesson({name!r})")
+
+    def action_toggle_free_play(self) -> None:
+        if self._allow("" if self.workspace.lesson else "You aren't in a lesson, so all commands are available."):
+            self.lessons.toggle_free_play()

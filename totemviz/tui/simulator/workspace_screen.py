@@ -1,0 +1,310 @@
+"""The widgets and the reactive state of the main screen, which follow the workspace."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+from textual import events, on
+from textual.app import ComposeResult
+from textual.content import Content
+from textual.reactive import var
+from textual.screen import Screen
+from textual.widgets import Input, Static
+
+from totemviz.events.events import Event
+from totemviz.model.debugger.cursor import STAGE_END_TYPES
+from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.session.session import Session
+from totemviz.tui.navigation.playback import PlaybackController
+from totemviz.tui.pages.view_switcher import ViewSwitcher
+from totemviz.tui.settings import Settings
+from totemviz.tui.simulator.key_hints import choose_footer_hints, choose_lesson_footer_hints
+from totemviz.tui.terminal.frame_throttle import FrameThrottle
+from totemviz.tui.widgets.footer import KeyFooter, KeyHint
+from totemviz.tui.widgets.header import Header, PageTabs
+from totemviz.tui.widgets.messages import (
+    LessonOverflowChanged,
+)
+from totemviz.tui.widgets.narration_bar import NarrationBar
+from totemviz.tui.widgets.scrubber import Scrubber
+from totemviz.tui.workspace.state import Workspace
+from totemviz.views.cluster.revealable_layers import ALL_LAYERS, SUBJECT_LAYERS, Layer, resolve_layers
+from totemviz.views.cluster.subjects import SubjectChooser
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import Palette, create_palette
+from totemviz.views.drawing.theme import DARK
+from totemviz.views.names import DETAILS_PAGES, PAGES_BY_NAME, Page
+
+if TYPE_CHECKING:
+    from totemviz.tui.faults.interventions import InterventionController
+    from totemviz.tui.files.sharing import SaveAndShareController
+    from totemviz.tui.lesson.controller import LessonController
+    from totemviz.tui.lesson.panel import LessonPanel
+    from totemviz.tui.navigation.branches import BranchController
+    from totemviz.tui.navigation.comparison_run import ComparisonRunController
+
+FRAME_HEIGHT = 9
+"""The rows of a tall screen that aren't for nodes. If the nodes need more rows, the narration loses its margins."""
+
+HIDDEN_CAUSE_TEXT = "You see only what an admin would see: the log and the status of each node."
+
+
+def _identify_visit(context: RenderContext) -> object:
+    """Return a value that is the same for all stages of a token visit while nothing else changes, or None elsewhere."""
+    event = context.state.last_event
+    if event is None or not isinstance(event.body, STAGE_END_TYPES):
+        return None
+    return event.node, context, context.timeline, len(context.timeline)
+
+
+class WorkspaceScreen(Screen[None]):
+    """Shows the workspace: the header, the narration, one view, the lesson, the time bar, and the footer.
+
+    The subclass `SimulatorScreen` adds the commands.
+
+    Args:
+        session: The initial session.
+        settings: The user's settings.
+        throttle: Delays redraws until the terminal has displayed the previous frame.
+    """
+
+    AUTO_FOCUS = ""
+    BLANK = True
+
+    page = var(Page.CLUSTER, init=False)
+    """The view, or the page of the Details view, that is on the screen."""
+
+    selected_node = var(0, init=False)
+    """The ID of the node that dialogs and the Details view refer to, or 0 for none."""
+
+    step_size = var(StepSize.STAGE, init=False)
+    event_filter: var[Callable[[Event], bool] | None] = var(None, init=False)
+    palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
+
+    render_context: var[RenderContext | None] = var(None, always_update=True, init=False)
+    """The snapshot that all visible widgets draw."""
+
+    def __init__(self, session: Session, settings: Settings, throttle: FrameThrottle) -> None:
+        super().__init__()
+        self.workspace = Workspace(self, session, settings)
+        self.playback = PlaybackController(self.workspace)
+        self.header = Header(self.workspace.keymap)
+        self.footer = KeyFooter(self.workspace.keymap)
+        self.narration = NarrationBar()
+        self.views = ViewSwitcher()
+        self.scrubber = Scrubber()
+        self.lesson_panel: LessonPanel | None = None
+        self._banner = Static(id="banner")
+        self._tabs = PageTabs()
+        self._filter = Input(placeholder="Filter by words or node letters", id="filter", compact=True)
+        self.subjects = SubjectChooser()
+        self._throttle = throttle
+        self._details_page = Page.EVENTS
+        self._page_before_why = self._page_before_comparison = Page.TIMELINE
+        self._drawn_visit: object = None
+        self._drawn_position = -1
+        self._lesson_step: object = None
+        self._lesson_step_size: StepSize | None = None
+
+    # The controllers are imported on first use, because the first frame needs none of them.
+
+    @cached_property
+    def interventions(self) -> InterventionController:
+        from totemviz.tui.faults.interventions import InterventionController
+
+        return InterventionController(self.workspace)
+
+    @cached_property
+    def branches(self) -> BranchController:
+        from totemviz.tui.navigation.branches import BranchController
+
+        return BranchController(self.workspace)
+
+    @cached_property
+    def comparison(self) -> ComparisonRunController:
+        from totemviz.tui.navigation.comparison_run import ComparisonRunController
+
+        return ComparisonRunController(self.workspace)
+
+    @cached_property
+    def sharing(self) -> SaveAndShareController:
+        from totemviz.tui.files.sharing import SaveAndShareController
+
+        return SaveAndShareController(self.workspace)
+
+    @cached_property
+    def lessons(self) -> LessonController:
+        from totemviz.tui.lesson.controller import LessonController
+
+        return LessonController(self.workspace)
+
+    # Drawing
+
+    def compose(self) -> ComposeResult:
+        yield from (self.header, self.narration, self._banner, self._tabs, self.views)
+        yield from (self._filter, self.scrubber, self.footer)
+
+    def on_mount(self) -> None:
+        self.redraw()
+
+    def on_screen_resume(self, event: events.ScreenResume) -> None:
+        event.refresh_styles = False  # Restyling every widget after each dialog is slow and has no effect here.
+
+    @property
+    def hides_cause(self) -> bool:
+        """Whether a lesson asks the user to diagnose an outage, so that only logs and status output can be shown."""
+        return self.workspace.lesson is not None and self.workspace.lesson.hides_cause
+
+    @property
+    def revealed(self) -> frozenset[Layer]:
+        """The kinds of detail (layers) that the user can see: those that the lesson has introduced, or all."""
+        return ALL_LAYERS if self.workspace.guiding_lesson is None else resolve_layers(self.lessons.shown_names)
+
+    @on(Workspace.Changed)
+    @on(LessonOverflowChanged)
+    def handle_change(self) -> None:
+        self._follow_lesson()
+        self.redraw()
+
+    @on(Workspace.Opened)
+    def reset_view(self) -> None:
+        self._clear_filter()
+        self.subjects = SubjectChooser()
+        self.selected_node = 0
+        self.step_size = StepSize.STAGE
+        self._lesson_step = self._lesson_step_size = None
+        self._page_before_why = self._page_before_comparison = Page.TIMELINE
+        self.page = PAGES_BY_NAME.get(self.workspace.session.panel, Page.CLUSTER)
+        self._follow_lesson()
+
+    def _follow_lesson(self) -> None:
+        """Update the lesson panel. When the lesson moves on, also switch to its page, step size, and speed."""
+        run = self.workspace.guiding_lesson
+        self.set_class(run is not None, "-lesson")
+        if run is None:
+            if self._lesson_step is not None:
+                self.workspace.clock.set_speed(self.workspace.settings.speed)
+            self._lesson_step = None
+            if self.lesson_panel is not None:
+                self.lesson_panel.text = None
+            return
+        if self.lesson_panel is None:
+            from totemviz.tui.lesson.panel import LessonPanel
+
+            self.lesson_panel = LessonPanel()
+            self.mount(self.lesson_panel, before=self.footer)
+        self.lesson_panel.text = self.lessons.text
+        if self._lesson_step != (run, run.index, run.session):
+            self._lesson_step = run, run.index, run.session
+            self.workspace.clock.set_speed((run.step and run.step.speed) or self.workspace.settings.speed)
+            if run.step is not None and any(step.compare for step in run.lesson.steps):
+                self.comparison.set_visible(run.step.compare)
+            pages = (PAGES_BY_NAME[name] for name in self.lessons.shown_names if name in PAGES_BY_NAME)
+            self.page = next(pages, Page.LOG if run.hides_cause else Page.CLUSTER)
+        if self._lesson_step_size != (size := self.lessons.step_size):
+            self.step_size = self._lesson_step_size = size
+
+    def redraw(self) -> None:
+        """Update all visible widgets from the workspace, as soon as the terminal has displayed the previous frame."""
+        self._throttle.draw_when_ready(self.redraw_now)
+
+    watch_selected_node = watch_step_size = watch_event_filter = watch_palette = redraw
+
+    def watch_page(self, page: Page) -> None:
+        self.views.page = self.header.page = self._tabs.page = page
+        self._tabs.display = page in DETAILS_PAGES
+        self._details_page = page if page in DETAILS_PAGES else self._details_page
+        self.redraw()
+
+    def redraw_now(self) -> None:
+        """Update all visible widgets from the workspace immediately, without waiting for the terminal."""
+        workspace = self.workspace
+        clock = self.workspace.clock
+        context = RenderContext(
+            workspace.session,
+            workspace.session.cursor_time_ns,
+            self.selected_node if self.selected_node in workspace.state.nodes else 0,
+            playing=clock.playing,
+            speed=clock.speed,
+            is_lagging=clock.playing and clock.is_lagging,
+            hides_cause=self.hides_cause,
+            in_lesson=workspace.guiding_lesson is not None,
+            event_filter=self.event_filter,
+            picked_event_id=workspace.picked_event_id,
+        )
+        visit = _identify_visit(context)
+        has_stepped = visit is not None and visit == self._drawn_visit and context.position != self._drawn_position
+        self._drawn_visit = visit
+        self._drawn_position = context.position
+        self.render_context = replace(context, only_stage_changed=has_stepped)
+
+    def watch_render_context(self, context: RenderContext) -> None:
+        workspace = self.workspace
+        revealed = self.revealed
+        notice = workspace.notice or workspace.session.warning
+        run = workspace.guiding_lesson
+        self.header.lesson_title = run.lesson.title if run is not None else ""
+        self.header.palette = self.scrubber.palette = self._tabs.palette = self.palette
+        self._tabs.render_context = context
+        if not context.only_stage_changed:
+            self.header.render_context = self.scrubber.render_context = context
+        if self._banner.display != context.hides_cause:
+            self.narration.display = not context.hides_cause
+            self._banner.display = context.hides_cause
+        if context.hides_cause:
+            self._banner.update(Content(notice or HIDDEN_CAUSE_TEXT), layout=False)
+        self.narration.palette = self.palette
+        self.narration.revealed = revealed
+        self.narration.notice = notice
+        self.narration.headline = workspace.headline
+        self.narration.render_context = context if context.state.run and not context.hides_cause else None
+        self.set_class(len(context.state.nodes) + FRAME_HEIGHT > self.size.height, "-many-nodes")
+        self._update_comparison()
+        self.subjects.follow(context)
+        layers = revealed if context.in_lesson else SUBJECT_LAYERS[self.subjects.subject]
+        self.views.show(context, self.palette, layers, time.monotonic() if context.playing else 0.0)
+        self.footer.hints = self._choose_key_hints(context)
+
+    def _update_comparison(self) -> None:
+        """Let the second run of the Timeline view catch up, over several frames if necessary."""
+        if self.page is Page.TIMELINE and (timeline := self.views.timeline) is not None:
+            if not self.comparison.update():
+                self.call_after_refresh(self.redraw)
+            timeline.comparison = self.comparison.run
+            timeline.fault = self.comparison.fault
+
+    def _choose_key_hints(self, context: RenderContext) -> tuple[KeyHint, ...]:
+        if not context.in_lesson:
+            return choose_footer_hints(
+                context,
+                self.page,
+                self.step_size,
+                has_lesson=self.workspace.lesson is not None,
+                suggested_model=self.workspace.suggested_model,
+                is_comparing=self.workspace.is_comparing,
+            )
+        scroll_keys = ["page.down"] if self.lesson_panel is not None and self.lesson_panel.can_scroll else []
+        return choose_lesson_footer_hints(context, self.page, (*scroll_keys, *self.lessons.list_useful_commands()))
+
+    # The event filter
+
+    @on(Input.Changed, "#filter")
+    def apply_filter(self, event: Input.Changed) -> None:
+        from totemviz.tui.pages.details.events_page import compile_event_filter
+
+        self.event_filter = compile_event_filter(event.value, self.workspace.session)
+
+    @on(Input.Submitted, "#filter")
+    def keep_filter(self, event: Input.Submitted) -> None:
+        self._filter.display = bool(event.value)
+        self.set_focus(None)
+
+    def _clear_filter(self) -> None:
+        if self._filter.display:
+            self._filter.display = False
+            self._filter.clear()
+            self.set_focus(None)

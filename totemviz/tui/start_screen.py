@@ -1,0 +1,183 @@
+"""The start screen, with the name of the program, a live picture of a write, and the main menu."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cache
+from typing import ClassVar
+
+from textual import on
+from textual.app import ComposeResult
+from textual.binding import Binding, BindingType
+from textual.containers import Center
+from textual.content import Content
+from textual.reactive import var
+from textual.screen import Screen
+from textual.widgets import OptionList, Static
+
+from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.session.jobs import Job
+from totemviz.session.simulation import Simulation
+from totemviz.tui.commands.table import Command, Keymap
+from totemviz.tui.pages.cluster import ClusterView
+from totemviz.tui.widgets.delayed_call import call_after_delay
+from totemviz.tui.widgets.dialogs import JobRunner, MenuItem, build_menu_options
+from totemviz.tui.widgets.footer import KeyFooter, KeyHint
+from totemviz.tui.widgets.messages import CommandRequested
+from totemviz.tui.widgets.narration_bar import narrate
+from totemviz.units import MS
+from totemviz.views.cluster.revealable_layers import resolve_layers
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import Palette
+
+LOGO = (
+    ("▄█▄ ▄▄▄ ▄█▄ ▄▄▄ ▄▄▄▄▄ ", "▄ ▄ ▀ ▄▄▄"),
+    (" █  █ █  █  █▄█ █ █ █ ", "█ █ █  ▄▀"),
+    (" █▄ █▄█  █▄ █▄▄ █ █ █ ", "▀▄▀ █ █▄▄"),
+)
+TAGLINE = "See how corosync and pmxcfs keep a Proxmox VE cluster in sync."
+RETURN_COMMAND = Command("back", "Continue", "", description="Return to where you were")
+MENU_CHROME_WIDTH = 6
+"""The columns that the gap before the descriptions, the padding, and the scrollbar need."""
+
+FRAME_INTERVAL_S = 0.7
+BOOT_SLICE_S = 0.03
+MAX_FRAMES = 40
+FIRST_WRITE_NS = 50 * MS
+"""The simulated time that is allowed for the write that precedes the animation."""
+
+LAYERS = resolve_layers(["value", "ring", "messages"])
+"""The picture shows only the ring and the value on each node, which need no explanation."""
+
+
+def _draw_logo(rows: Sequence[tuple[str, str]]) -> Content:
+    return Content("\n").join(Content.assemble((totem, "bold $accent"), (viz, "bold")) for totem, viz in rows)
+
+
+@cache
+def _get_write_recorder() -> JobRunner:
+    """Return the runner of `_record_write`, which is shared so that the write is simulated only once."""
+    return JobRunner(_record_write())
+
+
+def _record_write() -> Job[tuple[Simulation, list[int]]]:
+    """Return a job that simulates an ordinary write, and returns the session and the IDs of the events to show."""
+    from totemviz.sim.interventions import WriteFile, WriteInPlace  # noqa: PLC0415 - not needed for the first frame
+    from totemviz.sim.scenario import Scenario, build_cluster_conf  # noqa: PLC0415
+
+    session = Simulation(Scenario(), build_cluster_conf(Scenario()))
+    for _ in session.iter_warm_up():
+        yield 0.0
+    # The first write after pmxcfs starts calls fsync, which an ordinary write doesn't, so that write isn't shown.
+    session.intervene(WriteFile(node=1, content="memory: 2048\n"))
+    for _ in session.iter_run_until(session.cursor_time_ns + FIRST_WRITE_NS):
+        yield 0.0
+    session.intervene(WriteInPlace(node=1, content="memory: 4096\n"))
+    frames: list[int] = []
+    end_ns = session.cursor_time_ns + 2 * MS
+    while len(frames) < MAX_FRAMES and session.cursor_time_ns < end_ns:
+        yield from session.step_job(StepSize.ACTIVITY)
+        frames.append(session.cursor.position)
+    return session, frames
+
+
+class StartScreen(Screen[None]):
+    """The first screen, with the logo, an animated cluster, and the main menu. Choosing an entry runs its command.
+
+    Args:
+        keymap: The commands and their keys.
+        entries: The commands in the menu.
+        can_return: Whether a session is open behind this screen.
+
+    Attributes:
+        entries: The commands in the menu, ending with "Continue" if a session is open.
+        menu: The widget that lists them.
+    """
+
+    AUTO_FOCUS = "OptionList"
+
+    palette: var[Palette | None] = var(None)
+
+    def __init__(self, keymap: Keymap, entries: Sequence[Command], *, can_return: bool) -> None:
+        super().__init__()
+        self.entries = [*entries, RETURN_COMMAND] if can_return else entries
+        self._can_return = can_return
+        self._picture = ClusterView()
+        self._caption = Static(id="caption")
+        self.menu = OptionList(compact=True)
+        self._footer = KeyFooter(keymap)
+        self._footer.hints = (KeyHint("down"), KeyHint("lesson.next", "open"))
+        self._session: Simulation | None = None
+        self._frames: list[int] = []
+        self._frame_count = 0
+
+    def compose(self) -> ComposeResult:
+        yield Static(_draw_logo(LOGO), id="logo")
+        yield Static(_draw_logo([("totem", "viz")]), id="name")
+        yield Static(TAGLINE, id="tagline")
+        yield self._picture
+        yield self._caption
+        yield Center(self.menu)
+        yield self._footer
+
+    def on_mount(self) -> None:
+        self.watch_palette(self.palette)
+        self._fill_menu()
+        if self._can_return:
+            self.menu.highlighted = self.entries.index(RETURN_COMMAND)
+        self.call_after_refresh(self._prepare_picture, _get_write_recorder())
+
+    def on_resize(self) -> None:
+        self._fill_menu()
+        self.call_after_refresh(self._draw_picture)
+
+    def watch_palette(self, palette: Palette | None) -> None:
+        if palette is not None:
+            self._picture.palette = palette
+
+    def _fill_menu(self) -> None:
+        """Fill the menu, with descriptions only if all of them fit. The user's progress makes the titles longer."""
+        title_width = max(len(entry.title) for entry in self.entries) + MENU_CHROME_WIDTH
+        full_width = title_width + max(len(entry.description) for entry in self.entries)
+        is_wide = self.size.width >= full_width
+        self.menu.styles.max_width = full_width if is_wide else title_width
+        items = [MenuItem(entry, entry.title, entry.description if is_wide else "") for entry in self.entries]
+        highlighted = self.menu.highlighted or 0
+        self.menu.set_options(build_menu_options(items, self.size.width))
+        self.menu.highlighted = highlighted
+
+    def _prepare_picture(self, runner: JobRunner) -> None:
+        """Run the simulation in short slices, so that the menu responds in the meantime."""
+        if runner.result is not None or runner.run_for(BOOT_SLICE_S):
+            self._session, self._frames = runner.result
+            self._draw_picture()
+            self.set_interval(FRAME_INTERVAL_S, self._show_next_frame)
+        else:
+            call_after_delay(self, 0.002, lambda: self._prepare_picture(runner))
+
+    def _show_next_frame(self) -> None:
+        if self.is_active:
+            self._frame_count += 1
+            self._draw_picture()
+
+    def _draw_picture(self) -> None:
+        if (session := self._session) is None:
+            return
+        session.cursor.move_to(self._frames[self._frame_count % len(self._frames)])
+        context = RenderContext(session, session.cursor_time_ns)
+        self._picture.revealed = LAYERS
+        self._picture.render_context = context
+        self._caption.update(Content(next(iter(narrate(context, LAYERS)), "")), layout=False)
+
+    @on(OptionList.OptionSelected)
+    def run_entry(self, event: OptionList.OptionSelected) -> None:
+        if (entry := self.entries[event.option_index]) is RETURN_COMMAND:
+            self.action_back()
+        else:
+            self.post_message(CommandRequested(entry.id))
+
+    def action_back(self) -> None:
+        if self._can_return and self.is_active:
+            self.dismiss()
+
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "back", "Continue", show=False)]

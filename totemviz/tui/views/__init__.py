@@ -1,1 +1,0 @@
-"""The four views (`cluster`, `timeline`, `sequence`, and `details`), and their `names`."""

@@ -1,1 +1,0 @@
-"""The panels under the ring. `totemviz.tui.views.cluster.contents` lists them in order."""

@@ -1,1 +1,0 @@
-"""The rows of a node's card. `totemviz.tui.views.cluster.contents` lists them in order."""

@@ -1,0 +1,133 @@
+"""The two lines of narration above the cluster: what is happening, and why or with what consequence."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from textwrap import TextWrapper
+
+from textual.reactive import var
+
+from totemviz.events.status import Part
+from totemviz.formatting import wrap_around
+from totemviz.model.narration.headline import RING_PARTS, Topics, list_sentences
+from totemviz.model.narration.watched_value_text import describe_watched_values
+from totemviz.sanitize import escape_controls
+from totemviz.tui.widgets.canvas_widget import CanvasWidget
+from totemviz.views.cluster.revealable_layers import ALL_LAYERS, VALUE_ONLY, Layer
+from totemviz.views.cluster.scene_builder import is_too_fast_to_follow
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import Tone
+
+_MIN_INDENTED_WIDTH = 60
+_FULL_WIDTH = 116
+"""The length of the lines that the narration is written for, which a terminal with 120 columns provides."""
+_NUMBER_WITH_UNIT = re.compile(r"\d (?:[mµ]?s|min)\b")
+
+
+def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> list[str]:
+    """Return English sentences that say what is happening at the cursor, with the most important sentence first.
+
+    They mention only the parts of the cluster that `layers` makes visible.
+    """
+    if layers == VALUE_ONLY:
+        return describe_watched_values(context.state)
+    shows_hosts = bool(layers & {Layer.QUORUM, Layer.DISK, Layer.GUESTS, Layer.WATCHDOG, Layer.LOCK})
+    parts = frozenset(Part) if shows_hosts else RING_PARTS
+    topics = Topics(
+        steps=not is_too_fast_to_follow(context),
+        stages=Layer.STAGES in layers,
+        copies=Layer.COPIES in layers,
+        sync=Layer.SYNC in layers,
+        writes=Layer.PMXCFS in layers,
+        parts=parts if Layer.WATCHDOG in layers else parts - {Part.WATCHDOG},
+    )
+    return list_sentences(context.state, context.now_ns, topics)
+
+
+def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tuple[str, int]]:
+    """Wrap sentences into at most `height` lines of `width` characters.
+
+    The first two sentences are truncated if necessary, and any others follow only if they fit completely. The first
+    sentence has its own lines, unless a narrow screen needs the space to complete the second or third sentence.
+
+    Returns:
+        A (text, number of characters that belong to the first sentence) pair for each line.
+    """
+    if not sentences or width < 4 or height < 1:
+        return []
+    first = _wrap(sentences[0], width, height)
+    free_lines = height - len(first)
+    count = 1 + _count_fitting(sentences[1:], width, free_lines)
+    if width < _FULL_WIDTH and (joined_count := _count_fitting(sentences[:3], width, height)) > count:
+        lines = _wrap(" ".join(sentences[:joined_count]), width)
+    else:
+        lines = [*first, *(_wrap(" ".join(sentences[1 : max(count, 2)]), width, free_lines) if free_lines else ())]
+    return [(line, len(first[y]) if y < len(first) else 0) for y, line in enumerate(lines)]
+
+
+def _count_fitting(sentences: Sequence[str], width: int, height: int) -> int:
+    """Return how many of the leading sentences fit completely as one paragraph."""
+    counts = range(len(sentences))
+    return next((n for n in counts if len(_wrap(" ".join(sentences[: n + 1]), width)) > height), len(sentences))
+
+
+def _wrap(text: str, width: int, max_lines: int | None = None) -> list[str]:
+    """Wrap text without separating a number from its unit."""
+    return wrap_around(_NUMBER_WITH_UNIT, text, TextWrapper(width, max_lines=max_lines, placeholder=" …"))
+
+
+class NarrationBar(CanvasWidget):
+    """The widget above the views that says in two lines of text what is happening at the cursor.
+
+    Attributes:
+        revealed: The layers that the narration can mention.
+        headline: The result of a lesson's task, which replaces the narration, or "".
+        notice: A message to the user, which replaces everything after the first sentence.
+    """
+
+    DEFAULT_CSS = """
+    NarrationBar {
+        width: 1fr;
+        height: 2;
+    }
+    """
+
+    revealed: var[frozenset[Layer]] = var(ALL_LAYERS, init=False)
+    headline: var[str] = var("", init=False)
+    notice: var[str] = var("", init=False)
+
+    @property
+    def sentences(self) -> list[str]:
+        """All sentences of the narration, even if they don't fit.
+
+        If `self.notice` is set, the list has only the first sentence, followed by the notice.
+        """
+        sentences = narrate(self.render_context, self.revealed) if self.render_context else []
+        sentences = [self.headline] if self.headline else sentences
+        return [escape_controls(sentence) for sentence in ([*sentences[:1], self.notice] if self.notice else sentences)]
+
+    @property
+    def text(self) -> str:
+        """The narration as plain text, for screen readers."""
+        return " ".join(self.sentences)
+
+    def watch_revealed(self) -> None:
+        self.request_redraw()
+
+    watch_headline = watch_notice = watch_revealed
+
+    def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
+        indent = 3 if width >= _MIN_INDENTED_WIDTH else 1
+        room = width - indent - 1
+        sentences = self.sentences
+        lines = fit_sentences(sentences, room, height)
+        if self.notice and not " ".join(line for line, _ in lines).endswith(self.notice):
+            # The user is waiting for the notice, so it takes the place of a first sentence that leaves no space for it.
+            lines = [(line, 0) for line, _ in fit_sentences(sentences[-1:], room, height)]
+        canvas = Canvas(width, height)
+        tone = Tone.DATA if self.notice else Tone.DIM
+        for y, (text, length) in enumerate(lines):
+            canvas.put_line(indent, y, [(text[:length], Tone.HEAD), (text[length:], tone)])
+        return canvas

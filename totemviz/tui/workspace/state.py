@@ -1,0 +1,514 @@
+"""The state that all controllers share: the open session, the lesson, playback, and autosave."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from textual.message import Message
+from textual.screen import Screen
+from textual.timer import Timer
+
+from totemviz.model.narration.formatting import format_sentence
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.session.jobs import Job
+from totemviz.session.session import Session
+from totemviz.session.simulation import WARM_UP_NS, Simulation
+from totemviz.tui.commands.table import Keymap
+from totemviz.tui.settings import Settings
+from totemviz.tui.widgets import dialogs
+from totemviz.tui.widgets.delayed_call import call_after_delay
+from totemviz.tui.widgets.dialogs import JobRunner, ProgressDialog, TextDialog
+from totemviz.tui.workspace.playback_clock import FRAME_BUDGET_S, FRAMES_PER_SECOND, PlaybackClock
+from totemviz.units import MS, SECOND
+from totemviz.views.drawing.host_model_labels import list_model_labels
+from totemviz.views.drawing.node_glyphs import replace_node_ids
+from totemviz.views.names import Page
+
+if TYPE_CHECKING:
+    from totemviz.lessons.progress import ProgressStore
+    from totemviz.lessons.runner import LessonRun
+    from totemviz.session.autosave import Autosaver
+
+T = TypeVar("T")
+
+MAX_EVENTS_PER_PLAY = 2_000_000
+"""Playback and "Go to" pause after this many new events, which take about half a gigabyte of memory."""
+
+BOOTING_NOTICE = "The cluster is starting."
+BOOT_BUDGET_S = 0.12
+BOOT_PAUSE_S = 0.005
+
+NOTICE_MARGIN = 4
+"""The columns of the screen that a notice can't use."""
+DEMO_SPEED = 5.0
+DEMO_BREAKPOINTS = (
+    "intervened",
+    "node_fenced",
+    "some(blocked > 1s)",
+    "some(state == OPERATIONAL and state_age > 1ms and state_age < 99ms)",
+    "rings > 1 and every(not quorate)",
+)
+"""The conditions that pause a demo: an intervention, fencing, a blocked node, a new membership, and quorum loss."""
+
+
+class Workspace:
+    """The state that all controllers share: the open session, its lesson, playback, and autosave.
+
+    Call `refresh` or `show_notice` after any change. The workspace then posts `Changed` to its screen.
+
+    The constructor takes the screen that displays the workspace, the initial session, and the user's settings.
+
+    Attributes:
+        session: The session on the screen.
+        lesson: The lesson that the session belongs to, or None.
+        notice: A message to the user, which stays until the cursor moves.
+        is_comparing: Whether the Timeline view has a second run to compare the session with.
+        picked_event_id: The event that the user jumped to, which the Timeline view can explain, or -1.
+        autosaver: The autosaver of the simulation. It is None for recordings and during lessons.
+        has_autosaved: Whether any session has been autosaved since the app started.
+        conclusion: The headline at the end of a dial's run, or "".
+        return_to_dial: Shows the dial from which the session was opened. It is None for any other session.
+        exit_message: The text to print in the terminal after the app exits.
+    """
+
+    class Changed(Message, bubble=False):
+        """A message to the screen that the workspace has changed and must be redrawn."""
+
+    class Opened(Message):
+        """A message to the screen that the workspace has switched to another session."""
+
+    @dataclass
+    class PageRequested(Message):
+        """A message that asks the screen to show the view or page `name`, which is a `Page` value or `details`."""
+
+        name: str
+
+    @dataclass
+    class DialRequested(Message):
+        """A message that asks the app to open the dial of a lesson's current step."""
+
+        lesson: LessonRun
+
+    def __init__(self, screen: Screen[Any], session: Session, settings: Settings) -> None:
+        self._screen = screen
+        self.settings = settings
+        self.keymap = Keymap(settings.keys)
+        self.session = session
+        self.lesson: LessonRun | None = None
+        self.clock = PlaybackClock(time.monotonic, settings.speed)
+        self.notice = ""
+        self.is_comparing = False
+        self.picked_event_id = -1
+        self.autosaver: Autosaver | None = None
+        self.has_autosaved = False
+        self.conclusion = ""
+        self.return_to_dial: Callable[[], None] | None = None
+        self.exit_message = ""
+        self._saved_progress: object = None
+        self._demo_end_ns: int | None = None
+        self._pause_names: Mapping[str, str] = {}
+        self._boot_job: Iterator[int] | None = None
+        self._frame_timer: Timer | None = None
+        self._event_count_at_start = 0
+
+    @property
+    def state(self) -> ClusterState:
+        """The cluster state at the cursor."""
+        return self.session.cursor.state
+
+    @property
+    def nodes(self) -> list[NodeSnapshot]:
+        """All nodes at the cursor, sorted by node ID."""
+        return [node for _, node in sorted(self.state.nodes.items())]
+
+    @property
+    def simulation(self) -> Simulation:
+        """The session as a `Simulation`. Use this only if `session.can_intervene` is true."""
+        assert isinstance(self.session, Simulation)
+        return self.session
+
+    @property
+    def guiding_lesson(self) -> LessonRun | None:
+        """The lesson that is guiding the user, or None if there is none or the user has left it to experiment."""
+        return self.lesson if self.lesson is not None and not self.lesson.in_free_play else None
+
+    @property
+    def has_session(self) -> bool:
+        """Whether anything has been opened yet."""
+        return self.session.can_intervene or self.session.is_growing or len(self.session.timeline) > 0
+
+    @property
+    def is_booting(self) -> bool:
+        """Whether a new simulation is still running through its startup, in slices between frames."""
+        return self._boot_job is not None
+
+    @property
+    def suggested_model(self) -> str:
+        """The host model to offer for comparison, `article` or `measured`, or "" to offer none.
+
+        A simulation with a disk fault has one, except during a lesson or a comparison.
+        """
+        session = self.session
+        if self.guiding_lesson or self.is_comparing or not (isinstance(session, Simulation) and session.has_disk_fault):
+            return ""
+        return "measured" if session.scenario.host_model == "article" else "article"
+
+    @property
+    def is_demo_unfinished(self) -> bool:
+        """Whether the session is a demo, and the cursor is before its end."""
+        return self._demo_end_ns is not None and self.session.cursor_time_ns < self._demo_end_ns
+
+    @property
+    def headline(self) -> str:
+        """The result of a lesson's task or of a dial's run if the cursor is at its end, and otherwise ""."""
+        if self.guiding_lesson is not None:
+            return self.guiding_lesson.headline
+        if not self.conclusion or self._demo_end_ns is None:
+            return ""
+        is_at_end = 0 <= self.session.cursor_time_ns - self._demo_end_ns <= SECOND
+        is_original = self.simulation.branch.parent is None
+        is_scripted = all(applied.intervention.scripted for applied in self.simulation.world.applied)
+        return self.conclusion if is_at_end and is_original and is_scripted else ""
+
+    @cached_property
+    def progress(self) -> ProgressStore:
+        """The user's progress in all lessons."""
+        from totemviz.lessons.progress import ProgressStore  # noqa: PLC0415 - slow to import, and only for lessons
+
+        return ProgressStore()
+
+    # Opening and saving
+
+    def open(self, session: Session, lesson: LessonRun | None = None, *, boot: bool = True) -> None:
+        """Save the current work, close all dialogs, and show another session.
+
+        Args:
+            session: The session to show.
+            lesson: The lesson that the session belongs to, or None. A session in a lesson isn't autosaved.
+            boot: Whether a simulation that hasn't started runs until its cluster is up, while the user watches.
+        """
+        self.pause()
+        self.save_all()
+        while not self._screen.is_active:
+            self._screen.app.pop_screen()
+        self.session = session
+        self.lesson = lesson
+        self._saved_progress = lesson.progress_key if lesson is not None else None
+        self.picked_event_id = -1
+        self._demo_end_ns = None
+        self.is_comparing = False
+        self.conclusion = ""
+        self.return_to_dial = None
+        self.set_autosave(lesson is None)
+        self.clock.set_speed(self.settings.speed)
+        self._screen.post_message(self.Opened())
+        self.show_notice(self.describe_pause())
+        if session.is_growing:
+            self._read_in_background(session)
+        elif (
+            boot and isinstance(session, Simulation) and session.world.now_ns < WARM_UP_NS and not session.world.applied
+        ):
+            self._boot_job = session.iter_warm_up()
+            self._continue_boot(self._boot_job)
+
+    def _continue_boot(self, job: Iterator[int]) -> None:
+        """Run one time slice of the boot, and schedule the next slice. `pause` cancels the boot."""
+        if job is not self._boot_job:
+            return
+        until_s = time.process_time() + BOOT_BUDGET_S  # On a busy computer, more frames would only slow the boot down.
+        for _ in job:
+            if time.process_time() >= until_s:
+                self.session.seek_to_simulated_end()
+                self.show_notice(BOOTING_NOTICE)
+                call_after_delay(self._screen, BOOT_PAUSE_S, lambda: self._continue_boot(job))
+                return
+        self._boot_job = None
+        self.show_notice(self.describe_pause() or self.describe_demo_start())
+
+    def _read_in_background(self, session: Session) -> None:
+        """Keep reading a large file, and show its diagnosis at the end."""
+
+        def read_events() -> None:
+            until_s = time.monotonic() + FRAME_BUDGET_S
+            while session.grow() and time.monotonic() < until_s:
+                pass
+            if not session.is_growing:
+                timer.stop()
+                if self.session is session:
+                    self.show_report(docked=session.panel == Page.TIMELINE)
+            if self.session is session and not self.clock.playing:
+                self.refresh()
+
+        # A timer that isn't paused can tick before `set_interval` returns.
+        timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, read_events, pause=True)
+        timer.resume()
+
+    def start_demo(self, end_ns: int, start_ns: int | None = None, pauses: Mapping[str, str] | None = None) -> None:
+        """Prepare the session to be watched as a demo, and tell the user how to start playback.
+
+        This sets a fast speed, and adds breakpoints for the key events and for the virtual time `end_ns`. If
+        `start_ns` is given, the session must be a new simulation, which first runs up to that virtual time.
+        `pauses` replaces `DEMO_BREAKPOINTS`, and has the name of each key event by its condition.
+        """
+        self._demo_end_ns = end_ns // MS * MS  # The time at which the last breakpoint pauses.
+        self._pause_names = pauses or {}
+        self.session.demo_breakpoints = (*(pauses or DEMO_BREAKPOINTS), f"time >= {end_ns // MS}ms")
+        for condition in self.session.demo_breakpoints:
+            self.session.add_breakpoint(condition)
+        self.clock.set_speed(DEMO_SPEED)
+        self.autosaver = None  # These breakpoints aren't the user's work, so start again without saving them.
+        self.set_autosave(True)
+        if start_ns is None:
+            self.show_notice(self.describe_demo_start())
+        else:
+            self._boot_job = self.simulation.iter_run_until(start_ns)
+            self._continue_boot(self._boot_job)
+
+    def describe_demo_start(self) -> str:
+        """Return the notice that says how to watch a demo, or "" if no demo lies ahead."""
+        if not self.is_demo_unfinished:
+            return ""
+        play = self.keymap.describe("play")
+        if self.return_to_dial is not None:
+            step = self.keymap.describe("step.next")
+            return f"Press {step} to step, {play} to run, or {self.keymap.describe('back')} to return to the dial."
+        return f"Press {play} to run. The simulation pauses at each key event."
+
+    def _offer_comparison(self, beginning: str = "", ending: str = ".") -> str:
+        """Return a notice that offers `suggested_model`, or "" if there is none.
+
+        The offer comes between `beginning` and `ending`. It explains the model as fully as one line allows, and
+        leaves out `ending` if that makes room for a short explanation.
+        """
+        if not self.suggested_model:
+            return ""
+        offer = f"{beginning}Press {self.keymap.describe('compare.next')} to compare with the"
+        long, short, name = list_model_labels(self.suggested_model)
+        notices = [f"{offer} {rest}" for rest in (long + ending, short + ending, f"{short}.", name + ending)]
+        return next((text for text in notices if len(text) <= self._screen.size.width - NOTICE_MARGIN), notices[-1])
+
+    def remove_demo_pauses(self) -> None:
+        """Let a demo play to its end without pausing at the key events. This has no effect on other sessions."""
+        for condition in self.session.demo_breakpoints[:-1]:  # The last one marks the end.
+            self.session.breakpoints.pop(condition, None)
+
+    def set_autosave(self, enabled: bool) -> None:
+        """Turn autosave on or off for the open session. Only a simulation can be autosaved.
+
+        If autosave was already on, any unsaved changes are saved first.
+        """
+        self._save_session()
+        self.autosaver = None
+        if enabled and isinstance(self.session, Simulation):
+            from totemviz.session.autosave import Autosaver  # noqa: PLC0415 - not needed for the first frame
+
+            self.autosaver = Autosaver(self.session)
+
+    def _save_session(self) -> None:
+        if self.autosaver is not None:
+            self.autosaver.save(at_exit=True)
+            self.has_autosaved |= self.autosaver.has_file
+
+    def save_progress(self) -> None:
+        """Save the user's progress in the open lesson, and notify the user if that fails. Without one, do nothing."""
+        if self.lesson is not None:
+            self._saved_progress = self.lesson.progress_key
+            self.progress.save(self.lesson)
+            if self.progress.warning:
+                self._screen.notify(self.progress.warning, severity="warning", timeout=15, markup=False)
+                self.progress.warning = ""
+
+    def save_all(self) -> None:
+        """Save the user's work immediately, because the app might be about to exit."""
+        self._save_session()
+        self.save_progress()
+
+    # Talking to the user
+
+    def refresh(self) -> None:
+        """Ask the screen to redraw. In a lesson, first check which tasks are now done, and save any new progress."""
+        if self.lesson is not None:
+            self.lesson.update()
+            self.session = self.lesson.session
+            is_waiting = self.lesson.is_paused and self.lesson.is_at_pause_point
+            if is_waiting and not (self.session.can_intervene or self.clock.backward):
+                self.pause()  # Unlike a simulation, a recording doesn't pause on its own.
+            if self._saved_progress != self.lesson.progress_key:
+                self.save_progress()
+        self._screen.post_message(self.Changed())
+
+    def show_notice(self, text: str) -> None:
+        """Replace the one-line message to the user, or clear it if `text` is empty, and redraw the screen."""
+        self.notice = text
+        self.refresh()
+
+    def show_error(self, error: Exception) -> None:
+        """Show an exception's message as the notice, with node letters in place of node IDs."""
+        self.show_notice(format_sentence(replace_node_ids(str(error), self.nodes)))
+
+    def show_page(self, name: str) -> None:
+        """Ask the screen to show a view or a page of the Details view. `name` is a `Page` value or `details`."""
+        self._screen.post_message(self.PageRequested(name))
+
+    def show_dial(self, lesson: LessonRun) -> None:
+        """Ask the app to open the dial of a lesson's current step."""
+        self._screen.post_message(self.DialRequested(lesson))
+
+    def show_dialog(self, dialog: Screen[T | None], on_result: Callable[[T], object] | None = None) -> None:
+        """Open a dialog. When it closes, call `on_result` with its result, unless that is None (canceled)."""
+
+        def on_close(result: T | None) -> None:
+            if result is not None and on_result is not None:
+                on_result(result)
+
+        self._screen.app.push_screen(dialog, on_close)
+
+    def show_report(self, *, docked: bool = False) -> None:
+        """Open a dialog with the `totemviz explain` report of the session. If the session has no report, do nothing.
+
+        If `docked` is true, the dialog leaves the upper half of the screen visible.
+        """
+        if self.session.build_report is not None:
+            from totemviz.tui.widgets.report_dialog import ReportDialog  # noqa: PLC0415 - only for recordings
+
+            self.show_dialog(ReportDialog(self.session.build_report(), docked=docked))
+
+    def copy_to_clipboard(self, text: str) -> None:
+        self._screen.app.copy_to_clipboard(text)
+
+    @property
+    def text_width(self) -> int:
+        """The maximum width of a line in a text dialog, in cells."""
+        return TextDialog.get_text_width(self._screen.size.width)
+
+    def describe_pause(self) -> str:
+        """Return a notice that says why a lesson, demo, or breakpoint paused the session, or "" if none is needed."""
+        reason = self.session.pause_reason
+        describe = self.keymap.describe
+        if reason is None or (self.lesson is not None and self.lesson.is_paused):
+            return ""
+        if self.lesson is not None and self.lesson.has_failed:
+            return "The task can't be completed from here. Follow the advice marked ✗."
+        if self._demo_end_ns is None:
+            paused = f"Paused: {reason.text.removesuffix('.')}."
+            return self._offer_comparison(f"{paused} ") or paused
+        is_later = isinstance(self.session, Simulation) and reason.time_ns > self._demo_end_ns + SECOND
+        if reason.time_ns >= self._demo_end_ns and not is_later:
+            end = f"This is the end of the {self._name_demo()}. "
+            why = f"{describe('tab.why')} to see why it happened."
+            return self._offer_comparison(end, f", or {why}") or f"{end}Press {why}"
+        if name := self._pause_names.get(reason.text):
+            return f"Key event: {name}. Press {describe('play')} to continue."
+        return f"Press {describe('play')} to continue, or {describe('tab.why')} to see why this happened."
+
+    def _name_demo(self) -> str:
+        if self.return_to_dial is not None:
+            return "run"
+        return "demo" if isinstance(self.session, Simulation) else "recording"
+
+    # Long jobs
+
+    def run_job(
+        self,
+        job: Job[T],
+        on_done: Callable[[T], object],
+        heading: str = "Replaying the simulation",
+        *,
+        on_cancel: Callable[[], object] | None = None,
+        on_error: Callable[[Exception], object] | None = None,
+    ) -> None:
+        """Run a job, and show a progress dialog if it doesn't finish quickly.
+
+        In that case, this method returns early, and the job continues between frames.
+
+        Args:
+            job: A generator that yields its progress, from 0 to 1, and returns its result.
+            on_done: Called with the result of the job.
+            heading: The title of the progress dialog.
+            on_cancel: Called if the user cancels the job. By default, a notice is shown.
+            on_error: Called with the exception if the job raises `OSError`, `RuntimeError`, or `ValueError`. By
+                default, a notice is shown.
+        """
+        runner = JobRunner(job)
+
+        def on_close(has_ended: bool | None) -> None:
+            if runner.error is not None:
+                (on_error or self.show_error)(runner.error)
+            elif has_ended:
+                on_done(runner.result)
+            elif on_cancel is not None:
+                on_cancel()
+            else:
+                self.show_notice("Canceled. Nothing has changed.")
+
+        if runner.run_for(dialogs.PROGRESS_DELAY_S):
+            on_close(True)
+        else:
+            self._screen.app.push_screen(ProgressDialog(heading, runner), on_close)
+
+    # Playback
+
+    def play(self, *, backward: bool = False) -> None:
+        """Start playback, forward or backward. At the end of a recording, forward playback only shows a notice."""
+        self.pause()
+        session = self.session
+        if not backward and (notice := self._describe_recording_end()):
+            self.show_notice(notice)
+            return
+        self.clock.start(session.cursor_time_ns, backward=backward)
+        self._event_count_at_start = len(session.timeline)
+        self._frame_timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, self._play_frame)
+        self.show_notice("")
+
+    def pause(self) -> None:
+        """Stop playback. This also stops a new simulation's startup."""
+        self.cancel_boot()
+        self.clock.stop()
+        if self._frame_timer is not None:
+            self._frame_timer.stop()
+            self._frame_timer = None
+
+    def _describe_recording_end(self) -> str:
+        """Return a notice if the cursor is at the end of a recording, and otherwise ""."""
+        if not self.session.cursor.at_end or self.session.can_intervene:
+            return ""
+        return f"This is the end of the recording. Press {self.keymap.describe('start')} to rewind."
+
+    def cancel_boot(self) -> None:
+        """Stop running a new simulation through its startup, and leave the cursor where it is."""
+        self._boot_job = None
+
+    def _show_effects_of_intervention(self) -> None:
+        """If the cursor is on a scripted intervention, move it past the immediate effects, so that they are visible."""
+        cursor = self.session.cursor
+        while not cursor.at_end and self.state.find_scripted_cause(cursor.timeline[cursor.position + 1]):
+            cursor.move_to(cursor.position + 1)
+
+    def describe_event_limit(self) -> str:
+        """Return the notice that the simulation has paused because it has produced `MAX_EVENTS_PER_PLAY` events."""
+        key = self.keymap.describe("play")
+        return f"Paused after {MAX_EVENTS_PER_PLAY:,} events to limit memory use. Press {key} to continue."
+
+    def _play_frame(self) -> None:
+        if not self.clock.playing:
+            return
+        if not self._screen.is_active:  # Don't advance behind a dialog.
+            self.clock.start(self.clock.time_ns, backward=self.clock.backward)
+            return
+        notice = self.notice
+        if not self.clock.advance_frame(self.session):
+            self.pause()
+            if self.is_demo_unfinished and not self.clock.backward:
+                self._show_effects_of_intervention()
+            notice = self.describe_pause() or ("" if self.lesson else self._describe_recording_end())
+        elif (
+            self.session.can_intervene and len(self.session.timeline) - self._event_count_at_start > MAX_EVENTS_PER_PLAY
+        ):
+            self.pause()
+            notice = self.describe_event_limit()
+        self.show_notice(notice)

@@ -1,0 +1,5 @@
+"""Pictures as functions of the model. Nothing here imports Textual.
+
+Each view, such as `cluster`, `timeline`, or `sequence`, draws on a canvas with the tools in `drawing`. The app shows
+that canvas in a widget (`totemviz.tui.pages`), and `svg` turns it into an image for a notebook or the manual.
+"""

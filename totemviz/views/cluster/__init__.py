@@ -1,0 +1,12 @@
+"""The Cluster view, which shows one subject at a time: the token, a write, a membership change, or a fault.
+
+A picture is made in three steps:
+
+1. `subjects` chooses the subject, and the table in `revealable_layers` says which rows and which panel it has.
+2. `scene_builder` reads the cluster state and returns an immutable `ClusterScene`, with the help of the `*_labels`
+   modules. Everything that is said about a fault comes from the open spans, through `status_labels`.
+3. `scene_renderer` draws the scene on a `Canvas`, as a `round_ring`, as cards, or as `compact_node_rows`. The `layout`
+   depends on the subject and the size of the screen, but not on the time, so the picture holds still.
+
+`totemviz.tui.pages.cluster` has the widget.
+"""

@@ -1,0 +1,112 @@
+"""The geometry of the round ring, whose curves are drawn with Braille dots.
+
+Coordinates are in cells and can be fractions. The middle of the top left cell is (0.5, 0.5).
+"""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from functools import lru_cache
+from typing import NamedTuple, TypeAlias
+
+from totemviz.views.drawing.geometry import Offset
+
+CELL_ASPECT = 2
+"""A terminal cell is about twice as tall as it is wide."""
+
+_BRAILLE_BLANK = 0x2800
+_BRAILLE_BITS = ((0x01, 0x02, 0x04, 0x40), (0x08, 0x10, 0x20, 0x80))
+"""The bit of each dot in a cell, by column and then by row."""
+_SAMPLES_PER_CURVE = 240
+_LONE_RING_SCALE = 0.3
+
+
+class Point(NamedTuple):
+    """A position in the picture."""
+
+    x: float
+    y: float
+
+    @property
+    def cell(self) -> Offset:
+        """The cell that contains the point."""
+        return Offset(int(self.x), int(self.y))
+
+    def move_toward(self, other: Point, share: float) -> Point:
+        """Return the point that lies the fraction `share` of the way to `other`."""
+        return Point(self.x + (other.x - self.x) * share, self.y + (other.y - self.y) * share)
+
+
+Curve: TypeAlias = tuple[Point, ...]
+_SHARES = tuple(index / _SAMPLES_PER_CURVE for index in range(_SAMPLES_PER_CURVE + 1))
+
+
+class Circle(NamedTuple):
+    """An ellipse with `place_count` evenly spaced places, which are numbered clockwise from 0 at the upper left."""
+
+    center: Point
+    radius_x: float
+    radius_y: float
+    place_count: int
+
+    def locate(self, place: float) -> Point:
+        """Return the position of a place. A fraction lies between two places."""
+        angle = math.tau * (place - 0.5) / self.place_count
+        x = self.center.x + self.radius_x * math.sin(angle)
+        y = self.center.y - self.radius_y * math.cos(angle)
+        return Point(round(x, 6), round(y, 6))  # The last digits differ between C libraries.
+
+
+@lru_cache(maxsize=128)
+def trace_line(start: Point, end: Point) -> Curve:
+    """Return the straight line between two points."""
+    return tuple(start.move_toward(end, share) for share in _SHARES)
+
+
+@lru_cache(maxsize=128)
+def trace_hop(circle: Circle, source: int, target: int) -> Curve:
+    """Return the token's path between two places.
+
+    The path follows the circle only between neighbors. Otherwise, it cuts through the inside, so that each side of a
+    partition gets a loop of its own while all nodes stay where they are.
+    """
+    start = circle.locate(source)
+    end = circle.locate(target)
+    distance = (target - source) % circle.place_count
+    if distance == 1 or circle.place_count == 1:
+        return tuple(circle.locate(source + share) for share in _SHARES)
+    if distance == 0:
+        return tuple(
+            start.move_toward(circle.locate(source + circle.place_count * share), _LONE_RING_SCALE) for share in _SHARES
+        )
+    if 2 * distance <= circle.place_count:
+        return trace_line(start, end)
+    inward = trace_line(start, circle.center)
+    outward = trace_line(circle.center, end)
+    return tuple(map(Point.move_toward, inward, outward, _SHARES))  # A quadratic Bézier curve.
+
+
+def find_point(curve: Curve, share: float) -> Point:
+    """Return the point at the fraction `share` (0 to 1) of a curve."""
+    return curve[round(share * (len(curve) - 1))]
+
+
+def choose_arrow(start: Point, end: Point) -> str:
+    """Return the arrowhead that is closest to the direction from `start` to `end`."""
+    right = end.x - start.x
+    down = (end.y - start.y) * CELL_ASPECT
+    if abs(right) > abs(down):
+        return "▶" if right > 0 else "◀"
+    return "▼" if down > 0 else "▲"
+
+
+@lru_cache(maxsize=256)
+def plot(curve: Curve) -> dict[Offset, str]:
+    """Return the Braille character for each cell that a curve crosses, in the order of the curve."""
+    bits: dict[Offset, int] = defaultdict(int)
+    for point in curve:
+        column = int(point.x * 2) % 2
+        row = int(point.y * 4) % 4
+        bits[point.cell] |= _BRAILLE_BITS[column][row]
+    return {cell: chr(_BRAILLE_BLANK + dots) for cell, dots in bits.items()}

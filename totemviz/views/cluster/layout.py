@@ -1,0 +1,267 @@
+"""Decides which rows and panels fit on the screen, and where the cards go.
+
+A row keeps its space while it has nothing to show, so the picture holds still as time passes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from enum import IntEnum, auto
+from typing import NamedTuple, TypeAlias
+
+from totemviz.views.cluster.contents import CARD_ROWS, PANELS
+from totemviz.views.cluster.parts import CardRow, Panel
+from totemviz.views.cluster.revealable_layers import ROUND_RING_LAYERS, Layer
+from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.drawing.geometry import Region
+
+MIN_CARD_WIDTH = 16
+MIN_PUZZLE_CARD_WIDTH = 10
+MAX_CARD_WIDTH = 48
+MAX_ROUND_RING_NODES = 8
+MIN_ROUND_RING_WIDTH = 30
+MAX_ROUND_RING_HEIGHT = 29
+GOOD_ROUND_RING_HEIGHT = 13
+MAX_PANEL_WIDTH = 116
+GAP = 3
+"""The columns between two cards. The sides of two rings fit into them, so a partition doesn't move the cards."""
+
+MARGIN = 2
+_PANEL_GAP_PRIORITY = 7
+
+
+class LayoutRow(IntEnum):  # The members of a plain `Enum` are slow to hash.
+    """A line of the Cluster view that isn't one of the `CARD_ROWS` or `PANELS`, in top-down order.
+
+    The members from `TITLE` to `TAGS` are inside the cards. The card rows follow `TITLE`, and the panels precede
+    `GUARANTEES`.
+    """
+
+    QDEVICE = auto()
+    TITLE = auto()
+    RING = auto()
+    TAGS = auto()
+    STEMS = auto()
+    NETWORK = auto()
+    MORE_LANES = auto()
+    RETURN = auto()
+    GUARANTEES = auto()
+
+
+class _Gap(NamedTuple):
+    """The blank line above a panel."""
+
+    panel: Panel
+
+
+_Part: TypeAlias = LayoutRow | CardRow | Panel | _Gap
+
+_QDEVICE, _TITLE, *_LOWER_ROWS, _GUARANTEES = LayoutRow
+_PANELS_WITH_GAPS: list[_Part] = [part for panel in PANELS for part in (_Gap(panel), panel)]
+_TOP_DOWN: tuple[_Part, ...] = (_QDEVICE, _TITLE, *CARD_ROWS, *_LOWER_ROWS, *_PANELS_WITH_GAPS, _GUARANTEES)
+
+
+class _Candidate(NamedTuple):
+    """Lines that can be shown. Priority 0 is required, and the highest numbers are dropped first."""
+
+    row: _Part
+    priority: int
+    height: int = 1
+
+
+@dataclass(frozen=True)
+class CardGeometry:
+    """The size and the vertical layout that all node cards share.
+
+    Attributes:
+        width: The width of a card, in cells.
+        top: The screen row of a card's first line.
+        bottom: The screen row just below a card.
+        rows: The screen row at which each `LayoutRow` starts. Those that don't fit are absent.
+        card_rows: The screen rows of each visible row of the cards.
+        panels: The screen rows of each visible panel.
+        is_alone: Whether this is the only card, because the other nodes get one line each.
+    """
+
+    width: int
+    top: int
+    bottom: int
+    rows: dict[LayoutRow, int]
+    card_rows: dict[CardRow, range]
+    panels: dict[Panel, range]
+    is_alone: bool = False
+
+
+@dataclass(frozen=True)
+class CardLayout:
+    """The positions of the node cards, which are side by side.
+
+    Attributes:
+        plan: The size and the vertical layout of every card.
+        columns: The screen column of each card's left edge, by node ID.
+    """
+
+    plan: CardGeometry
+    columns: dict[int, int]
+
+    def find_middle(self, nodeid: int) -> int:
+        """Return the column in the middle of a node's card."""
+        return self.columns[nodeid] + self.plan.width // 2
+
+
+class RoundLayout(NamedTuple):
+    """The regions of the round ring, of the panels under it, and of the line for the guarantees."""
+
+    ring: Region
+    panels: dict[Panel, Region]
+    guarantees: Region
+
+
+def _list_card_rows(scene: ClusterScene) -> Iterator[_Candidate]:
+    yield _Candidate(LayoutRow.TITLE, 0)
+    yield _Candidate(LayoutRow.RING, 0)
+    for row in CARD_ROWS:
+        if row.layers <= scene.layers:
+            yield from (_Candidate(row, *space) for space in row.spaces)
+    if scene.shows_ring:
+        yield _Candidate(LayoutRow.TAGS, 3)
+
+
+def _list_panels(scene: ClusterScene) -> Iterator[_Candidate]:
+    for panel in PANELS:
+        if panel.layers & scene.layers:
+            yield from (_Candidate(panel, *space) for space in panel.measure(len(scene.nodes)))
+            yield _Candidate(_Gap(panel), _PANEL_GAP_PRIORITY)
+
+
+def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
+    yield from _list_card_rows(scene)
+    yield _Candidate(LayoutRow.STEMS, 4)
+    yield _Candidate(LayoutRow.NETWORK, 0)
+    yield _Candidate(LayoutRow.RETURN, 0)
+    if scene.marked_packets is not None:
+        lane_count = sum(bool(packet.content) for packet in scene.marked_packets)
+        # A multicast needs two lanes, and the picture shouldn't shift when one appears.
+        yield _Candidate(LayoutRow.MORE_LANES, 0, max(1, lane_count - 1))
+    if scene.qdevice:
+        yield _Candidate(LayoutRow.QDEVICE, 0, 2)
+    yield from _list_panels(scene)
+    is_about_guarantees = Layer.GUARANTEES in scene.layers or scene.marked_packets is not None
+    yield _Candidate(LayoutRow.GUARANTEES, 1 if is_about_guarantees else 4)
+
+
+def _select_rows(candidates: list[_Candidate], height: int) -> dict[_Part, int] | None:
+    """Return the height of each of the most important parts that fit, or None if the required ones don't fit."""
+    selected: dict[_Part, int] = {}
+    refused = set()
+    for part, priority, part_height in sorted(candidates, key=lambda candidate: candidate.priority):
+        if part in refused or (isinstance(part, _Gap) and part.panel not in selected):
+            continue
+        if part_height <= height:
+            selected[part] = selected.get(part, 0) + part_height
+            height -= part_height
+        elif priority == 0:
+            return None
+        else:
+            refused.add(part)
+    return selected
+
+
+def _stack(selected: dict[_Part, int], y: int) -> dict[_Part, range]:
+    """Return the screen rows of the selected parts, the first of which starts in row `y`."""
+    stacked = {}
+    for part in filter(selected.__contains__, _TOP_DOWN):
+        stacked[part] = range(y, y + selected[part])
+        y += selected[part]
+    return stacked
+
+
+def _create_plan(selected: dict[_Part, int], width: int, y: int) -> CardGeometry:
+    stacked = _stack(selected, y)
+    last = LayoutRow.TAGS if LayoutRow.TAGS in stacked else LayoutRow.RING
+    return CardGeometry(
+        width,
+        stacked[LayoutRow.TITLE].start,
+        stacked[last].stop,
+        {part: lines.start for part, lines in stacked.items() if isinstance(part, LayoutRow)},
+        {part: lines for part, lines in stacked.items() if isinstance(part, CardRow)},
+        {part: lines for part, lines in stacked.items() if isinstance(part, Panel)},
+    )
+
+
+def lay_out_panels(scene: ClusterScene, area: Region) -> dict[Panel, Region]:
+    """Return the regions of the panels that fit into `area`, beginning at its top."""
+    stacked = _stack(_select_rows(list(_list_panels(scene)), area.height) or {}, area.y)
+    panels = {part: lines for part, lines in stacked.items() if isinstance(part, Panel)}
+    return {panel: Region(area.x, lines.start, area.width, len(lines)) for panel, lines in panels.items()}
+
+
+def _has_round_ring(scene: ClusterScene, width: int) -> bool:
+    needs_cards = scene.layers - ROUND_RING_LAYERS or scene.qdevice or scene.marked_packets is not None
+    return not needs_cards and len(scene.nodes) <= MAX_ROUND_RING_NODES and width >= MIN_ROUND_RING_WIDTH
+
+
+def lay_out_round_ring(scene: ClusterScene, width: int, height: int) -> RoundLayout | None:
+    """Return the layout of a round ring in `width` × `height` cells, or None if the scene needs another picture."""
+    min_height = max(6, len(scene.nodes) + 2)
+    if not _has_round_ring(scene, width) or height < min_height:
+        return None
+    candidates = [_Candidate(LayoutRow.RING, 0, min_height), *_list_panels(scene), _Candidate(LayoutRow.GUARANTEES, 8)]
+    for row in range(min_height, MAX_ROUND_RING_HEIGHT):
+        is_spare = row >= GOOD_ROUND_RING_HEIGHT + 2
+        candidates.append(_Candidate(LayoutRow.RING, 9 if is_spare else 2))
+    selected = _select_rows(candidates, height) or {}
+    stacked = _stack(selected, (height - sum(selected.values())) // 2)
+    panel_width = min(MAX_PANEL_WIDTH, width - 2 * MARGIN)
+    left = (width - panel_width) // 2
+    regions = {part: Region(left, lines.start, panel_width, len(lines)) for part, lines in stacked.items()}
+    ring = regions[LayoutRow.RING]
+    return RoundLayout(
+        Region(0, ring.y, width, ring.height),
+        {part: region for part, region in regions.items() if isinstance(part, Panel)},
+        regions.get(LayoutRow.GUARANTEES, Region(left, ring.bottom - 1, panel_width, 1)),
+    )
+
+
+def _measure_card_width(scene: ClusterScene, width: int) -> int | None:
+    """Return the width of each card, or None if the cards don't fit side by side."""
+    count = max(1, len(scene.nodes))
+    available = (width - 2 * MARGIN - GAP * (count - 1)) // count
+    min_width = MIN_CARD_WIDTH if scene.marked_packets is None else MIN_PUZZLE_CARD_WIDTH
+    return min(available, MAX_CARD_WIDTH) if available >= min_width else None
+
+
+def lay_out_single_card(scene: ClusterScene, area: Region) -> CardGeometry | None:
+    """Return the layout of a card that stands alone at the top of `area`, or None if its required rows don't fit."""
+    candidates = [candidate for candidate in _list_card_rows(scene) if candidate.priority < _PANEL_GAP_PRIORITY]
+    selected = _select_rows(candidates, area.height) if area.width >= MIN_CARD_WIDTH else None
+    return replace(_create_plan(selected, area.width, area.y), is_alone=True) if selected else None
+
+
+def lay_out_cards(scene: ClusterScene, width: int, height: int) -> CardLayout | None:
+    """Return the layout of the node cards in an area of `width` × `height` cells, or None if they don't fit.
+
+    If they don't fit, the caller draws one row per node instead.
+    """
+    card_width = _measure_card_width(scene, width)
+    selected = _select_rows(list(_list_all_rows(scene)), height) if card_width else None
+    if card_width is None or selected is None:
+        return None
+    spare_rows = height - sum(selected.values())
+    count = len(scene.nodes)
+    spare_columns = width - 2 * MARGIN - count * card_width
+    gap = max(GAP, min(8, spare_columns // (count + 1)))
+    left = (width - count * card_width - (count - 1) * gap) // 2
+    columns = {nodeid: left + index * (card_width + gap) for index, nodeid in enumerate(scene.nodes)}
+    top = spare_rows // 3
+    return CardLayout(_create_plan(selected, card_width, top), columns)
+
+
+def measure_ideal_height(scene: ClusterScene, width: int) -> int:
+    """Return the number of rows that the Cluster view needs to show all of a scene at `width` columns."""
+    panels_height = sum(row.height for row in _list_panels(scene))
+    if _has_round_ring(scene, width):
+        return GOOD_ROUND_RING_HEIGHT + panels_height
+    cards_height = sum(row.height for row in _list_all_rows(scene))
+    return cards_height if _measure_card_width(scene, width) else cards_height + len(scene.nodes)

@@ -1,0 +1,123 @@
+"""The labels of the network: packets in flight, faulty links, and the QDevice."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from itertools import pairwise, product
+
+from totemviz.events.events import NORMAL_DELAY_NS
+from totemviz.events.status import Part, State
+from totemviz.model.narration.message_text import label_message
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.multicasts import MulticastProgress
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.spans import Span
+from totemviz.units import MS
+from totemviz.views.cluster.revealable_layers import VALUE_ONLY, Layer
+from totemviz.views.cluster.scene import NO_LABEL, Label, PacketScene, create_label
+from totemviz.views.cluster.status_labels import LINK_PARTS, StatusLabels, label_span
+from totemviz.views.cluster.value_labels import list_line_wordings
+from totemviz.views.drawing.palette import Tone
+
+MAX_PACKETS = 3
+
+
+def measure_progress(state: ClusterState, source: int, target: int, age_ns: int) -> float:
+    """Return the fraction (0 to 1) of its path that a packet has traveled `age_ns` after it was sent."""
+    link = state.links.get((source, target))
+    delay_ns = link.delay_ns if link else NORMAL_DELAY_NS
+    return min(1.0, age_ns / max(1, delay_ns))
+
+
+def list_packets(state: ClusterState, now_ns: int, layers: Collection[Layer]) -> tuple[PacketScene, ...]:
+    """Return the latest packets in flight that the visible layers are about, with the oldest first."""
+    packets = [*_list_multicasts(state, now_ns, layers)] if Layer.MESSAGES in layers else []
+    if Layer.MEMBERSHIP in layers:
+        packets += _list_latest_join(state, now_ns)
+    return tuple(packets[-MAX_PACKETS:])
+
+
+def _list_multicasts(state: ClusterState, now_ns: int, layers: Collection[Layer]) -> Iterator[PacketScene]:
+    for message in state.multicasts.messages.values():
+        age_ns = now_ns - message.sent_ns
+        recipients = message.in_flight
+        if not state.multicasts.simulated and age_ns < MS and state.multicasts.count_hops_since_sent(message) == 0:
+            recipients = message.recipients  # A capture doesn't show the arrivals.
+        targets = tuple(sorted(recipients & state.nodes.keys() - {message.source}))
+        is_drawable = targets and message.send_event_ids and message.source in state.nodes
+        if is_drawable and (label := _label_message(state, message, layers)):
+            progress = measure_progress(state, message.source, targets[0], age_ns)
+            yield PacketScene(message.source, targets, label, progress, message.send_event_ids[-1])
+
+
+def _label_message(state: ClusterState, progress: MulticastProgress, layers: Collection[Layer]) -> Label:
+    """Return the label of a multicast, or `NO_LABEL` for routine traffic in a picture that is about a write."""
+    message = state.deliveries.find_message(progress.ring_id, progress.seq)
+    is_about_writes = Layer.PMXCFS in layers and Layer.SYNC not in layers
+    if is_about_writes and message and not message.file_changes:
+        return NO_LABEL
+    contents = label_message(state, message.contents) if message else ()
+    number = f"{progress.seq} again" if len(progress.send_event_ids) > 1 else str(progress.seq)
+    wordings = *(f"{number}: {content}" for content in contents), number, str(progress.seq)
+    if layers == VALUE_ONLY and contents:
+        wordings = *contents, *list_line_wordings(contents[-1])
+    return create_label("packet", Tone.MEMBERSHIP if progress.recovery_seq else Tone.DATA, *wordings, term="multicast")
+
+
+def _list_latest_join(state: ClusterState, now_ns: int) -> Iterator[PacketScene]:
+    flights = [flight for flight in state.packets_in_flight.values() if flight.kind == "memb_join"]
+    flights = [flight for flight in flights if flight.source != flight.target and flight.target in state.nodes]
+    for last in flights[-1:]:
+        targets = tuple(flight.target for flight in flights if flight.send_event_id == last.send_event_id)
+        label = create_label("join", Tone.MEMBERSHIP, "join message", "join", term="join message")
+        progress = measure_progress(state, last.source, last.target, now_ns - last.since_ns)
+        yield PacketScene(last.source, targets, label, progress, last.send_event_id)
+
+
+def find_splits(problems: Sequence[Span], node_order: Sequence[int]) -> tuple[tuple[int, int], ...]:
+    """Return the neighbors in `node_order` between which the network is cut in two."""
+    cuts = (span for span in problems if span.state in (State.CUT, State.ISOLATED))
+    pairs = {frozenset((span.node, peer)) for span in cuts for peer in span.status.peers}
+    splits = []
+    for index, neighbors in enumerate(pairwise(node_order), 1):
+        crossing = product(node_order[:index], node_order[index:])
+        if all(frozenset(pair) in pairs for pair in crossing):
+            splits.append(neighbors)
+    return tuple(splits)
+
+
+def label_link(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels) -> Label:
+    """Return the label for the worst problem with a node's packets, or `NO_LABEL`."""
+    nodeid = node.info.nodeid
+    span = statuses.find(*LINK_PARTS)
+    # If the fault is known, the links that knet has given up because of it add nothing.
+    if span is not None and (span.status.part is Part.NETWORK or not _has_open_cause(state, span)):
+        link = (nodeid, span.status.peers[0]) if span.status.peers else None
+        return statuses.label(*LINK_PARTS).add_prefix("✕ ")._replace(link=link)
+    for message in state.multicasts.messages.values():
+        if nodeid in message.lost and message.ring_id == node.ring_id and node.state == "OPERATIONAL":
+            return create_label("packet_lost", Tone.PROBLEM, f"✕ message {message.seq} lost", f"✕ {message.seq} lost")
+    return NO_LABEL
+
+
+def _has_open_cause(state: ClusterState, span: Span) -> bool:
+    return any(state.spans[cause].end_ns is None for cause in span.causes)
+
+
+def label_qdevice(state: ClusterState, problems: Sequence[Span], now_ns: int) -> Label:
+    """Return the label of the QDevice itself, or `NO_LABEL` if the cluster has none."""
+    if state.qdevice is None:
+        return NO_LABEL
+    for span in problems:
+        if span.status.part is Part.QDEVICE and span.node not in state.nodes:
+            return label_span(state, span, now_ns).add_prefix("QDevice: ")
+    return create_label("qdevice", Tone.HEAD, "QDevice", term="QDevice")
+
+
+def label_qdevice_vote(node: NodeSnapshot, statuses: StatusLabels) -> Label:
+    """Return whether a node has the QDevice's vote, or `NO_LABEL` if it doesn't use one."""
+    if problem := statuses.label(Part.QDEVICE):
+        return problem.add_prefix("✕ ")._replace(link=(node.info.nodeid, 0))
+    if node.corosync_alive and node.qdevice_vote == "granted":
+        return create_label("qdevice_granted", Tone.SUCCESS, "▼ vote granted", "▼ vote", term="QDevice")
+    return NO_LABEL

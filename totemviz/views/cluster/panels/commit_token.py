@@ -1,0 +1,93 @@
+"""The panel that shows what each member has entered in the commit token, and what recovery therefore resends."""
+
+from __future__ import annotations
+
+from rich.cells import cell_len
+
+from totemviz.model.narration.formatting import format_node, format_nodes
+from totemviz.model.state.commit_table import CommitTable, read_commit_table
+from totemviz.protocols.totem.effects import RingId
+from totemviz.views.cluster.panels.file_sync import draw_file_sync
+from totemviz.views.cluster.parts import Panel, Space
+from totemviz.views.cluster.revealable_layers import Layer
+from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import TINT, Blend, Tone
+from totemviz.views.drawing.text import truncate, wrap_text
+
+_NAMES = "commit token", "old ring", "aru"
+_NAME_WIDTH = 14
+_CELL_WIDTH = 7
+_MIN_VERDICT_WIDTH = 14
+
+
+def _find_table(scene: ClusterScene) -> CommitTable | None:
+    """Return the table of the largest ring that is forming. A node that forms a ring alone has nothing to compare."""
+    tables = (read_commit_table(scene.state, ring.nodeids) for ring in scene.rings if Layer.MEMBERSHIP in scene.layers)
+    return max((table for table in tables if table and len(table.rows) > 1), key=lambda t: len(t.rows), default=None)
+
+
+def _conclude(scene: ClusterScene, table: CommitTable) -> tuple[str, Tone]:
+    if not table.is_complete:
+        return "In the first lap, each member fills in its entry.", Tone.DIM
+    if lacking := [row for row in table.rows if row.lacks]:
+        names = format_nodes(scene.state, [row.nodeid for row in lacking])
+        if len(lacking) > 1:
+            return f"{names} reported a lower aru, so they missed old messages.", Tone.HEAD
+        # The aru doesn't show which of the later messages the node has.
+        return f"{names} missed message {lacking[0].lacks[0]} of its old ring.", Tone.HEAD
+    return "The members that shared an old ring have the same aru.", Tone.DIM
+
+
+def _name_old_ring(table: CommitTable, ring_id: RingId) -> str:
+    """Return a number for an old ring, because all that matters about the IDs is which of them are equal."""
+    ring_ids = list(dict.fromkeys(row.old_ring_id for row in table.rows))
+    return f"#{ring_ids.index(ring_id) + 1}"
+
+
+def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
+    if table := _find_table(scene):
+        _draw_table(canvas, scene, table, region)
+    else:
+        draw_file_sync(canvas, scene, region)
+
+
+def _draw_table(canvas: Canvas, scene: ClusterScene, table: CommitTable, region: Region) -> None:
+    canvas.fill(region, Blend(Tone.PAGE, Tone.MEMBERSHIP, TINT))
+    for y, name in enumerate(_NAMES, region.y):
+        canvas.put(region.x + 1, y, name, Tone.MEMBERSHIP if y == region.y else Tone.DIM, bold=y == region.y)
+        canvas.explain(region.x, y, region.width, "commit token")
+    # If not all entries fit, those that lack messages and those near the sender come first.
+    count = max(1, (region.width - _NAME_WIDTH - 2) // _CELL_WIDTH)
+    sender = next((index for index, row in enumerate(table.rows) if row.nodeid == table.sender), 0)
+    ranked = sorted(enumerate(table.rows), key=lambda item: (not item[1].lacks, abs(item[0] - sender)))
+    x = region.x + _NAME_WIDTH
+    for _, row in sorted(ranked[:count]):
+        name = format_node(scene.state, row.nodeid)
+        # Long names often differ only at their ends, so the ID is clearer than a shortened name.
+        name = name if cell_len(name) <= _CELL_WIDTH - 3 else truncate(str(row.nodeid), _CELL_WIDTH - 3)
+        if row.nodeid == table.sender:
+            canvas.put_chip(x - 1, region.y, name, Tone.MEMBERSHIP)
+        else:
+            canvas.put(x, region.y, name, Tone.HEAD, bold=True)
+        if row.old_ring_id is None:
+            for y in region.y + 1, region.y + 2:
+                canvas.put(x, y, "·", Tone.FAINT)
+        else:
+            old_ring = _name_old_ring(table, row.old_ring_id)
+            canvas.put(x, region.y + 1, truncate(old_ring, _CELL_WIDTH - 1))
+            aru = (f"{row.aru} ◀", Tone.PROBLEM) if row.lacks else (str(row.aru), Tone.TEXT)
+            canvas.put_line(x, region.y + 2, [aru], x + _CELL_WIDTH)
+        x += _CELL_WIDTH
+    if len(table.rows) > count:
+        canvas.put(x - 1, region.y, "…", Tone.DIM)
+    elif region.right - x >= _MIN_VERDICT_WIDTH:
+        text, tone = _conclude(scene, table)
+        lines = wrap_text(text, region.right - x - 2, region.height)
+        for y, line in enumerate(lines, region.bottom - len(lines)):
+            canvas.put_line(x + 1, y, [(line, tone)])
+
+
+MEMBERSHIP_CHANGE = Panel({Layer.MEMBERSHIP, Layer.SYNC}, lambda _: [Space(1, len(_NAMES))], _draw)
+"""The commit token while a ring forms, and afterward the synchronization of /etc/pve."""

@@ -1,0 +1,126 @@
+"""The panel that shows each node's last two aru readings as bars above the copies that it keeps.
+
+A copy is discarded when both bars cover it. The panel appears while a lost message makes that rule matter.
+"""
+
+from __future__ import annotations
+
+from totemviz.model.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
+from totemviz.model.state.multicasts import MulticastProgress
+from totemviz.views.cluster.parts import Card, Panel, Space
+from totemviz.views.cluster.revealable_layers import Layer
+from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Blend, Tone
+from totemviz.views.drawing.text import choose_label
+
+_NAMES = ("previous aru", "prev aru", "prev"), ("latest aru", "last aru", "last"), ("copies", "copy")
+_MIN_CARD_WIDTH = 13
+_GAP = 3
+_STUB_WIDTH = 5
+"""The part of a bar that stands for all older messages."""
+
+_STATUS_LABELS = {
+    CopyStatus.KEPT: ("kept", Tone.DATA),
+    CopyStatus.DISCARDED: ("discarded", Tone.DIM),
+    CopyStatus.MISSING: ("missing", Tone.PROBLEM),
+    CopyStatus.NOT_YET: ("not yet", Tone.FAINT),
+}
+
+
+def _find_subject(scene: ClusterScene) -> MulticastProgress | None:
+    """Return the message whose copies to show. A lesson about the copies shows the latest one if none is at stake."""
+    state = scene.state
+    is_forming = any(node.is_forming for node in scene.nodes.values())
+    running = [nodeid for nodeid, node in state.nodes.items() if node.state == "OPERATIONAL"]
+    message = find_message_at_stake(state, state.nodes if scene.is_lesson else () if is_forming else running)
+    is_taught = scene.is_lesson and Layer.STAGES not in scene.layers
+    if message is None and (is_taught or "second_aru_reading" in state.missing_rules):
+        return next(reversed(state.multicasts.messages.values()), None)
+    return message
+
+
+def _read_status(scene: ClusterScene, nodeid: int, message: MulticastProgress, seq: int) -> CopyStatus | None:
+    readings = scene.state.nodes[nodeid].aru_readings
+    return get_copy_status(scene.state, nodeid, seq) if readings and readings.ring_id == message.ring_id else None
+
+
+def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
+    message = _find_subject(scene)
+    if message is None:
+        return
+    # If not all nodes fit, those that have missed the message and the one with the token come first.
+    count = min(len(scene.nodes), max(1, (region.width + _GAP) // (_MIN_CARD_WIDTH + _GAP)))
+    ranked = sorted(scene.nodes.values(), key=lambda node: (node.nodeid not in message.missed_by, not node.has_turn))
+    pitch = (region.width + _GAP) // count
+    for index, node in enumerate(sorted(ranked[:count], key=lambda node: node.nodeid)):
+        frame = Region(region.x + index * pitch, region.y, pitch - _GAP, region.height)
+        canvas.fill(frame, Tone.CARD)
+        canvas.hotspots.append(Hotspot(frame, nodeid=node.nodeid))
+        card = Card(canvas, scene, node, frame, (), has_neighbors=False)
+        status = _read_status(scene, node.nodeid, message, message.seq)
+        text, tone = _STATUS_LABELS[status] if status else ("", Tone.DIM)
+        canvas.put_line(card.x + 1, card.y, [(node.short_name, Tone.HEAD)], card.right)
+        canvas.put_right(card.right - 1, card.y, text, tone, bold=True)
+        card.y += 1
+        _draw_readings(card, message, status)
+
+
+def _draw_readings(card: Card, message: MulticastProgress, status: CopyStatus | None) -> None:
+    scene = card.scene
+    canvas = card.canvas
+    nodeid = card.node.nodeid
+    readings = scene.state.nodes[nodeid].aru_readings
+    if readings is None or status is None:
+        return
+    digits = len(str(message.seq))
+    name_width = next((width for width in (12, 8) if card.width - width >= 2 * digits + 14), 4)
+    left = card.x + name_width + 2
+    cell_width = max(digits + 1, min(11, (card.right - left - _STUB_WIDTH) // 2))
+    left = min(left, card.right - 2 * cell_width - 1)
+    first_x = card.right - 2 * cell_width
+    for y, names in enumerate(_NAMES, card.y):
+        canvas.put(card.x + 1, y, choose_label(names, min(name_width, left - card.x - 1)), Tone.DIM)
+        canvas.explain(card.x, y, card.width, "kept copy")
+    is_acting = card.node.corosync.state.kind == "has_token"
+    for y, aru in (card.y, readings.previous), (card.y + 1, readings.latest):
+        if y == card.y and "second_aru_reading" in scene.state.missing_rules:
+            canvas.put_line(left, y, [("ignored", Tone.PROBLEM)], card.right)
+        elif aru >= 0:
+            covered = max(0, min(2, aru - message.seq + 2))
+            columns = range(left, first_x + covered * cell_width - 1)
+            # The node's own aru can't cover a message that it lacks, so say where the number comes from.
+            labels = [f" token aru {aru}"] if status is CopyStatus.MISSING and aru >= message.seq else []
+            _draw_bar(card, y, columns, choose_label(labels, len(columns) - 1) or str(aru), is_acting=is_acting)
+    for x, seq in (first_x, message.seq - 1), (first_x + cell_width, message.seq):
+        is_subject = is_acting and seq == message.seq
+        _draw_copy(card, range(x, x + cell_width - 1), seq, _read_status(scene, nodeid, message, seq), is_subject)
+
+
+def _draw_bar(card: Card, y: int, columns: range, label: str, *, is_acting: bool) -> None:
+    """Draw a reading as a bar that ends with its label. Without shades, the bar is a line."""
+    text = f"{label} ".rjust(len(columns), "━" if card.canvas.flat else " ")
+    if is_acting and not card.canvas.flat:
+        card.canvas.put(columns.start, y, text, Tone.INK, Tone.TOKEN, bold=True)
+    else:
+        card.canvas.put(columns.start, y, text, Tone.TOKEN, Blend(Tone.PAGE, Tone.TOKEN, 0.25))
+
+
+def _draw_copy(card: Card, columns: range, seq: int, status: CopyStatus | None, is_subject: bool) -> None:
+    canvas = card.canvas
+    x = columns.start
+    y = card.y + 2
+    width = len(columns)
+    if status is CopyStatus.KEPT and (is_subject or canvas.flat):
+        text = choose_label([f"[{seq}]"] if canvas.flat else [], width) or str(seq)
+        canvas.put(x, y, text.center(width), Tone.INK, Tone.DATA, bold=True)
+    elif status is CopyStatus.KEPT:
+        canvas.put(x, y, str(seq).center(width), Tone.HEAD, Blend(Tone.PAGE, Tone.DATA, 0.35), bold=True)
+    elif status is CopyStatus.MISSING:
+        canvas.put(x, y, choose_label((f"✕ {seq}", f"✕{seq}", "✕"), width).center(width), Tone.PROBLEM, bold=True)
+    elif status is CopyStatus.DISCARDED:
+        canvas.put(x, y, choose_label((f" {seq} ", str(seq)), width).center(width, "┄"), Tone.FAINT)
+
+
+COPIES = Panel({Layer.COPIES}, lambda _: [Space(1, 1 + len(_NAMES))], _draw)

@@ -1,0 +1,300 @@
+"""Draws the order log, which shows what each node has delivered, with one column per message or configuration.
+
+The log leaves out routine messages, picks the columns that explain the most, and marks what it skips with `⋯`.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from rich.cells import cell_len
+
+from totemviz.model.narration.formatting import format_node
+from totemviz.model.narration.message_text import describe_message, label_message
+from totemviz.model.state.deliveries import Configuration, Message
+from totemviz.model.state.order_table import (
+    Absence,
+    Item,
+    OrderBlock,
+    OrderTable,
+    find_rejected_packets,
+    list_order_blocks,
+    summarize_order_inputs,
+)
+from totemviz.sanitize import escape_controls
+from totemviz.views.cluster.panels.node_lines import draw_node_names, group_nodes, measure_table
+from totemviz.views.cluster.parts import Panel
+from totemviz.views.cluster.revealable_layers import Layer
+from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.cluster.value_labels import find_displayed_loss
+from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import TINT, Blend, Tone
+from totemviz.views.drawing.text import choose_fitting_wording, fit_text
+
+_TITLE = "Order"
+_MAX_CONTENT_WIDTH = 15
+_MIN_CELL_WIDTH = 13
+_MAX_CHANGES = 6
+_SKIP = "⋯ "
+_SKIP_TO_NEW_MEMBERSHIP = "⋯ new membership "
+_SKIP_TO_OTHER_PARTITION = "⋯ other partition "
+"""Memberships without a common node have no common order, so the later column might have come first."""
+
+_ABSENCES = {
+    Absence.NOT_A_MEMBER: (Tone.FAINT, ("–",)),
+    Absence.ON_ITS_WAY: (Tone.FAINT, ("◌ on its way",)),
+    Absence.MISSING: (Tone.PROBLEM, ("✕ missing",)),
+    Absence.RECEIVED: (Tone.DIM, ("◌ received",)),
+    Absence.HELD_BACK: (Tone.DATA, ("◌ held back",)),
+    Absence.NEVER: (Tone.PROBLEM, ("✕ not delivered", "✕ missed")),
+    Absence.UNKNOWN: (Tone.FAINT, ("? unconfirmed", "? unknown")),
+    Absence.NOT_APPLIED: (Tone.DIM, ("not applied",)),
+    Absence.COPIED: (Tone.DIM, ("copied later",)),
+    Absence.OVERWRITTEN: (Tone.DIM, ("overwritten",)),
+}
+
+
+_recent_pictures: deque[tuple[object, Canvas]] = deque(maxlen=4)
+
+
+class _Column(NamedTuple):
+    item: Item
+    x: int
+    width: int
+    skip: str
+
+
+def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
+    largest = max(list_order_blocks(scene.state), key=lambda block: len(block.nodeids))
+    block = largest._replace(nodeids=tuple(sorted(scene.nodes)))
+    # Most steps only move the token, and the log takes a third of the time of a frame, so its picture is reused.
+    inputs = (
+        (block, region.size, canvas.flat, scene.layers),
+        summarize_order_inputs(scene.state),
+        (scene.watched, bool(scene.write), find_displayed_loss(scene.state), scene.sender_tones),
+        [(node.short_name, node.is_offline) for node in scene.nodes.values()],
+    )
+    picture = next((picture for known, picture in _recent_pictures if known == inputs), None)
+    if picture is None:
+        picture = Canvas(*region.size, flat=canvas.flat)
+        _BlockPainter(picture, scene, block, Region(0, 0, *region.size)).draw()
+        _recent_pictures.appendleft((inputs, picture))
+    canvas.paste(picture, *region.offset)
+
+
+def _has_wrong_heading(items: list[Item]) -> bool:
+    """Return whether a message would follow the regular configuration of another membership, and seem to be from it."""
+    heading = None
+    for item in items:
+        if isinstance(item, Configuration):
+            heading = heading if item.is_transitional else item.membership
+        elif heading is not None and item.membership != heading:
+            return True
+    return False
+
+
+class _BlockPainter:
+    def __init__(self, canvas: Canvas, scene: ClusterScene, block: OrderBlock, region: Region) -> None:
+        self._canvas = canvas
+        self._scene = scene
+        self._state = scene.state
+        self._block = block
+        self._region = region
+        self._line_count = region.height - 1
+        self._table = OrderTable(scene.state, block)
+        self._wordings: dict[Message, tuple[str, ...]] = {}
+        self._rejected_packets = find_rejected_packets(scene.state)
+        lost = find_displayed_loss(scene.state)
+        self._lost_place = lost and (lost.membership, scene.state.writes[lost.write].changes[lost.change].seq)
+
+    def draw(self) -> None:
+        canvas = self._canvas
+        region = self._region
+        nodeids = self._block.nodeids
+        canvas.shade(*region, Tone.CARD)
+        canvas.put(region.x + 1, region.y, _TITLE, Tone.DIM)
+        canvas.explain(region.x, region.y, region.width, "total order")
+        longest_name = max(cell_len(self._scene.nodes[nodeid].short_name) for nodeid in nodeids)
+        name_width = min(12, max(len(_TITLE), longest_name + 3 if self._line_count >= len(nodeids) else 12))
+        columns = self._place_columns(region.x + name_width + 2)
+        cells = {nodeid: tuple(self._table.get_outcome(nodeid, each.item) for each in columns) for nodeid in nodeids}
+        contents = {nodeid: (cells[nodeid], self._scene.nodes[nodeid].is_offline) for nodeid in nodeids}
+        lines = group_nodes(contents, self._line_count)
+        draw_node_names(canvas, self._scene, lines, Region(region.x + 1, region.y + 1, name_width, len(lines)))
+        for index, column in enumerate(columns):
+            self._draw_heading(column)
+            for y, line in enumerate(lines, region.y + 1):
+                if line.are_alike:
+                    self._draw_cell(cells[line.nodeids[0]][index], column, y, line.nodeids[0])
+
+    # Choosing the columns
+
+    def _is_lost(self, item: Item) -> bool:
+        return isinstance(item, Message) and (item.membership, item.seq) == self._lost_place
+
+    def _rank_columns(self) -> Iterator[Item]:
+        """Yield the columns from the most telling to the least. A column can appear several times."""
+        newest_first = self._table.columns[::-1]
+        messages = [item for item in newest_first if isinstance(item, Message)]
+        changes = [message for message in messages if message.file_changes]
+        yield from list(filter(self._is_missed, messages))[-1:]
+        yield from filter(self._is_lost, changes)
+        if conflict := self._state.deliveries.conflict:
+            yield from (item for item in (conflict.message, conflict.other) if item in messages)
+        yield from changes[:1]
+        yield from self._list_configurations()
+        yield from changes[:_MAX_CHANGES]
+
+    def _list_configurations(self) -> list[Configuration]:
+        """Return the columns for the latest membership change of the largest partition, newest first."""
+        configurations = [item for item in reversed(self._table.columns) if isinstance(item, Configuration)]
+        if not any(each.left for each in configurations):  # The memberships of a starting cluster explain nothing.
+            return []
+        members = set(self._block.membership.members if self._block.membership else self._block.nodeids)
+        latest = [each for each in configurations if members.intersection(each.members)][:2]
+        if Layer.CONFIGURATIONS in self._scene.layers:
+            return latest
+        return [each for each in latest if not each.is_transitional]
+
+    def _is_missed(self, message: Message) -> bool:
+        progress = self._state.multicasts.messages.get((message.membership.ring_id, message.seq))
+        return progress is not None and bool(progress.missed_by) and message.membership == self._block.membership
+
+    def _measure(self, item: Item) -> int:
+        if isinstance(item, Configuration):
+            return max(len(self._name_configuration(item)), len(self._label_configuration(item, 16)) + 1) + 2
+        content = choose_fitting_wording(_MAX_CONTENT_WIDTH, *self._label_message(item))
+        return max(_MIN_CELL_WIDTH, cell_len(content) + self._measure_sender(item) + 2)
+
+    def _label_message(self, message: Message) -> tuple[str, ...]:
+        if message not in self._wordings:
+            wordings = label_message(self._state, message.contents)
+            watched = self._scene.watched
+            # The cards already name the watched file.
+            unnamed = tuple(text for text in wordings if not (watched and text.endswith(f" {watched.file_name}")))
+            is_rejected = (message.membership.ring_id, message.seq) in self._rejected_packets
+            failed = *(f"failed {change.operation}" for change in message.file_changes[:1]), "failed"
+            self._wordings[message] = failed if is_rejected else unnamed or wordings
+        return self._wordings[message]
+
+    def _measure_sender(self, message: Message) -> int:
+        return min(8, cell_len(format_node(self._state, message.sender))) + 2
+
+    def _place_columns(self, left: int) -> list[_Column]:
+        """Return the most telling columns that fit between the column `left` and the right edge."""
+        positions = {item: index for index, item in enumerate(self._table.columns)}
+        widths: dict[Item, int] = {}
+        placed: list[_Column] = []
+        skips: dict[tuple[Item, Item], str] = {}
+        for item in self._rank_columns():
+            if item in widths:
+                continue
+            if _has_wrong_heading(sorted((*widths, item), key=positions.__getitem__)):
+                continue
+            widths[item] = min(self._measure(item), self._region.right - left - 1)
+            columns: list[_Column] = []
+            x = left
+            for each in sorted(widths, key=positions.__getitem__):
+                pair = (columns[-1].item if columns else each), each
+                if pair not in skips:
+                    skips[pair] = self._label_skip(*pair) if columns else ""
+                x += len(skips[pair])
+                columns.append(_Column(each, x, widths[each], skips[pair]))
+                x += widths[each] + 1
+            if x > self._region.right or widths[item] < _MIN_CELL_WIDTH // 2:
+                break
+            placed = columns
+        return placed
+
+    def _label_skip(self, item: Item, following: Item) -> str:
+        """Return the mark for what lies between two columns. The sequence numbers restart in each membership."""
+        if isinstance(item, Message) and isinstance(following, Message) and item.membership != following.membership:
+            before = {*item.membership.members}
+            after = {*following.membership.members}
+            is_disjoint = before and after and before.isdisjoint(after)
+            return _SKIP_TO_OTHER_PARTITION if is_disjoint else _SKIP_TO_NEW_MEMBERSHIP
+        return "" if self._table.is_consecutive(item, following) else _SKIP
+
+    # Drawing
+
+    def _name_configuration(self, item: Configuration) -> str:
+        if Layer.CONFIGURATIONS not in self._scene.layers:
+            return "new membership"
+        return "transitional" if item.is_transitional else "regular"
+
+    def _label_configuration(self, item: Configuration, width: int) -> str:
+        names = " ".join(format_node(self._state, nodeid) for nodeid in item.members)
+        left = " ".join(format_node(self._state, nodeid) for nodeid in item.left)
+        wordings = [f"{names} ({left} left)"] if left else []
+        return choose_fitting_wording(width, *wordings, names, f"{len(item.members)} nodes") if names else "?"
+
+    def _draw_heading(self, column: _Column) -> None:
+        canvas = self._canvas
+        y = self._region.y
+        canvas.put(column.x - len(column.skip), y, column.skip, Tone.FAINT if column.skip == _SKIP else Tone.MEMBERSHIP)
+        if isinstance(column.item, Message):
+            self._explain_message(column.item, Region(column.x, y, column.width, 1 + self._line_count))
+            canvas.put(column.x + 1, y, str(column.item.seq), Tone.DIM if column.item.file_changes else Tone.FAINT)
+            return
+        name = fit_text(f" {self._name_configuration(column.item)}", column.width)
+        canvas.put(column.x, y, name, Tone.MEMBERSHIP)
+        term = "transitional configuration" if column.item.is_transitional else "membership"
+        canvas.explain(column.x, y, column.width, term)
+
+    def _draw_cell(self, cell: Item | Absence, column: _Column, y: int, nodeid: int) -> None:
+        canvas = self._canvas
+        x = column.x
+        width = column.width
+        if isinstance(cell, Message):
+            self._draw_message(cell, column, y)
+        elif isinstance(cell, Configuration):
+            text = f"{'┇' if cell.is_transitional else '┃'} {self._label_configuration(cell, width - 2)}"
+            canvas.put(x, y, fit_text(text, width), Tone.MEMBERSHIP, Blend(Tone.CARD, Tone.MEMBERSHIP, TINT))
+        elif cell is Absence.NEVER and (self._scene.nodes[nodeid].is_offline or not self._is_change(column.item)):
+            canvas.put(x + 1, y, "–", Tone.FAINT)  # Nothing depends on this message, or the card explains the reason.
+        else:
+            tone, wordings = _ABSENCES[cell]
+            background = Blend(Tone.CARD, tone, TINT) if tone is Tone.PROBLEM else None
+            text = fit_text(f" {choose_fitting_wording(width - 1, *wordings)}", width)
+            canvas.put(x, y, text, tone, background, bold=tone is Tone.PROBLEM)
+
+    @staticmethod
+    def _is_change(item: Item) -> bool:
+        return isinstance(item, Message) and bool(item.file_changes)
+
+    def _is_highlighted(self, message: Message) -> bool:
+        """Return whether a message writes to the file shown on the cards, which also color values by writer."""
+        watched = self._scene.watched
+        writes = (change for change in message.file_changes if change.operation == "write")
+        return any(watched is None or watched.matches(write.file) for write in writes)
+
+    def _draw_message(self, message: Message, column: _Column, y: int) -> None:
+        canvas = self._canvas
+        tone = self._scene.get_sender_tone(message.sender)
+        sender_width = min(self._measure_sender(message), column.width // 2)
+        sender = fit_text(f" {format_node(self._state, message.sender)}", sender_width)
+        width = column.width - sender_width
+        text = fit_text(f" {choose_fitting_wording(width - 1, *self._label_message(message))}", width)
+        if message is not column.item:  # The node delivered another message in this place.
+            canvas.put(column.x, y, sender, Tone.INK, tone, bold=True)
+            canvas.put(column.x + sender_width, y, f"✕{text[1:]}", Tone.PROBLEM, Blend(Tone.CARD, Tone.PROBLEM, TINT))
+        elif self._is_highlighted(message):
+            canvas.put(column.x, y, sender, Tone.INK, tone, bold=True)
+            canvas.put(column.x + sender_width, y, text, Tone.HEAD, Blend(Tone.CARD, tone, 0.28))
+        else:
+            background = Blend(Tone.CARD, tone, 0.1) if message.file_changes else Tone.BLOCK
+            canvas.put(column.x, y, sender, tone, background)
+            canvas.put(column.x + sender_width, y, text, Tone.FAINT, background)
+        if message is not column.item:
+            self._explain_message(message, Region(column.x, y, column.width, 1))
+
+    def _explain_message(self, message: Message, region: Region) -> None:
+        sender = escape_controls(format_node(self._state, message.sender))
+        sentence = f"{sender} sent {describe_message(message.contents)}."
+        self._canvas.hotspots.append(Hotspot(region, tooltip=f"Message {message.seq}\n{sentence}"))
+
+
+ORDER_LOG = Panel({Layer.ORDER}, measure_table, _draw)

@@ -1,0 +1,188 @@
+"""The building blocks of the Cluster view: the rows of a card, and the panels under the ring.
+
+`contents` lists the rows and panels that exist.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from totemviz.views.cluster.revealable_layers import Layer
+from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import HUES, TINT, Blend, Paint, Tone
+from totemviz.views.drawing.text import choose_label
+
+FULL_CARD_WIDTH = 35
+"""From this width on, a card has room for the long wordings and for the names of all stages."""
+
+
+class Space(NamedTuple):
+    """A request for `height` lines, which are granted together or not at all.
+
+    A `priority` of 0 is required. If the screen is too small, the highest numbers are dropped first.
+    """
+
+    priority: int
+    height: int = 1
+
+
+class Column(NamedTuple):
+    """The form that a row takes in a cluster whose cards don't fit, where each node gets one line.
+
+    Attributes:
+        name: The heading.
+        width: The minimum width, in cells.
+        rank: Columns with a lower rank get their space first, after those that show a problem.
+        label: Returns what the column shows for a node. If that is `NO_LABEL` for all nodes, the column is hidden.
+        term: The glossary entry that explains the column, if it isn't `name`.
+    """
+
+    name: str
+    width: int
+    rank: int
+    label: Callable[[ClusterScene, NodeScene], Label]
+    term: str = ""
+
+
+@dataclass(frozen=True, eq=False)
+class CardRow:
+    """A horizontal section that all cards have at the same height, such as the watchdog.
+
+    Attributes:
+        layers: The row is shown if all of these layers are.
+        spaces: The lines that the row wants. The first request is the minimum, and each further one adds lines.
+        draw: Draws the row on one card, in the lines from `card.y` to `card.y + card.height`.
+        column: The row's compact form, or None if it has none.
+    """
+
+    layers: set[Layer]
+    spaces: Sequence[Space]
+    draw: Callable[[Card], None]
+    column: Column | None = None
+
+
+@dataclass(frozen=True, eq=False)
+class Panel:
+    """A drawing under the ring that is as wide as all cards together, such as the order log.
+
+    Attributes:
+        layers: The panel has its place if one of these layers is shown, even while it has nothing to draw.
+        measure: Returns the lines that the panel wants for a number of nodes.
+        draw: Draws the panel in the region that it was granted.
+    """
+
+    layers: set[Layer]
+    measure: Callable[[int], Sequence[Space]]
+    draw: Callable[[Canvas, ClusterScene, Region], None]
+
+
+class Card:
+    """One node's card while it is drawn, with the methods that give all rows the same look.
+
+    Only the layer that acts or causes a problem has a solid color. Layers that a problem affects are tinted, and the
+    rest are gray. A red arrow means "waits for", so following the arrows leads to the cause.
+
+    Attributes:
+        frame: The whole card, including its border if it has one.
+        x: The first column inside the border.
+        width: The number of columns inside the border.
+        y: The first line of the row that is being drawn.
+        height: The number of lines that this row was granted.
+        rows: All rows that the card shows.
+        has_neighbors: Whether the cards of all nodes are side by side, so that a row can compare them.
+    """
+
+    def __init__(
+        self,
+        canvas: Canvas,
+        scene: ClusterScene,
+        node: NodeScene,
+        frame: Region,
+        rows: Collection[CardRow],
+        has_neighbors: bool,
+    ) -> None:
+        self.has_neighbors = has_neighbors
+        self.canvas = canvas
+        self.scene = scene
+        self.node = node
+        self.frame = frame
+        self.rows = rows
+        inset = 1 if canvas.flat else 0
+        self.x = frame.x + inset
+        self.width = frame.width - 2 * inset
+        self.y = frame.y
+        self.height = 1
+
+    @property
+    def right(self) -> int:
+        """The column after the last one inside the border."""
+        return self.x + self.width
+
+    def choose_background(self, state: Label) -> Paint:
+        """Return the background of a layer whose status is `state`."""
+        if state.tone in (Tone.PROBLEM, Tone.MEMBERSHIP) or state.solid or state.kind == "client_waits":
+            return Blend(Tone.PAGE, state.tone, TINT)
+        return Tone.CARD if self.node.is_offline else Tone.BLOCK
+
+    def fill(self, state: Label) -> None:
+        """Give all lines of the row the background of a layer whose status is `state`."""
+        self.canvas.shade(self.x, self.y, self.width, self.height, self.choose_background(state))
+
+    def put_header(self, name: str, state: Label, *, indent: int = 0, line: int = 0, term: str = "") -> range:
+        """Draw a line with `name` on the left and `state` on the right, and return the free columns between them.
+
+        `term` is the glossary entry for the tooltip, if that isn't `name`.
+        """
+        canvas = self.canvas
+        x = self.x + indent
+        y = self.y + line
+        width = self.width - indent
+        if state.tone in (Tone.PROBLEM, Tone.MEMBERSHIP) and len(name) + len(state.wordings[-1]) >= width:
+            term = term or name
+            name = ""
+        room = width - len(name) - 1
+        # Drop the margins if the label doesn't fit between them.
+        margin = 1 if choose_label(state.wordings, room - 2) or not state.wordings[-1] else 0
+        text = state.fit(room - 2 * margin)
+        if state.solid:
+            content = name + text.rjust(width - len(name) - 2 * margin)
+            canvas.put(x, y, content.center(width), Tone.INK, state.tone, bold=True)
+        else:
+            canvas.fill(Region(x, y, width, 1), self.choose_background(state))
+            color = Tone.FAINT if self.node.is_offline else Tone.HEAD if state.tone in HUES else Tone.DIM
+            canvas.put(x + margin, y, name, color, bold=color is Tone.HEAD)
+            canvas.put_right(x + width - margin, y, text, state.tone, bold=state.tone is Tone.PROBLEM)
+        canvas.explain(x, y, width, term or name)
+        if state.tooltip:
+            canvas.hotspots.append(state.create_hotspot(Region(x + len(name) + 1, y, room, 1)))
+        return range(x + len(name) + 2, x + width - len(text) - 1 - bool(text))
+
+    def put_line(self, label: Label, state: Label, term: str = "", *, line: int = 0, indent: int = 0) -> None:
+        """Draw `label` in a line of a layer whose status is `state`. `term` is the glossary entry for the tooltip."""
+        x = self.x + indent
+        y = self.y + line
+        width = self.width - indent
+        self.canvas.fill(Region(x, y, width, 1), self.choose_background(state))
+        self.canvas.put(x + 1, y, label.fit(width - 2), label.tone, bold=label.tone is Tone.PROBLEM)
+        if term:
+            self.canvas.explain(x, y, width, term)
+
+    def put_timer(self, label: Label, *, line: int = 0) -> None:
+        """Draw a bar for the running timer of a label, if it has one."""
+        if label.share is not None:
+            self.canvas.put_bar(self.x + 1, self.y + line, self.width - 2, label.share, label.tone)
+
+    def put_connector(self, label: Label, term: str) -> None:
+        """Draw the line between two layers, which `label` begins with. `term` is the glossary entry for the tooltip."""
+        text = label.fit(self.width - 3)
+        if not label:
+            self.canvas.put(self.x + 2, self.y, "" if self.node.is_offline else "│", Tone.LINE)
+        elif label.solid:
+            self.canvas.put_chip(self.x + 1, self.y, text, label.tone)
+        else:
+            self.canvas.put(self.x + 2, self.y, text, label.tone, bold=label.tone is Tone.PROBLEM)
+        self.canvas.explain(self.x + 2, self.y, len(text), term)

@@ -1,0 +1,1 @@
+"""The rows of a node's card. `totemviz.views.cluster.contents` lists them in order."""

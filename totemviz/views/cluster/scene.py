@@ -1,0 +1,313 @@
+"""Everything that the Cluster view shows at one point in time, independent of the size of the screen."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import NamedTuple
+
+from totemviz.formatting import format_duration
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.guarantees import Guarantee, Verdict
+from totemviz.model.state.rings import RingStatus
+from totemviz.model.state.watched_line import WatchedLine
+from totemviz.model.state.writes import WriteProgress
+from totemviz.units import SECOND
+from totemviz.views.cluster.revealable_layers import VALUE_ONLY, Layer
+from totemviz.views.drawing.canvas import Hotspot
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import choose_fitting_wording
+
+
+class Label(NamedTuple):
+    """A short text in the Cluster view that states one fact, with several wordings so that it fits any width.
+
+    A label without a `kind`, such as `NO_LABEL`, is false and isn't drawn.
+
+    Attributes:
+        kind: What the label states, such as `disk_hung`.
+        tone: The color role.
+        wordings: The wordings, from the longest to the shortest.
+        solid: Whether the label is drawn on a colored background, because its layer is acting or causes a problem.
+        term: The glossary entry that explains the label, or "".
+        tooltip: The text that explains the label instead of a glossary entry, or "".
+        link: The (source, target) node IDs of the faulty link that a click opens, or None.
+        share: The fraction of a running timer that has passed, or None.
+    """
+
+    kind: str = ""
+    tone: Tone = Tone.FAINT
+    wordings: tuple[str, ...] = ("",)
+    solid: bool = False
+    term: str = ""
+    tooltip: str = ""
+    link: tuple[int, int] | None = None
+    share: float | None = None
+
+    def __bool__(self) -> bool:
+        return bool(self.kind)
+
+    def fit(self, width: int) -> str:
+        """Return the longest wording with at most `width` characters, or else the shortest wording, truncated."""
+        return choose_fitting_wording(width, *self.wordings)
+
+    def add_prefix(self, prefix: str) -> Label:
+        """Return the label with `prefix` before each wording. `NO_LABEL` stays empty."""
+        return self and self._replace(wordings=tuple(prefix + wording for wording in self.wordings))
+
+    def create_hotspot(self, region: Region) -> Hotspot:
+        """Return the hotspot that explains the label, which is drawn in `region`."""
+        return Hotspot(region, self.term, link=self.link, tooltip=self.tooltip)
+
+    def narrow_to(self, width: int) -> Label:
+        """Return the label with only the wording that `fit` chooses for `width`."""
+        return self._replace(wordings=(self.fit(width),))
+
+
+NO_LABEL = Label()
+
+
+def create_label(kind: str, tone: Tone, *wordings: str, solid: bool = False, term: str = "") -> Label:
+    """Return a `Label` with these wordings, from the longest to the shortest."""
+    return Label(kind, tone, wordings, solid, term)
+
+
+def format_countdown(duration_ns: int) -> str:
+    """Format a duration with few digits, so that it doesn't flicker: `315 µs`, `2.2 s`, `41 s`."""
+    if duration_ns < SECOND:
+        return format_duration(max(0, duration_ns))
+    return f"{duration_ns / SECOND:.1f} s" if duration_ns < 10 * SECOND else f"{duration_ns // SECOND} s"
+
+
+class LayerLabels(NamedTuple):
+    """The labels of one section of a node's card, such as pmxcfs or the disk. Each label can be `NO_LABEL`.
+
+    Attributes:
+        state: The status in the section's header, such as "blocked".
+        content: What this part of the node holds or does, such as "sends 12 to all".
+        detail: One more line, such as the cause of a problem.
+    """
+
+    state: Label = NO_LABEL
+    content: Label = NO_LABEL
+    detail: Label = NO_LABEL
+
+
+@dataclass(frozen=True, slots=True)
+class NodeScene:
+    """Everything that the Cluster view shows about one node, mostly as a label or a group of labels for each layer.
+
+    Attributes:
+        short_name: The node's letter, or its host name if it has no letter.
+        is_forming: Whether the node is in a membership change.
+        status: The label next to the node's name, such as "no quorum".
+        problem: One label for all of the node's problems, for pictures without cards.
+        feed: The connection from the watchdog to the HA lock. `fuse` and `cpg` are the connections from pmxcfs to the
+            layers above it and to corosync.
+        pmxcfs: Its status, what it has just applied, and what it waits for.
+        disk: Its status, its type, and how far the latest change has come in config.db.
+        corosync: Its status, what it is doing, and its send queue.
+        stop: The current stage of the token visit or of the membership change, from 1. It is 0 if there is none.
+        value: The watched line on the node. `writer` names the node that wrote it, and `value_notice` says whether it
+            is outdated, differs, or was lost.
+        link: A problem with the packets that this node sends or receives.
+        qdevice: The node's connection to the QDevice.
+    """
+
+    nodeid: int
+    short_name: str
+    host_name: str
+    is_offline: bool
+    is_forming: bool
+    problem: Label
+    status: Label
+    guests: Label
+    watchdog: Label
+    feed: Label
+    lock: Label
+    client: LayerLabels
+    fuse: Label
+    pmxcfs: LayerLabels
+    disk: LayerLabels
+    cpg: Label
+    corosync: LayerLabels
+    stop: int
+    value: Label
+    writer: Label
+    value_notice: Label
+    link: Label
+    qdevice: Label
+
+    @property
+    def labels(self) -> Iterator[Label]:
+        """All labels of the node that aren't empty."""
+        single = self.status, self.guests, self.watchdog, self.feed, self.lock, self.fuse, self.cpg
+        blocks = *self.client, *self.pmxcfs, *self.disk, *self.corosync
+        return filter(None, (*single, *blocks, self.value, self.writer, self.value_notice, self.link, self.qdevice))
+
+    @property
+    def has_turn(self) -> bool:
+        """Whether the node has the token of an operational ring."""
+        return bool(self.stop) and not self.is_forming
+
+    @property
+    def has_problem(self) -> bool:
+        """Whether any of the node's labels shows a problem, which means that it has the tone `PROBLEM`."""
+        return any(label.tone is Tone.PROBLEM for label in self.labels)
+
+
+class TokenMotion(Enum):
+    """What a token is doing, which decides how it is drawn.
+
+    Attributes:
+        VISITING: A node is processing or holding the token.
+        IN_FLIGHT: The token is on its way to the next node.
+        UNREAD: The token is waiting at a node that doesn't respond.
+        LOST: The token was dropped, or its holder went down.
+        CIRCLING: Playback is too fast to follow the token, so it is animated at a steady pace.
+    """
+
+    VISITING = auto()
+    IN_FLIGHT = auto()
+    UNREAD = auto()
+    LOST = auto()
+    CIRCLING = auto()
+
+
+class TokenScene(NamedTuple):
+    """A token or a commit token, as the Cluster view draws it.
+
+    Attributes:
+        motion: What the token is doing.
+        node: The ID of the node that has the token or that sent it.
+        tags: The labels that are drawn with the token, such as its seq and aru.
+        progress: The fraction of the hop (`IN_FLIGHT`) or of the lap (`CIRCLING`) that the token has covered. For
+            `LOST`, it is 1 if the token was lost after it was sent, and otherwise 0.
+        tone: The color role.
+    """
+
+    motion: TokenMotion
+    node: int
+    tags: tuple[Label, ...]
+    progress: float = 0.0
+    tone: Tone = Tone.TOKEN
+
+    @property
+    def symbol(self) -> str:
+        """The character that stands for the token."""
+        return "✕" if self.motion is TokenMotion.LOST else "◆"
+
+
+class PacketScene(NamedTuple):
+    """A multicast packet in flight, as the Cluster view draws it.
+
+    Attributes:
+        source: The ID of the sending node.
+        targets: The IDs of the nodes to which a copy is on its way.
+        label: The text on the packet.
+        progress: The fraction of its path that the packet has traveled, from 0 to 1.
+        event_id: The ID of the event that sent the packet, or -1 if it has no event yet.
+    """
+
+    source: int
+    targets: tuple[int, ...]
+    label: Label
+    progress: float
+    event_id: int
+
+
+class MarkedPacket(NamedTuple):
+    """One copy of a packet that the learner can choose in a puzzle, or has tampered with.
+
+    Attributes:
+        source: The ID of the sending node.
+        target: The ID of the receiving node.
+        event_id: The ID of the event that sent the packet.
+        content: What the message carries, or "" for the token.
+        number: The key that chooses the packet, or 0 if it can't be chosen.
+        is_selected: Whether the packet is the chosen one.
+        fate: What the learner did to the packet: `dropped`, `delayed`, `duplicated`, or "".
+    """
+
+    source: int
+    target: int
+    event_id: int
+    content: str
+    number: int = 0
+    is_selected: bool = False
+    fate: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class RingScene:
+    """Everything that the Cluster view shows about one ring, or about the group of nodes that have no ring.
+
+    Attributes:
+        nodeids: The IDs of the nodes, in the order in which they are drawn.
+        status: Whether the ring is operational or still forming, or whether these nodes have no ring.
+        is_stalled: Whether the token is overdue.
+        might_have_more_nodes: Whether the token might visit unknown nodes between those that are drawn.
+        token: The ring's token, or None if it has none or its position is unknown.
+        captions: What is written on the ring, with the most important label first.
+    """
+
+    nodeids: tuple[int, ...]
+    status: RingStatus
+    is_stalled: bool
+    might_have_more_nodes: bool
+    token: TokenScene | None
+    captions: tuple[Label, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterScene:
+    """Everything that the Cluster view shows at one point in time, independent of the size of the screen.
+
+    Use `build_scene` to get an instance.
+
+    Attributes:
+        state: The state at the cursor, from which a row or a panel can read further facts while it is drawn.
+        now_ns: The current virtual time.
+        layers: The visible layers.
+        is_lesson: Whether a lesson has chosen the layers, so that healthy parts show their details too.
+        nodes: The nodes by ID, in the order in which they are drawn.
+        rings: The nodes, grouped by ring.
+        packets: The packets in flight, with the oldest first.
+        splits: The pairs of neighboring nodes between which the network is cut in two.
+        qdevice: The state of the QDevice, or `NO_LABEL` if none is shown.
+        write: The write whose progress is shown, or None.
+        watched: The line that the cards show, or None.
+        guarantees: The verdict on each guarantee.
+        sender_tones: The shade of blue for the data that each node has written, by node ID.
+        marked_packets: In a puzzle, the packets that are drawn in place of the network. Otherwise None.
+    """
+
+    state: ClusterState = field(compare=False, repr=False)
+    now_ns: int
+    layers: frozenset[Layer]
+    is_lesson: bool
+    nodes: dict[int, NodeScene]
+    rings: tuple[RingScene, ...]
+    packets: tuple[PacketScene, ...] = ()
+    splits: tuple[tuple[int, int], ...] = ()
+    qdevice: Label = NO_LABEL
+    write: WriteProgress | None = None
+    watched: WatchedLine | None = None
+    guarantees: dict[Guarantee, Verdict] = field(default_factory=dict)
+    sender_tones: dict[int, Tone] = field(default_factory=dict)
+    marked_packets: tuple[MarkedPacket, ...] | None = None
+
+    @property
+    def shows_ring(self) -> bool:
+        """Whether the ring and the token are drawn. A lesson can hide them to show the problem that they solve."""
+        return self.layers != VALUE_ONLY
+
+    def get_sender_tone(self, nodeid: int) -> Tone:
+        """Return the color of the data that a node has written."""
+        return self.sender_tones.get(nodeid, Tone.DATA)
+
+    def find_ring(self, nodeid: int) -> RingScene:
+        """Return the entry in `rings` that contains a node. The node must be in the scene."""
+        return next(ring for ring in self.rings if nodeid in ring.nodeids)

@@ -1,0 +1,272 @@
+"""Builds the scene of the Cluster view from the cluster state at the cursor."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import combinations
+
+from totemviz.events.status import Part
+from totemviz.formatting import format_count
+from totemviz.model.narration.formatting import format_node
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.guarantees import Guarantee, check_guarantees
+from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
+from totemviz.model.state.rings import RingGroup, RingStatus, group_rings
+from totemviz.model.state.watched_line import WatchedLine
+from totemviz.model.state.watched_values import choose_lost_line, find_watched_line
+from totemviz.model.state.writes import WriteProgress
+from totemviz.units import MS
+from totemviz.views.cluster import ha_labels, network_labels
+from totemviz.views.cluster.corosync_labels import CorosyncLabels, label_ring, label_token_fields
+from totemviz.views.cluster.revealable_layers import ALL_LAYERS, HA_LAYERS, SUBJECT_LAYERS, Layer
+from totemviz.views.cluster.scene import (
+    NO_LABEL,
+    ClusterScene,
+    Label,
+    LayerLabels,
+    NodeScene,
+    RingScene,
+    TokenMotion,
+    TokenScene,
+    create_label,
+)
+from totemviz.views.cluster.status_labels import DISK_PARTS, PMXCFS_PARTS, TITLE_PARTS, StatusLabels
+from totemviz.views.cluster.subjects import suggest_subject
+from totemviz.views.cluster.value_labels import ValueLabels, choose_sender_tones, find_displayed_loss
+from totemviz.views.cluster.write_labels import WriteLabels, find_current_write, label_disk_type
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import Tone
+
+CIRCLING_SPEED = 0.1
+"""From this playback speed on, a lap takes less than a frame, so the token is drawn circling at a steady pace."""
+CIRCLING_LAP_S = 2.5
+"""The wall-clock time of one lap of a circling token."""
+MAX_UNSEEN_HOP_NS = 5 * MS
+"""How long a token is drawn on its way if no packet is known to carry it. After that, it has probably moved on."""
+
+_WRITE_PATH = (*PMXCFS_PARTS, Part.QUORUM, Part.COROSYNC, Part.TOKEN)
+"""The parts that a write to /etc/pve can wait for. Renewing the HA lock is such a write."""
+
+
+def is_too_fast_to_follow(context: RenderContext) -> bool:
+    """Return whether playback is running at `CIRCLING_SPEED` or faster, so that the token's position can't be seen."""
+    return context.playing and context.speed >= CIRCLING_SPEED
+
+
+def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, phase: float = 0.0) -> ClusterScene:
+    """Return everything that the Cluster view shows at the cursor, as immutable data for `draw_scene`.
+
+    Args:
+        context: The session and the playback state.
+        layers: The parts to show. With `ALL_LAYERS`, these are the parts of the subject that suits the moment.
+        phase: The wall-clock time in seconds, which moves the token during fast playback.
+    """
+    if layers == ALL_LAYERS:
+        layers = SUBJECT_LAYERS[suggest_subject(context.state, context.now_ns)]
+    return _SceneBuilder(context, layers, phase).build()
+
+
+def _find_absent_layers(state: ClusterState) -> set[Layer]:
+    """Return the layers that the cluster isn't known to have."""
+    absent: set[Layer] = set()
+    watchdogs = (span for span in state.spans.list_current() if span.status.part in (Part.WATCHDOG, Part.LOCK, Part.HA))
+    has_ha = any(node.lrm_state for node in state.nodes.values()) or not all(span.is_neutral for span in watchdogs)
+    if not (state.guests or has_ha):
+        absent |= HA_LAYERS
+    if not any(node.disk for node in state.nodes.values()):
+        absent |= {Layer.WAL}
+    if not state.has_pmxcfs:
+        absent |= {Layer.CLIENT, Layer.PMXCFS, Layer.FILE}
+    return absent
+
+
+def _order_nodes(rings: Sequence[RingGroup]) -> list[int]:
+    """Return the node IDs from left to right. They stay sorted, unless two rings would cross each other."""
+    grouped = [nodeid for ring in rings for nodeid in ring.nodeids]
+    loops = [ring.nodeids for ring in rings if ring.status is not RingStatus.NONE and len(ring.nodeids) > 1]
+    would_cross = any(first[-1] > second[0] for first, second in combinations(loops, 2))
+    return grouped if would_cross else sorted(grouped)
+
+
+class _SceneBuilder:
+    def __init__(self, context: RenderContext, layers: frozenset[Layer], phase: float) -> None:
+        state = context.state
+        self._context = context
+        self._phase = phase
+        self._state = state
+        self._now_ns = max(context.now_ns, state.time_ns)
+        self._is_lesson = context.in_lesson or layers not in SUBJECT_LAYERS.values()
+        self._layers = layers - _find_absent_layers(state)
+        self._rings = group_rings(state)
+        self._problems = state.spans.list_problems(self._now_ns)
+        self._statuses = {nodeid: StatusLabels(state, nodeid, self._problems, self._now_ns) for nodeid in state.nodes}
+        self._write = find_current_write(state) if Layer.FILE in layers else None
+        self._watched = _choose_line(state, self._write)
+        self._guarantees = check_guarantees(state)
+        displayed_line = self._watched if Layer.FILE in layers else None
+        self._values = ValueLabels(state, displayed_line, self._guarantees[Guarantee.SAME_FILES])
+
+    def build(self) -> ClusterScene:
+        state = self._state
+        rings = {nodeid: ring for ring in self._rings for nodeid in ring.nodeids}
+        order = _order_nodes(self._rings)
+        qdevice = network_labels.label_qdevice(state, self._problems, self._now_ns)
+        is_fast = is_too_fast_to_follow(self._context)
+        return ClusterScene(
+            state=state,
+            now_ns=self._now_ns,
+            layers=self._layers,
+            is_lesson=self._is_lesson,
+            nodes={nodeid: self._build_node(state.nodes[nodeid], rings[nodeid]) for nodeid in order},
+            rings=tuple(map(self._build_ring, self._rings)),
+            packets=() if is_fast else network_labels.list_packets(state, self._now_ns, self._layers),
+            splits=network_labels.find_splits(self._problems, order),
+            qdevice=qdevice if Layer.QUORUM in self._layers else NO_LABEL,
+            write=self._write,
+            watched=self._watched,
+            guarantees=self._guarantees,
+            sender_tones=choose_sender_tones(state),
+        )
+
+    # Nodes
+
+    def _build_node(self, node: NodeSnapshot, ring: RingGroup) -> NodeScene:
+        state = self._state
+        nodeid = node.info.nodeid
+        statuses = self._statuses[nodeid]
+        write = WriteLabels(state, node, self._now_ns, self._write, self._watched)
+        shows_visit = not (self._is_circling(ring) or self._is_stalled(ring))
+        corosync = CorosyncLabels(state, node, ring.position if shows_visit else None, self._now_ns, self._layers)
+        applied = write.label_applied()
+        value = self._values.label_node(nodeid, is_new=applied.tone is Tone.SUCCESS)
+        watchdog = statuses.label(Part.WATCHDOG) or ha_labels.label_healthy_watchdog(state, node)
+        pmxcfs = self._label_pmxcfs(node, statuses) or write.label_memdb()
+        disk = statuses.label(*DISK_PARTS) or statuses.label_if_unknown(Part.DISK)
+        return NodeScene(
+            nodeid=nodeid,
+            short_name=format_node(state, nodeid),
+            host_name=node.info.name,
+            is_offline=node.is_powered_off,
+            is_forming=node.state in FORMING_STATES,
+            problem=statuses.summarize(),
+            status=statuses.label(*TITLE_PARTS) or self._label_role(node),
+            guests=ha_labels.label_guests(state, nodeid, self._problems, self._now_ns),
+            watchdog=watchdog or statuses.label_if_unknown(Part.WATCHDOG),
+            feed=self._label_feed(statuses),
+            lock=statuses.label(Part.LOCK) or statuses.label_lock_timeout() or self._label_held_lock(node, statuses),
+            client=write.label_client(),
+            fuse=write.label_fuse() or self._label_waiting_writes(statuses),
+            pmxcfs=LayerLabels(pmxcfs, applied, self._label_storage(node, statuses)),
+            disk=LayerLabels(disk, label_disk_type(node), write.label_database()),
+            cpg=statuses.label_wait("▲", [Part.COROSYNC], [Part.PMXCFS, Part.DISK]) or write.label_cpg(),
+            corosync=corosync.label(statuses),
+            stop=corosync.stop,
+            value=value.value,
+            writer=value.writer,
+            value_notice=value.notice,
+            link=network_labels.label_link(state, node, statuses),
+            qdevice=network_labels.label_qdevice_vote(node, statuses),
+        )
+
+    def _label_role(self, node: NodeSnapshot) -> Label:
+        if Layer.QUORUM in self._layers and node.info.votes > 1:  # Otherwise, the votes wouldn't seem to add up.
+            return create_label("node_votes", Tone.DIM, format_count(node.info.votes, "vote"), term="votes")
+        return ha_labels.label_master(self._state, node) if Layer.GUESTS in self._layers else NO_LABEL
+
+    def _label_pmxcfs(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
+        if problem := statuses.label(*PMXCFS_PARTS):
+            return problem
+        if node.quorate is False and statuses.find(Part.QUORUM):
+            return create_label("read_only", Tone.PROBLEM, "read-only")
+        return statuses.label_if_unknown(Part.PMXCFS)
+
+    def _label_storage(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
+        wait = statuses.label_wait("▼", PMXCFS_PARTS, [Part.DISK])
+        has_given_up = wait and node.dcdb_mode == "ERROR"
+        return wait._replace(wordings=("▼ due to the disk", "▼")) if has_given_up else wait
+
+    def _label_feed(self, statuses: StatusLabels) -> Label:
+        """Return why the watchdog isn't being updated, or `NO_LABEL`."""
+        if daemon := statuses.label(Part.HA_DAEMON):
+            return daemon.add_prefix("✕ ")
+        wait = statuses.label_wait("▼", [Part.WATCHDOG], [Part.LOCK, *_WRITE_PATH])
+        return wait and wait._replace(wordings=("▼ waits for the HA lock", "▼ waits for lock", "▼ waits"))
+
+    def _label_held_lock(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
+        if statuses.label_wait("", [Part.WATCHDOG], _WRITE_PATH):
+            return ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.PROBLEM)
+        if self._is_lesson or self._context.selected_node == node.info.nodeid:
+            return ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.FAINT)
+        return statuses.label_if_unknown(Part.LOCK)
+
+    def _label_waiting_writes(self, statuses: StatusLabels) -> Label:
+        """Return what the visible rows above pmxcfs are waiting for, or `NO_LABEL`."""
+        waiting = [Part.LOCK, Part.WATCHDOG] if Layer.LOCK in self._layers else []
+        if Layer.CLIENT in self._layers:
+            return statuses.label_wait("▼", [Part.CLIENT, *waiting], _WRITE_PATH)
+        return statuses.label_wait("▼", waiting, _WRITE_PATH) or statuses.label(Part.CLIENT).add_prefix("▼ ")
+
+    # Rings
+
+    def _is_stalled(self, ring: RingGroup) -> bool:
+        return any(self._statuses[nodeid].find(Part.TOKEN, Part.COROSYNC) for nodeid in ring.nodeids)
+
+    def _is_circling(self, ring: RingGroup) -> bool:
+        if ring.position is None or ring.status is not RingStatus.OPERATIONAL or self._is_stalled(ring):
+            return False
+        return ring.position.status in ("at", "held", "flying") and is_too_fast_to_follow(self._context)
+
+    def _build_ring(self, ring: RingGroup) -> RingScene:
+        is_stalled = self._is_stalled(ring)
+        members = self._state.nodes[ring.witness].members
+        is_unidentified = len(ring.nodeids) == 1 and members and ring.witness not in members  # Its ID is unknown.
+        return RingScene(
+            nodeids=ring.nodeids,
+            status=RingStatus.NONE if is_unidentified else ring.status,
+            is_stalled=is_stalled,
+            might_have_more_nodes=ring.might_have_more_nodes,
+            token=self._build_token(ring),
+            captions=tuple(label_ring(self._state, ring, self._layers, is_stalled=is_stalled)),
+        )
+
+    def _build_commit_token(self, ring: RingGroup) -> TokenScene | None:
+        # A node enters commit and recovery when the commit token reaches it, so the latest one has that token.
+        witness = self._state.nodes[ring.witness]
+        if witness.state not in ("COMMIT", "RECOVERY") or self._now_ns - witness.state_since_ns > MAX_UNSEEN_HOP_NS:
+            return None
+        tag = create_label("commit_token", Tone.MEMBERSHIP, "commit token", "commit", term="commit token")
+        return TokenScene(TokenMotion.VISITING, ring.witness, (tag,), tone=Tone.MEMBERSHIP)
+
+    def _build_token(self, ring: RingGroup) -> TokenScene | None:
+        position = ring.position
+        if position is None or position.node not in ring.nodeids:
+            return self._build_commit_token(ring)
+        if position.status == "lost":
+            tag = create_label("token_lost", Tone.PROBLEM, "token lost", "lost")
+            return TokenScene(TokenMotion.LOST, position.node, (tag,), float(bool(position.target)), Tone.PROBLEM)
+        if position.status == "waiting":
+            tag = create_label("token_unread", Tone.TOKEN, "token unread", "unread")
+            return TokenScene(TokenMotion.UNREAD, position.node, (tag,))
+        tags = label_token_fields(ring, self._layers)
+        if self._is_circling(ring):
+            return TokenScene(TokenMotion.CIRCLING, position.node, (), self._phase / CIRCLING_LAP_S % 1)
+        if position.status != "flying":
+            return TokenScene(TokenMotion.VISITING, position.node, tags)
+        age_ns = self._now_ns - position.since_ns
+        if age_ns > MAX_UNSEEN_HOP_NS and not self._state.packets_in_flight:
+            tags = (create_label("token_last_seen", Tone.TOKEN, "token last seen", "last seen"),)
+        progress = network_labels.measure_progress(self._state, position.node, position.target, age_ns)
+        return TokenScene(TokenMotion.IN_FLIGHT, position.node, tags, progress)
+
+
+def _choose_line(state: ClusterState, write: WriteProgress | None) -> WatchedLine | None:
+    """Return the line that the cards show. Unless it is pinned, it is in the file of the write that they report on."""
+    watched = find_watched_line(state)
+    if watched is None or watched.is_pinned:
+        return watched
+    lost = find_displayed_loss(state)
+    if lost and (write is None or write.started_ns < lost.lost_ns):
+        return choose_lost_line(state, lost, watched.key)
+    if write is None or write.operation == "mkdir" or watched.matches(write.path):
+        return watched
+    return next((line for line in state.files.recently_watched if line.path == write.path), WatchedLine(write.path))

@@ -1,0 +1,106 @@
+"""Turns the open spans of a node into labels. A new state in `events/states.toml` needs no change here."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from totemviz.events.state_table import Severity, load_table
+from totemviz.events.status import Part, State
+from totemviz.model.narration.formatting import format_nodes
+from totemviz.model.narration.status_text import format_time_left, list_labels
+from totemviz.model.state.causes import trace_wait
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.spans import Span
+from totemviz.views.cluster.scene import NO_LABEL, Label, create_label
+from totemviz.views.drawing.palette import Tone
+
+TITLE_PARTS = (Part.HOST, Part.QUORUM, Part.MEMBERSHIP, Part.CLOCK, Part.HA)
+PMXCFS_PARTS = (Part.PMXCFS, Part.REPLICATION)
+DISK_PARTS = (Part.DISK, Part.FSYNC)
+LINK_PARTS = (Part.NETWORK, Part.KNET)
+"""Each of these groups shares one place on a card. The first part that has something to report gets it."""
+
+_NAMED_PARTS = (Part.DISK, Part.PMXCFS, Part.COROSYNC, Part.WATCHDOG)
+"""The parts whose labels, such as "blocked", need the part's name if they stand alone."""
+
+
+def label_span(state: ClusterState, span: Span, now_ns: int) -> Label:
+    """Return the label of an open span, with its timer. It is solid if it is a fault that waits for nothing else."""
+    wordings = list_labels(span, partial(format_nodes, state), now_ns)
+    if not wordings:
+        return NO_LABEL
+    tooltip = f"{wordings[0]}\n{span.row.meaning}"
+    share = None
+    if span.row.timer and (left := format_time_left([span], now_ns)):
+        wordings = _add_countdown(span, wordings, left)
+        elapsed_ns = span.get_duration_ns(now_ns)
+        share = elapsed_ns / (elapsed_ns + (span.status.deadline_ns or 0) - now_ns)
+    tone = Tone.TEXT if span.row.severity is Severity.INFO else Tone.PROBLEM
+    has_earlier_fault = any(state.spans[cause].state is not State.ACTION for cause in span.causes)
+    is_root = tone is Tone.PROBLEM and (span.status.part is Part.HOST or not has_earlier_fault)
+    label = Label(span.state, tone, tuple(wordings), solid=is_root, tooltip=tooltip, share=share)
+    return label.add_prefix("≈ ") if span.is_inferred else label
+
+
+def _add_countdown(span: Span, wordings: list[str], left: str) -> list[str]:
+    """Return the wordings with the time that is left. For the watchdog, even the shortest one has that time."""
+    if span.status.part is not Part.WATCHDOG:
+        return [*(f"{wording}, {left} left" for wording in wordings), *wordings]
+    is_final = span.row.severity is Severity.FAULT
+    countdown = f"reset in {left}" if is_final else f"{left} left"
+    return [*(f"{wording}, {countdown}" for wording in wordings), countdown, f"reset {left}" if is_final else left]
+
+
+class StatusLabels:
+    """The labels for the states of one node's parts. `problems` has the notable spans of all nodes, worst first."""
+
+    def __init__(self, state: ClusterState, nodeid: int, problems: Sequence[Span], now_ns: int) -> None:
+        self._state = state
+        self._nodeid = nodeid
+        self._now_ns = now_ns
+        self._problems = [span for span in problems if span.node == nodeid]
+
+    def find(self, *parts: Part) -> Span | None:
+        """Return the notable span of the first of `parts` that has one."""
+        return next((span for part in parts for span in self._problems if span.status.part is part), None)
+
+    def label(self, *parts: Part) -> Label:
+        """Return the label of the first of `parts` that has a notable span, or `NO_LABEL`."""
+        span = self.find(*parts)
+        return NO_LABEL if span is None else label_span(self._state, span, self._now_ns)
+
+    def label_lock_timeout(self) -> Label:
+        """Return when the node's HA lock times out, if HA is waiting for that."""
+        span = self.find(Part.HA)
+        left = format_time_left([span], self._now_ns) if span else ""
+        wordings = f"times out in {left}", f"{left} left", left
+        return create_label("lock_timeout", Tone.PROBLEM, *wordings) if left else NO_LABEL
+
+    def label_if_unknown(self, part: Part) -> Label:
+        """Return a question mark if nothing is known about a part, so that it doesn't look healthy."""
+        is_unknown = self._state.spans.get_state(self._nodeid, part) is State.UNKNOWN
+        return create_label("unknown", Tone.FAINT, "?") if is_unknown else NO_LABEL
+
+    def summarize(self) -> Label:
+        """Return one label for the whole node. It is about the part at which the node's problems begin."""
+        span = self.find(*(part for part in Part if part is not Part.KNET))  # A link is down at its healthy end too.
+        if span is None:
+            return NO_LABEL
+        label = label_span(self._state, span, self._now_ns)
+        return label.add_prefix(f"{_get_title(span)} ") if span.status.part in _NAMED_PARTS else label
+
+    def label_wait(self, arrow: str, waiting: Sequence[Part], awaited: Sequence[Part]) -> Label:
+        """Return a link of the red chain if one of the parts `waiting` waits for one of the parts `awaited`."""
+        for span in filter(None, map(self.find, waiting)):
+            for cause in trace_wait(self._state.spans, span, self._now_ns):
+                if cause.node == self._nodeid and cause.status.part in awaited:
+                    arrow += " ≈" if span.is_inferred or cause.is_inferred else ""
+                    title = _get_title(cause)
+                    wordings = f"{arrow} waits for {title}", f"{arrow} needs {title}", f"{arrow} waits"
+                    return create_label("waits", Tone.PROBLEM, *wordings)
+        return NO_LABEL
+
+
+def _get_title(span: Span) -> str:
+    return load_table().parts[span.status.part].title

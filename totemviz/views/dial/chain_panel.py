@@ -1,0 +1,192 @@
+"""The panel of one host model, with its dominoes and the plot of the token wait."""
+
+from __future__ import annotations
+
+from rich.cells import cell_len
+
+from totemviz.events.state_table import get_row
+from totemviz.formatting import format_duration
+from totemviz.lessons.dials.dominoes import Domino
+from totemviz.lessons.dials.experiment import Chain
+from totemviz.lessons.dials.text import describe_result, format_domino, format_fall, format_margin, name_domino
+from totemviz.views.dial.token_plot import TokenWaitPlot
+from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.host_model_labels import MODEL_EXPLANATIONS
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import choose_fitting_wording, choose_label, truncate, wrap_text
+from totemviz.views.timeline.run_canvas import choose_tone, tint
+
+MIN_ROW_HEIGHT = 9
+"""The lines that a panel needs if its dominoes are in a row: the title, the boxes, their captions, and the plot."""
+
+_BOX_HEIGHT = 4
+_MIN_BOX_WIDTH = 9
+_MAX_PADDING = 4
+_MIN_PLOT_HEIGHT = 3
+_MAX_PLOT_HEIGHT = 7
+_MIN_WIDTH_WITH_TIMES = 38
+_WRITE_TIME_WIDTH = len("  write on A: 100 ms")
+_FALLEN_SHARE = 0.42
+
+
+class ChainPanel:
+    """Draws the worst run of a chain. Until a run has finished, the dominoes are neither fallen nor standing.
+
+    Args:
+        canvas: Where to draw.
+        chain: The results.
+        duration_ns: The length of the time axis, from the first fault on.
+        is_marked: Whether to mark the chain as the selected one.
+    """
+
+    def __init__(self, canvas: Canvas, chain: Chain, duration_ns: int, *, is_marked: bool) -> None:
+        self._canvas = canvas
+        self._chain = chain
+        self._duration_ns = duration_ns
+        self._is_marked = is_marked
+        self._run = chain.worst_run
+        blank = tuple(Domino(state) for state in chain.states)
+        self._dominoes = blank if self._run is None else self._run.dominoes
+        # The widths don't depend on the result, so the dominoes stay in place while the dial turns.
+        self._widths = [max(_MIN_BOX_WIDTH, max(map(cell_len, self._name(domino))) + 2) for domino in blank]
+
+    @property
+    def min_row_width(self) -> int:
+        """The columns that the dominoes need side by side."""
+        return sum(self._widths) + len(self._widths) + 1
+
+    def draw_as_row(self, area: Region) -> None:
+        """Draw the dominoes as boxes side by side. `area` has at least `min_row_width` × `MIN_ROW_HEIGHT` cells."""
+        self._draw_title(area)
+        inner = area.shrink((1, 1, 0, 1))
+        if area.height >= MIN_ROW_HEIGHT + 2:
+            self._canvas.put(inner.x, inner.y, truncate(describe_result(self._chain), inner.width), Tone.HEAD)
+            inner = inner.shrink((1, 0, 0, 0))
+        spare = (area.width - self.min_row_width) // len(self._widths)
+        gap = 3 if spare >= _MAX_PADDING else 1
+        padding = min(_MAX_PADDING, spare - gap + 1)
+        x = inner.x
+        for domino, width in zip(self._dominoes, self._widths, strict=True):
+            box = Region(x, inner.y, width + padding, _BOX_HEIGHT)
+            if x > inner.x:
+                self._canvas.put(x - 1 - gap // 2, box.y + 1, "▸", Tone.LINE if domino.span is None else Tone.HEAD)
+            self._draw_box(box, domino)
+            self._draw_caption(box, domino, inner)
+            x = box.right + gap
+        self._draw_plot(inner.shrink((_BOX_HEIGHT + 1, 0, 0, 0)))
+
+    def draw_as_list(self, area: Region) -> None:
+        """Draw the dominoes below each other, for a small screen."""
+        self._draw_title(area)
+        inner = area.shrink((1, 1, 0, 1))
+        for y, domino in enumerate(self._dominoes, inner.y):
+            self._draw_list_item(Region(inner.x, y, inner.width, 1), domino)
+        line_count = max(map(len, self._chain.dial.chains.values()))
+        limit = None if self._run is None else self._run.next_limit
+        if limit is not None and inner.width < _MIN_WIDTH_WITH_TIMES:
+            self._canvas.put(inner.x, inner.y + line_count, f"▸ {format_margin(limit)}", Tone.SUCCESS, bold=True)
+        rest = inner.shrink((line_count + 1, 0, 0, 0))
+        self._draw_plot(rest.shrink((1, 0, 0, 0)) if rest.height > _MIN_PLOT_HEIGHT + 2 else rest)
+
+    def _name(self, domino: Domino) -> list[str]:
+        return name_domino(domino, self._chain.position.target)
+
+    def _draw_title(self, area: Region) -> None:
+        canvas = self._canvas
+        model = self._chain.model.value
+        canvas.fill(area, Tone.CARD)
+        canvas.fill(Region(area.x, area.y, area.width, 1), Tone.BLOCK)
+        name = f"{model.upper()} MODEL"
+        if self._is_marked:
+            x = canvas.put_chip(area.x, area.y, name, Tone.HEAD) + 1
+        else:
+            x = canvas.put(area.x, area.y, f" {name} ", Tone.HEAD, bold=True) + 1
+        room = area.right - 1 - x
+        explanation = choose_label(MODEL_EXPLANATIONS[model], room - _WRITE_TIME_WIDTH)
+        canvas.put(x, area.y, explanation or choose_label(MODEL_EXPLANATIONS[model], room), Tone.DIM)
+        if explanation:
+            canvas.put_right(area.right - 1, area.y, self._describe_write(), Tone.DATA)
+
+    def _describe_write(self) -> str:
+        """Return how long the scenario's slowest write took, or "" if there is none or the table of disks has it."""
+        write_ns = None if self._run is None else self._run.slowest_write_ns
+        writer = self._chain.position.writer
+        if write_ns is None or not writer or self._chain.dial.file.disk_verdicts:
+            return ""
+        return f"write on {writer}: {format_duration(write_ns)}"
+
+    def _draw_box(self, box: Region, domino: Domino) -> None:
+        canvas = self._canvas
+        inside = box.width - 2
+        lines = [choose_fitting_wording(inside, line, line.split()[-1]) for line in filter(None, self._name(domino))]
+        self._add_tooltip(box, domino)
+        if domino.span is not None:
+            color = tint(choose_tone(domino.span), _FALLEN_SHARE)
+            canvas.put(box.x, box.y, "▄" * box.width, color)
+            for y, line in enumerate(lines, box.y + 1):
+                canvas.put(box.x, y, f"{line:^{box.width}}", Tone.INK if canvas.flat else Tone.HEAD, color, bold=True)
+            canvas.put(box.x, box.bottom - 1, "▀" * box.width, color)
+            return
+        is_limit = self._run is not None and domino is self._run.next_limit
+        border = Tone.SUCCESS if is_limit else Tone.LINE
+        horizontal, vertical = "┄┊" if self._run is None else "─│"
+        canvas.put(box.x, box.y, f"╭{horizontal * inside}╮", border)
+        for y, line in enumerate(lines, box.y + 1):
+            canvas.put(box.x, y, f"{vertical}{' ' * inside}{vertical}", border)
+            canvas.put(box.x + 1, y, f"{line:^{inside}}", Tone.TEXT if is_limit else Tone.FAINT)
+        canvas.put(box.x, box.bottom - 1, f"╰{horizontal * inside}╯", border)
+
+    def _draw_caption(self, box: Region, domino: Domino, area: Region) -> None:
+        """Write when a domino fell, or its margin. A margin can be wider than its box, but stays within `area`."""
+        if self._run is None:
+            return
+        if domino is self._run.next_limit:
+            margin = format_margin(domino)
+            x = box.x + max(0, (box.width - len(margin)) // 2)
+            self._canvas.put(min(x, area.right - len(margin)), box.bottom, margin, Tone.SUCCESS, bold=True)
+        elif fall := format_fall(self._chain, self._run, domino):
+            tone = Tone.HEAD if self._chain.depends_on_timing(domino.state) else Tone.DIM
+            self._canvas.put_centered(box.x + box.width // 2, box.bottom, fall, tone)
+
+    def _draw_list_item(self, line: Region, domino: Domino) -> None:
+        canvas = self._canvas
+        text = truncate(format_domino(domino, self._chain.position.target), line.width - 2)
+        self._add_tooltip(line, domino)
+        if self._run is None:
+            canvas.put(line.x, line.y, f"· {text}", Tone.FAINT)
+            return
+        if domino.span is not None:
+            tone = choose_tone(domino.span)
+            canvas.fill(line, tint(tone, _FALLEN_SHARE / 2))
+            canvas.put(line.x, line.y, "■", tone)
+            canvas.put(line.x + 2, line.y, text, Tone.HEAD, bold=True)
+        elif domino is self._run.next_limit:
+            canvas.put(line.x, line.y, f"▸ {text}", Tone.SUCCESS)
+        else:
+            canvas.put(line.x, line.y, f"□ {text}", Tone.FAINT)
+        if line.width < _MIN_WIDTH_WITH_TIMES:
+            return
+        if domino is self._run.next_limit:
+            canvas.put_right(line.right, line.y, format_margin(domino), Tone.SUCCESS, bold=True)
+        else:
+            fall = choose_label([format_fall(self._chain, self._run, domino)], line.width - cell_len(text) - 3)
+            canvas.put_right(line.right, line.y, fall, Tone.DIM)
+
+    def _add_tooltip(self, region: Region, domino: Domino) -> None:
+        tooltip = f"{format_domino(domino, self._chain.position.target)}\n{get_row(domino.state).meaning}"
+        self._canvas.hotspots.append(Hotspot(region, tooltip=tooltip))
+
+    def _draw_plot(self, area: Region) -> None:
+        if self._run is None or self._chain.error:
+            text = self._chain.error or f"Simulating… {self._chain.progress:.0%}"
+            for y, line in zip(area.line_range, wrap_text(text, area.width, max(1, area.height)), strict=False):
+                self._canvas.put(area.x, y, line, Tone.DIM)
+        elif area.height >= _MIN_PLOT_HEIGHT:
+            has_axis = area.height > _MIN_PLOT_HEIGHT
+            height = min(_MAX_PLOT_HEIGHT, area.height - has_axis)
+            bars = Region(area.x, area.bottom - has_axis - height, area.width, height)
+            plot = TokenWaitPlot(self._canvas, bars, self._run, self._duration_ns)
+            plot.draw()
+            if has_axis:
+                plot.draw_axis()

@@ -1,0 +1,87 @@
+"""The whole picture of a dial: its heading, its positions, a panel for each host model, and a note."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from totemviz.lessons.dials.experiment import Experiment
+from totemviz.views.dial.chain_panel import MIN_ROW_HEIGHT, ChainPanel
+from totemviz.views.dial.selectors import draw_disk_table, draw_slider
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import truncate, wrap_text
+
+MAX_WIDTH = 116
+_MAX_PANEL_HEIGHT = 16
+_MAX_NOTE_HEIGHT = 4
+_MIN_SPACIOUS_HEIGHT = 30
+_MAX_HEIGHT = 44
+
+
+class DialPicture(NamedTuple):
+    """A drawing of a dial, with the regions in which a click selects each position and each chain."""
+
+    canvas: Canvas
+    positions: list[Region]
+    chains: list[Region]
+
+
+def draw_dial(experiment: Experiment, width: int, height: int, *, note: str = "", flat: bool = False) -> DialPicture:
+    """Draw the selected position of a dial in `width` × `height` cells, with `note` below it.
+
+    `flat` is as for `Canvas`.
+    """
+    canvas = Canvas(width, height, flat=flat)
+    side = max(0, width - MAX_WIDTH) // 2
+    space = 1 if height >= _MIN_SPACIOUS_HEIGHT else 0
+    top = space + max(0, height - _MAX_HEIGHT) // 2
+    area = Region(side, top, width - 2 * side, height - top)
+    heading = truncate(experiment.chain.position.heading, area.width)
+    canvas.put_centered(width // 2, area.y, heading, Tone.HEAD, bold=True)
+
+    draw_selector = draw_disk_table if experiment.dial.file.disk_verdicts else draw_slider
+    positions = draw_selector(canvas, area.shrink((1 + space, 1, 0, 1)), experiment)
+    note_lines = wrap_text(note, area.width - 2, _MAX_NOTE_HEIGHT) if note else []
+    panels_y = positions[-1].bottom + space
+    chains = _draw_panels(canvas, area.shrink((panels_y - area.y, 0, len(note_lines) + space, 0)), experiment)
+    for y, line in enumerate(note_lines, chains[-1].bottom + space):
+        canvas.put(area.x + 1, y, line, Tone.DIM)
+    return DialPicture(canvas, positions, chains)
+
+
+def _draw_panels(canvas: Canvas, area: Region, experiment: Experiment) -> list[Region]:
+    """Draw the chains as rows if they fit, and otherwise as lists, which are side by side on a short screen."""
+    runs = filter(None, (chain.worst_run for chain in experiment.chains))
+    duration_ns = max((run.end_ns - run.start_ns for run in runs), default=0)
+    panels = [
+        ChainPanel(canvas, chain, duration_ns, is_marked=chain is experiment.chain) for chain in experiment.chains
+    ]
+    is_wide_enough = all(panel.min_row_width <= area.width for panel in panels)
+    if is_wide_enough and area.height >= MIN_ROW_HEIGHT * len(panels):
+        regions = _split_into_rows(area, len(panels))
+        draw = ChainPanel.draw_as_row
+    elif area.height >= _MAX_PANEL_HEIGHT * len(panels):
+        regions = _split_into_rows(area, len(panels))
+        draw = ChainPanel.draw_as_list
+    else:
+        regions = _split_into_columns(area, len(panels))
+        draw = ChainPanel.draw_as_list
+    for panel, region in zip(panels, regions, strict=True):
+        draw(panel, region)
+    return regions
+
+
+def _split_into_rows(area: Region, count: int) -> list[Region]:
+    gap = 1 if area.height // count > MIN_ROW_HEIGHT + 2 else 0
+    height = min(_MAX_PANEL_HEIGHT, (area.height + gap) // count - gap)
+    rows = [Region(area.x, area.y + index * (height + gap), area.width, height) for index in range(count)]
+    if height == MIN_ROW_HEIGHT:  # A line that is left over is enough for one time axis, which both plots share.
+        rows[-1] = rows[-1].grow((0, 0, area.bottom - rows[-1].bottom, 0))
+    return rows
+
+
+def _split_into_columns(area: Region, count: int) -> list[Region]:
+    width = max(0, (area.width + 1) // count - 1)
+    height = min(_MAX_PANEL_HEIGHT, area.height)
+    return [Region(area.x + index * (width + 1), area.y, width, height) for index in range(count)]

@@ -1,0 +1,99 @@
+"""The plot of the token wait below a chain of dominoes, and its time axis."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from totemviz.lessons.dials.dominoes import DialRun
+from totemviz.units import SECOND
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import choose_label
+from totemviz.views.timeline.plots import TOKEN_SHARES, iter_bar_pieces, judge_token_wait
+from totemviz.views.timeline.run_canvas import tint
+
+_NAME_WIDTH = 12
+_MIN_WIDTH_WITH_NAME = 50
+_LEAD_SHARE = 0.06
+"""The part of the plot that shows the time before the fault."""
+
+_TICK_STEPS_S = (1, 2, 5, 10, 20, 30, 60, 120, 300, 600)
+_TICK_WIDTH = 9
+
+
+class TokenWaitPlot:
+    """A bar chart of how long the nodes have waited for the token, with the token timeout as a line.
+
+    Args:
+        canvas: Where to draw.
+        area: The cells for the bars and their labels.
+        run: The data.
+        duration_ns: The time from the first fault to the right edge.
+    """
+
+    def __init__(self, canvas: Canvas, area: Region, run: DialRun, duration_ns: int) -> None:
+        self._canvas = canvas
+        self._area = area
+        self._run = run
+        self._has_name_column = area.width >= _MIN_WIDTH_WITH_NAME
+        self._bars = area.shrink((0, 0, 0, _NAME_WIDTH) if self._has_name_column else (1, 0, 0, 0))
+        self._fault_x = self._bars.x + round(self._bars.width * _LEAD_SHARE)
+        self._column_ns = max(1, duration_ns // max(1, self._bars.right - self._fault_x))
+
+    def draw(self) -> None:
+        """Draw the bars, the timeout, and the longest wait."""
+        run = self._run
+        bars = self._bars
+        edges_ns = [run.start_ns + (x - self._fault_x) * self._column_ns for x in range(bars.x, bars.right + 1)]
+        waits_ns = [run.token_waits.get_peak(start, end) for start, end in pairwise(edges_ns) if end <= run.end_ns]
+        tones = [self._judge(wait_ns) for wait_ns in waits_ns]
+        timeout_level = max(1, (bars.height - 1) // 2)
+        timeout_y = bars.bottom - 1 - timeout_level
+        row_ns = run.timeouts.token_ns / (timeout_level + 0.5)
+
+        line_tone = Tone.PROBLEM if Tone.PROBLEM in tones else Tone.DIM
+        self._canvas.put(bars.x, timeout_y, "╌" * bars.width, tint(line_tone, 0.55))
+        heights = [wait_ns / row_ns for wait_ns in waits_ns]
+        colors = [tint(tone, TOKEN_SHARES[tone]) for tone in tones]
+        for column, row, text, color, background in iter_bar_pieces(bars.height, heights, colors):
+            self._canvas.put(bars.x + column, bars.y + row, text, color, background)
+        self._label_timeout(timeout_y)
+        self._label_longest_wait()
+
+    def draw_axis(self) -> None:
+        """Draw the time since the first fault in the row below the plot."""
+        y = self._area.bottom
+        fitting_s = (step_s for step_s in _TICK_STEPS_S if step_s * SECOND >= _TICK_WIDTH * self._column_ns)
+        step_s = next(fitting_s, _TICK_STEPS_S[-1])
+        end_s = (self._bars.right - self._fault_x) * self._column_ns // SECOND
+        for time_s in range(0, end_s + 1, step_s):
+            x = self._fault_x + time_s * SECOND // self._column_ns
+            label = f"└ {time_s} s"
+            if x + len(label) <= self._bars.right:
+                self._canvas.put(x, y, label, Tone.FAINT)
+
+    def _judge(self, wait_ns: int) -> Tone:
+        return judge_token_wait(wait_ns, self._run.timeouts.token_ns, self._run.timeouts.hold_ns)
+
+    def _label_timeout(self, y: int) -> None:
+        """Name the timeout at the right end of the longest part of its line that no bar covers."""
+        cells = (self._canvas.get_cell(x, y)[0] for x in self._bars.column_range)
+        line = "".join("╌" if cell == "╌" else " " for cell in cells)
+        room = max(line.split(), key=len, default="")
+        timeout = f"timeout {self._run.timeouts.token_ns / SECOND:g} s"
+        label = choose_label([f" token {timeout} ", f" {timeout} ", " timeout "], len(room) - 2)
+        self._canvas.put_right(self._bars.x + line.rfind(room) + len(room) - 1, y, label, Tone.DIM)
+
+    def _label_longest_wait(self) -> None:
+        area = self._area
+        longest_ns = round(self._run.outcome.longest_token_wait_s * SECOND)
+        tone = self._judge(longest_ns)
+        figure = "normal" if tone is Tone.SUCCESS else f"max {longest_ns / SECOND:.1f} s"
+        name_y = area.bottom - 2 if self._has_name_column else area.y
+        end = self._canvas.put(area.x, name_y, "token wait", Tone.DIM)
+        self._canvas.explain(area.x, name_y, end - area.x, "token timeout")
+        if self._has_name_column:
+            self._canvas.put(area.x, name_y + 1, figure, tone, bold=True)
+        else:
+            self._canvas.put(end + 1, name_y, figure, tone, bold=True)

@@ -1,0 +1,214 @@
+"""A grid of colored characters to draw on, with the areas that react to the mouse."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from itertools import groupby
+from typing import NamedTuple, TypeVar
+
+from rich.cells import cell_len
+from rich.segment import Segment
+
+from totemviz.sanitize import escape_controls
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Blend, Paint, Palette, Tone
+from totemviz.views.drawing.text import Line, truncate
+
+_Cell = TypeVar("_Cell")
+_BOLD_TONES = frozenset({Tone.HEAD, Tone.TOKEN, Tone.PROBLEM})
+
+
+class Hotspot(NamedTuple):
+    """An area of a drawing that shows a tooltip or reacts to a click.
+
+    Attributes:
+        region: The cells that the area covers.
+        term: The glossary entry that explains the area, or "".
+        nodeid: The node that a click selects, or 0.
+        link: The (source, target) node IDs of the faulty link that a click opens, or None.
+        event_id: The ID of the event that a click goes to, or -1. For a packet, this is the event that sent it.
+        time_ns: The time on a time axis that a click goes to, or None.
+        command: The ID of the command that a click runs, or "".
+        tooltip: The text to show instead of a glossary entry, or "". Its first line is the heading.
+    """
+
+    region: Region
+    term: str = ""
+    nodeid: int = 0
+    link: tuple[int, int] | None = None
+    event_id: int = -1
+    time_ns: int | None = None
+    command: str = ""
+    tooltip: str = ""
+
+
+class Canvas:
+    """A grid of `width` × `height` colored characters to draw on. Whatever is drawn outside the grid is clipped.
+
+    Positions are a zero-based column `x` and row `y`. Colors are roles, which `render_row` resolves with a palette.
+
+    Attributes:
+        hotspots: The areas that react to the mouse. Later ones cover earlier ones.
+        flat: Whether the terminal can't show shaded backgrounds, so that boxes need borders.
+    """
+
+    def __init__(self, width: int, height: int, *, flat: bool = False) -> None:
+        self.width = width
+        self.height = height
+        self.flat = flat
+        self.hotspots: list[Hotspot] = []
+        self._characters = _create_grid(" ", width, height)
+        self._foregrounds: list[list[Paint]] = _create_grid(Tone.TEXT, width, height)
+        self._backgrounds: list[list[Paint]] = _create_grid(Tone.PAGE, width, height)
+        self._bold = _create_grid(False, width, height)
+
+    def put(
+        self, x: int, y: int, text: str, color: Paint = Tone.TEXT, background: Paint | None = None, bold: bool = False
+    ) -> int:
+        """Draw text at column `x` of row `y`, and return the column after it.
+
+        Without `background`, the cells keep their background. Control characters are escaped.
+        """
+        cells = _split_into_cells(text)
+        end = x + len(cells)
+        start = x if x > 0 else 0  # Faster than max() and min().
+        stop = end if end < self.width else self.width
+        if 0 <= y < self.height and start < stop:
+            count = stop - start
+            self._characters[y][start:stop] = cells[start - x : stop - x]
+            self._foregrounds[y][start:stop] = [color] * count
+            self._bold[y][start:stop] = [bold] * count
+            if background is not None:
+                self._backgrounds[y][start:stop] = [background] * count
+        return end
+
+    def put_line(self, x: int, y: int, line: Line, end: int | None = None) -> int:
+        """Draw spans from (`x`, `y`), and return the column after them. Headings, the token, and problems are bold.
+
+        Text that would reach the column `end`, or else the edge of the canvas, is truncated with an ellipsis.
+        """
+        end = self.width if end is None else end
+        for text, tone in line:
+            shown = text if x + len(_split_into_cells(text)) <= end else truncate(text, end - x)
+            x = self.put(x, y, shown, tone, bold=tone in _BOLD_TONES)
+        return x
+
+    def put_right(self, end: int, y: int, text: str, color: Paint = Tone.TEXT, bold: bool = False) -> None:
+        """Draw text right-aligned in row `y`, so that its last cell is just before the column `end`."""
+        self.put(end - cell_len(text), y, text, color, bold=bold)
+
+    def put_centered(self, middle: int, y: int, text: str, color: Paint = Tone.TEXT, bold: bool = False) -> None:
+        """Draw text in row `y`, centered on the column `middle`."""
+        self.put(middle - cell_len(text) // 2, y, text, color, bold=bold)
+
+    def put_chip(self, x: int, y: int, text: str, tone: Tone) -> int:
+        """Draw bold text on a background of the color `tone`, padded by one space on each side, starting at (`x`, `y`).
+
+        Return the column after it.
+        """
+        return self.put(x, y, f" {text} ", Tone.INK, tone, bold=True)
+
+    def put_bar(self, x: int, y: int, width: int, share: float, tone: Tone, *, thin: bool = False) -> None:
+        """Draw a progress bar that starts at (`x`, `y`), is `width` cells long, and is filled to `share` (0 to 1).
+
+        With `thin`, the bar is a line instead of full blocks.
+        """
+        filled = round(width * min(1.0, max(0.0, share)))
+        end = self.put(x, y, ("━" if thin else "█") * filled, tone)
+        if thin:
+            self.put(end, y, ("┄" if self.flat else "─") * (width - filled), Tone.LINE)
+        else:
+            self.put(end, y, "░" * (width - filled), Blend(Tone.BLOCK, tone, 0.55))
+
+    def fill(self, region: Region, background: Paint) -> None:
+        """Erase the text in a region, and give its cells a background color."""
+        x, top, width, height = region
+        start = max(0, x)
+        stop = min(self.width, x + width)
+        count = stop - start
+        if count <= 0:
+            return
+        columns = slice(start, stop)
+        rows = slice(max(0, top), max(0, top + height))
+        blanks = [" "] * count
+        colors = [Tone.TEXT] * count
+        backgrounds = [background] * count
+        bold = [False] * count
+        for y in range(self.height)[rows]:
+            self._characters[y][columns] = blanks
+            self._foregrounds[y][columns] = colors
+            self._backgrounds[y][columns] = backgrounds
+            self._bold[y][columns] = bold
+
+    def paste(self, picture: Canvas, x: int, y: int) -> None:
+        """Copy another canvas and its hotspots to this one, with its top left corner at (`x`, `y`)."""
+        start = max(0, x)
+        stop = min(self.width, x + picture.width)
+        own = slice(start, stop)
+        other = slice(start - x, stop - x)
+        for row in range(max(0, y), min(self.height, y + picture.height)) if start < stop else ():
+            self._characters[row][own] = picture._characters[row - y][other]
+            self._foregrounds[row][own] = picture._foregrounds[row - y][other]
+            self._backgrounds[row][own] = picture._backgrounds[row - y][other]
+            self._bold[row][own] = picture._bold[row - y][other]
+        self.hotspots += (spot._replace(region=spot.region.translate((x, y))) for spot in picture.hotspots)
+
+    def shade(self, x: int, y: int, width: int, height: int, background: Paint) -> None:
+        """Give the `width` × `height` cells that start at (`x`, `y`) a background color, and keep their text."""
+        start = max(0, x)
+        stop = min(self.width, x + width)
+        backgrounds = [background] * (stop - start)
+        for row in self._backgrounds[max(0, y) : max(0, y + height)] if backgrounds else ():
+            row[start:stop] = backgrounds
+
+    def explain(self, x: int, y: int, width: int, term: str) -> None:
+        """Make the glossary entry `term` the tooltip of the `width` cells that start at column `x` of row `y`."""
+        self.hotspots.append(Hotspot(Region(x, y, width, 1), term))
+
+    def find_hotspots(self, x: int, y: int) -> list[Hotspot]:
+        """Return the mouse-sensitive areas that contain column `x` of row `y`, with the topmost one first."""
+        return [hotspot for hotspot in reversed(self.hotspots) if hotspot.region.contains(x, y)]
+
+    def get_cell(self, x: int, y: int) -> tuple[str, Paint]:
+        """Return the (character, background color) at column `x` of row `y`. Cells outside the grid are blank."""
+        if 0 <= x < self.width and 0 <= y < self.height:
+            return self._characters[y][x], self._backgrounds[y][x]
+        return " ", Tone.PAGE
+
+    def get_text(self, y: int) -> str:
+        """Return the characters of the zero-based row `y` as plain text. The row must be within the canvas."""
+        return "".join(self._characters[y])
+
+    def has_same_row(self, other: Canvas, y: int) -> bool:
+        """Return whether a row looks the same on another canvas of the same size."""
+        return (
+            self._characters[y] == other._characters[y]
+            and self._foregrounds[y] == other._foregrounds[y]
+            and self._backgrounds[y] == other._backgrounds[y]
+            and self._bold[y] == other._bold[y]
+        )
+
+    def render_row(self, y: int, palette: Palette) -> list[Segment]:
+        """Return row `y` as Rich segments, with the colors of `palette`."""
+        segments = []
+        start = 0
+        characters = self._characters[y]
+        for paints, run in groupby(zip(self._foregrounds[y], self._backgrounds[y], self._bold[y], strict=True)):
+            end = start + len(list(run))
+            segments.append(Segment("".join(characters[start:end]), palette.style(*paints)))
+            start = end
+        return segments
+
+
+def _create_grid(value: _Cell, width: int, height: int) -> list[list[_Cell]]:
+    row = [value] * width
+    return [row.copy() for _ in range(height)]
+
+
+@lru_cache(maxsize=4096)
+def _split_into_cells(text: str) -> list[str]:
+    """Return one string for each cell. Names come from users' files, so they can have control and wide characters."""
+    text = escape_controls(text)
+    if text.isascii() or cell_len(text) == len(text):
+        return list(text)
+    return [cell for character in text for cell in (character, "")[: cell_len(character)]]

@@ -1,0 +1,85 @@
+"""The render context from which all widgets draw."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import msgspec
+
+from totemviz.events.events import Event
+from totemviz.events.timeline import Timeline
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.session.session import Session
+from totemviz.views.drawing.node_glyphs import replace_node_ids
+
+
+class RenderContext(msgspec.Struct, frozen=True):
+    """The session and the UI state that panels need to draw one frame.
+
+    Attributes:
+        session: The session on screen.
+        now_ns: The displayed virtual time. During playback, it can be later than the last event.
+        selected_node: The ID of the selected node, or 0 for none.
+        playing: Whether playback is running.
+        speed: The playback speed, in virtual seconds per real second.
+        is_lagging: Whether this computer is too slow for the playback speed.
+        hides_cause: Whether a lesson asks the user to diagnose an outage, so that only logs and status output can be
+            shown.
+        in_lesson: Whether a lesson is guiding the user, which hides branches and takes over Enter.
+        event_filter: The predicate for the user's event filter, or None.
+        picked_event_id: The event that the user explicitly jumped to, or -1.
+        only_stage_changed: Whether the previous frame showed another stage of the same token visit. A visit takes no
+            time, so the clock and the time axes are still up to date.
+    """
+
+    session: Session
+    now_ns: int
+    selected_node: int = 0
+    playing: bool = False
+    speed: float = 1.0
+    is_lagging: bool = False
+    hides_cause: bool = False
+    in_lesson: bool = False
+    event_filter: Callable[[Event], bool] | None = None
+    picked_event_id: int = -1
+    only_stage_changed: bool = False
+
+    @property
+    def state(self) -> ClusterState:
+        """The cluster state at the cursor."""
+        return self.session.cursor.state
+
+    @property
+    def timeline(self) -> Timeline:
+        return self.session.timeline
+
+    @property
+    def position(self) -> int:
+        """The ID of the event at the cursor, or -1 before the first event."""
+        return self.session.cursor.position
+
+    @property
+    def nodes(self) -> list[NodeSnapshot]:
+        """All nodes, sorted by node ID."""
+        return [node for _, node in sorted(self.state.nodes.items())]
+
+    @property
+    def branch_name(self) -> str:
+        """The display name of the current branch (a variant of the simulation), or "" for the original run."""
+        branch = self.session.branch
+        return "" if branch is None or branch.parent is None else replace_node_ids(branch.name, self.nodes)
+
+    @property
+    def is_recording(self) -> bool:
+        """Whether the session is a recording, in which some values are unknown."""
+        return self.state.is_recorded
+
+
+def choose_displayed_node(selected_node: int, state: ClusterState) -> int:
+    """Return the ID of the node whose details to show, or 0 if the cluster has no nodes.
+
+    This is `selected_node` unless that is 0. The fallback is the node that has or last sent the token, and then the
+    node with the lowest ID.
+    """
+    return selected_node or state.token.node or min(state.nodes, default=0)

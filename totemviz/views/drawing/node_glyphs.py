@@ -1,0 +1,49 @@
+"""The labels for nodes that all views share."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable
+
+from totemviz.model.narration.formatting import format_node_state
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import Span
+
+MAX_LISTED_NODES = 8
+
+
+def get_node_letter(node: NodeSnapshot) -> str:
+    """Return the letter that labels a node, or its name if it has no letter."""
+    return node.info.letter or node.info.name
+
+
+def format_node_set(state: ClusterState, nodeids: Collection[int]) -> str:
+    """Format a set of nodes compactly, as in `ABC`, `1 2 4` for nodes without letters, `12 nodes`, or `none`."""
+    if not nodeids or len(nodeids) > MAX_LISTED_NODES:
+        return f"{len(nodeids)} nodes" if nodeids else "none"
+    labels = [get_short_label(state, nodeid) for nodeid in sorted(nodeids)]
+    return ("" if all(label.isalpha() and len(label) == 1 for label in labels) else " ").join(labels)
+
+
+def get_short_label(state: ClusterState, nodeid: int) -> str:
+    """Return the letter of a node or, if it has none, its node ID."""
+    node = state.nodes.get(nodeid)
+    return (node is not None and node.info.letter) or str(nodeid)
+
+
+def replace_node_ids(text: str, nodes: Iterable[NodeSnapshot]) -> str:
+    """Replace phrases such as "node 3" in `text` with the letter of that node."""
+    letters = {str(node.info.nodeid): get_node_letter(node) for node in nodes}
+    return re.sub(r"\bnode (\d+)\b", lambda match: letters.get(match[1], match[0]), text)
+
+
+def draw_state_name(node: NodeSnapshot) -> Span:
+    """Return the (text, tone) of the name of a node's state, which is dimmed if it is operational or unknown."""
+    name = format_node_state(node)
+    return name, Tone.DIM if name in ("operational", "?") else Tone.PROBLEM if name in (
+        "gather",
+        "silent",
+        "down",
+    ) else Tone.TEXT

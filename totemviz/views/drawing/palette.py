@@ -1,0 +1,126 @@
+"""The color roles of the drawings, and their colors in a theme.
+
+Each hue has one meaning: amber is the token, blue is data, red is a problem, violet is a membership change, and green
+is success. Everything else is gray. No meaning depends on color alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import NamedTuple, TypeAlias
+
+from rich.color import Color, blend_rgb
+from rich.style import Style
+
+from totemviz.views.drawing.theme import Theme
+
+
+class Tone(StrEnum):
+    """The role of a color in a drawing, which a `Palette` turns into an actual color.
+
+    `PAGE`, `CARD`, and `BLOCK` are the backgrounds of the screen, of a box on it, and of a part of that box. `HEAD`,
+    `TEXT`, `DIM`, and `FAINT` are text colors, from the strongest to the weakest. `LINE` is for lines and is too faint
+    for text, and `INK` is for text on a colored background. By default, `TOKEN` is amber, `DATA` (writes and messages)
+    is blue, `PROBLEM` is red, `SUCCESS` is green, and `MEMBERSHIP` (a membership change) is violet. The `SENDER`
+    tones are further blues, which tell the data of the second to the fourth node apart.
+    """
+
+    PAGE = "page"
+    CARD = "card"
+    BLOCK = "block"
+    HEAD = "head"
+    TEXT = "text"
+    DIM = "dim"
+    FAINT = "faint"
+    LINE = "line"
+    INK = "ink"
+    TOKEN = "token"
+    DATA = "data"
+    PROBLEM = "problem"
+    SUCCESS = "success"
+    MEMBERSHIP = "membership"
+    SENDER_B = "sender-b"
+    SENDER_C = "sender-c"
+    SENDER_D = "sender-d"
+
+
+HUES = frozenset({Tone.TOKEN, Tone.DATA, Tone.PROBLEM, Tone.SUCCESS, Tone.MEMBERSHIP})
+"""The tones that have a meaning, as opposed to the grays."""
+
+SENDER_TONES = (Tone.DATA, Tone.SENDER_B, Tone.SENDER_C, Tone.SENDER_D)
+"""The blues for the first four nodes. A theme that doesn't define them uses `DATA` for all."""
+
+TINT = 0.15
+"""The share of a hue in a tinted background. With more, dim text would be hard to read."""
+
+
+class Blend(NamedTuple):
+    """A mix of two color roles: `base` with a fraction `share` (0 to 1) of `tint`."""
+
+    base: Tone
+    tint: Tone
+    share: float
+
+
+Paint: TypeAlias = Tone | Blend
+
+CURSOR_BACKGROUND = Blend(Tone.PAGE, Tone.TEXT, 0.12)
+"""The background of the current row in a list. The row also needs a marker, for terminals without shades."""
+
+
+class Palette:
+    """The actual colors of the color roles (`Tone`) in one theme. Use `create_palette` to get an instance.
+
+    Args:
+        colors: The color of each role.
+        flat: Whether the terminal can't show shaded backgrounds. Drawings then use borders instead, and text on a
+            colored background is shown in reverse video.
+    """
+
+    def __init__(self, colors: Mapping[Tone, Color], *, flat: bool) -> None:
+        self.flat = flat
+        self._colors = colors
+        self._styles: dict[tuple[Paint, Paint, bool], Style] = {}
+
+    def color(self, paint: Paint) -> Color:
+        """Return the color of a `Tone` or a `Blend`.
+
+        If the terminal can't show shades (`flat` is true), a blend has the color of its tint.
+        """
+        if not isinstance(paint, Blend):
+            return self._colors[paint]
+        tint = self._colors[paint.tint]
+        if self.flat:
+            return tint
+        base = self._colors[paint.base]
+        share = min(1.0, max(0.0, paint.share))
+        return Color.from_triplet(blend_rgb(base.get_truecolor(), tint.get_truecolor(), share))
+
+    def style(self, foreground: Paint, background: Paint = Tone.PAGE, bold: bool = False) -> Style:
+        """Return the Rich style for text in one color on another."""
+        key = foreground, background, bold
+        if key not in self._styles:
+            self._styles[key] = self._create_style(foreground, background, bold)
+        return self._styles[key]
+
+    def _create_style(self, foreground: Paint, background: Paint, bold: bool) -> Style:
+        if self.flat:
+            is_solid = foreground is Tone.INK
+            return Style(
+                color=self.color(background if is_solid else foreground),
+                bgcolor=self.color(Tone.PAGE),
+                reverse=is_solid,
+                bold=bold or foreground is Tone.PROBLEM,
+            )
+        if foreground is Tone.FAINT and isinstance(background, Blend):
+            foreground = Tone.DIM  # Faint text is unreadable on a tinted background.
+        return Style(color=self.color(foreground), bgcolor=self.color(background), bold=bold)
+
+
+def create_palette(theme: Theme) -> Palette:
+    """Return the colors for drawings in one of the built-in themes."""
+    aliases = {Tone.PAGE: "background", Tone.INK: "background", Tone.TEXT: "foreground"}
+    aliases |= {tone: "data" for tone in SENDER_TONES if tone not in theme.colors}
+    colors = {tone: Color.parse(theme.colors[aliases.get(tone, tone)]) for tone in Tone}
+    return Palette(colors, flat=False)

@@ -1,0 +1,115 @@
+"""Replaces the repetitions in the sequence diagram with one row that counts them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from enum import IntEnum
+from itertools import groupby
+
+from totemviz.formatting import format_count
+from totemviz.model.narration.formatting import format_seqs
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.sequence.rows import Emphasis, Row, RowKind
+
+CONTEXT_ROWS = 2
+"""The routine rows that stay visible on each side of a fold. With three nodes, they complete a lap."""
+
+MIN_FOLDED_ROWS = 3
+
+
+class Detail(IntEnum):
+    """How much the sequence diagram shows.
+
+    Attributes:
+        ESSENTIAL: Repetitions are folded, and HA and status traffic is hidden.
+        ALL_MESSAGES: Repetitions are folded, but every message is shown.
+        ALL_PACKETS: Nothing is folded, and the packets that only wake the token are shown too.
+    """
+
+    ESSENTIAL = 0
+    ALL_MESSAGES = 1
+    ALL_PACKETS = 2
+
+
+def fold_rows(rows: Sequence[Row], detail: Detail, current: Row | None = None) -> list[Row]:
+    """Return the rows to draw at a level of detail. The row `current` is never hidden."""
+    if detail is Detail.ALL_PACKETS:
+        return list(rows)
+
+    def can_fold(row: Row) -> bool:
+        return row.is_routine and row is not current and (detail is Detail.ESSENTIAL or not row.is_background)
+
+    shown = (row for row in rows if row.kind is not RowKind.CONTROL or row is current)
+    return [row for folds, run in groupby(shown, can_fold) for row in (_fold_run([*run]) if folds else run)]
+
+
+def _fold_run(run: list[Row]) -> Iterator[Row]:
+    """Yield the rows that stand for consecutive routine rows: a few of them, and folds for the others."""
+    has_fold = len(run) >= 2 * CONTEXT_ROWS + MIN_FOLDED_ROWS
+    middle = range(CONTEXT_ROWS, len(run) - CONTEXT_ROWS) if has_fold else range(0)
+    for is_hidden, group in groupby(enumerate(run), lambda item: item[0] in middle or item[1].is_background):
+        rows = [row for _, row in group]
+        yield from _summarize(rows) if is_hidden else rows
+
+
+def _is_one_ring(tokens: list[Row]) -> bool:
+    """Return whether the hops of tokens form exactly one cycle. After a split, each ring has its own laps."""
+    successors = {row.event.node: row.targets[0] for row in tokens}
+    node = tokens[0].event.node
+    visited = set()
+    while node in successors and node not in visited:
+        visited.add(node)
+        node = successors[node]
+    return node == tokens[0].event.node and visited == successors.keys()
+
+
+def _summarize(rows: list[Row]) -> Iterator[Row]:
+    """Yield a line for each kind of packet among hidden rows."""
+    # A brief wait that ends within the fold must not seem to last for all of its laps.
+    lifelines = {
+        nodeid: line._replace(
+            is_blocked=line.is_blocked and all(row.lifelines[nodeid].is_blocked for row in rows),
+            is_stalled=rows[-1].lifelines[nodeid].is_stalled,
+        )
+        for nodeid, line in rows[0].lifelines.items()
+    }
+    for text in _describe_packets(rows):
+        yield Row(RowKind.FOLD, rows[0].event, Tone.FAINT, ((text, Emphasis.NONE),), lifelines)
+
+
+def _describe_packets(rows: list[Row]) -> list[str]:
+    """Describe each kind of packet among hidden rows. Messages precede the tokens that count them."""
+    texts = []
+    if seqs := [row.seq for row in rows if row.kind is RowKind.MESSAGE]:
+        texts.append(_describe_messages(seqs))
+    if tokens := [row for row in rows if row.kind is RowKind.TOKEN]:
+        texts.append(_describe_tokens(tokens))
+        if rows[len(tokens) - 1] is tokens[-1]:  # The messages were sent after all of these hops.
+            texts.reverse()
+    if joins := sum(row.kind is RowKind.JOIN for row in rows):
+        texts.append(f"{format_count(joins, 'more join message')} with unchanged sets")
+    return texts
+
+
+def _describe_messages(seqs: list[int]) -> str:
+    if len(seqs) == 1:
+        return f"{format_seqs(seqs)} is a hidden HA or status message"
+    if len({*seqs}) < len(seqs):  # Each ring has its own sequence numbers.
+        return f"{len(seqs)} hidden HA or status messages"
+    return f"{format_seqs(seqs)} are hidden HA or status messages"
+
+
+def _describe_tokens(tokens: list[Row]) -> str:
+    hops = Counter(row.event.node for row in tokens if not row.is_resent)
+    laps = min(hops[row.event.node] for row in tokens) if _is_one_ring(tokens) else 0
+    if laps:
+        text = format_count(laps, "more lap")
+    elif hops:
+        text = format_count(len(tokens), "more hop")
+    else:
+        text = format_count(len(tokens), "more attempt")
+    fields = {(row.labels[0][0], row.labels[1][0]) for row in tokens}
+    if len(fields) == 1:
+        text += f" with {', '.join(fields.pop())}"
+    return text

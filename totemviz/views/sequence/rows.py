@@ -1,0 +1,573 @@
+"""The rows of the sequence diagram: one for each packet, and one for each notable event on a node.
+
+The diagram has no linear time axis, because a token hop takes 50 µs and a token timeout takes three seconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from enum import Enum, auto
+from typing import Any, NamedTuple
+
+import msgspec
+
+from totemviz.events import events as ev
+from totemviz.events.events import Event
+from totemviz.events.labels import PACKET_LABELS
+from totemviz.events.message_contents import Purpose
+from totemviz.events.status import Part, State
+from totemviz.formatting import format_duration
+from totemviz.model.narration.formatting import format_node, format_nodes, format_seqs
+from totemviz.model.narration.message_text import label_message
+from totemviz.model.narration.watched_value_text import format_value
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.kept_copies import find_message_at_stake
+from totemviz.model.state.multicasts import NO_ARU
+from totemviz.model.state.stalls import find_stall
+from totemviz.model.state.token import is_duplicate_token
+from totemviz.model.state.watched_values import read_watched_value
+from totemviz.protocols.corosync import effects as corosync
+from totemviz.protocols.pmxcfs import effects as pmxcfs
+from totemviz.protocols.pmxcfs.linux_errno import strerror
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import RETRANSMIT_TIMEOUT
+from totemviz.units import MS
+from totemviz.views.drawing.node_glyphs import format_node_set, replace_node_ids
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import Span, choose_fitting_wording
+
+BACKGROUND_PURPOSES = frozenset({Purpose.HA_LOCK, Purpose.HA_STATUS, Purpose.NODE_STATUS, Purpose.CLUSTER_LOG})
+"""The messages that a cluster sends all the time, even if nobody uses it."""
+
+MAX_LABEL_WIDTH = 30
+SLOW_FSYNC_NS = 20 * MS
+LATE_ARRIVAL_NS = 100 * MS
+"""A packet that takes at least this long gets a second row when it arrives."""
+
+SIMULTANEOUS_NS = 2 * MS
+"""Equal events on different nodes share a row if they are less than this far apart."""
+
+
+class RowKind(Enum):
+    """What a row of the sequence diagram shows.
+
+    `CONTROL` is a packet that only wakes the token or looks for other rings. `FOLD` stands for several hidden rows.
+    """
+
+    TOKEN = auto()
+    COMMIT_TOKEN = auto()
+    JOIN = auto()
+    MESSAGE = auto()
+    CONTROL = auto()
+    EVENT = auto()
+    FOLD = auto()
+
+
+class Emphasis(Enum):
+    """How much a label stands out. `SUBJECT` is for the user's messages, and for token fields that report a gap."""
+
+    NONE = auto()
+    CHANGED = auto()
+    SUBJECT = auto()
+
+
+class Lifeline(NamedTuple):
+    """The state of a node in one row.
+
+    Attributes:
+        state: `DOWN`, `STARTING`, one of the four Totem states, or "" if it is unknown.
+        is_blocked: Whether a process on the node is blocked, or waits for an fsync of any length.
+        is_stalled: Whether that wait is a problem, unlike a brief wait for a working disk.
+        lacks_message: Whether the node has missed a message that it still needs.
+    """
+
+    state: str
+    is_blocked: bool
+    is_stalled: bool
+    lacks_message: bool
+
+
+class Row(msgspec.Struct, eq=False):
+    """One row of the sequence diagram.
+
+    Attributes:
+        event: The event that sent the packet, or the first event of the row.
+        labels: The parts of the text on the arrow, such as the fields of the token, or the text beside a lifeline.
+        lifelines: The state of each node just after `event`, by node ID.
+        targets: The IDs of the nodes that the packet is for.
+        outcomes: By node ID, the event in which the packet arrived or was dropped. In an `EVENT` row, the events.
+        readers: The IDs of the nodes that have read the packet.
+        note: A sentence for the margin that says what is special about the row, or None.
+        is_routine: Whether the row tells nothing new, so that it can be folded.
+        is_background: Whether the row is HA or status traffic.
+        is_resent: Whether the row is a token that its node has already passed on.
+        seq: The sequence number of a message, or 0.
+    """
+
+    kind: RowKind
+    event: Event
+    tone: Tone
+    labels: tuple[tuple[str, Emphasis], ...]
+    lifelines: dict[int, Lifeline]
+    targets: tuple[int, ...] = ()
+    outcomes: dict[int, Event] = {}
+    readers: set[int] = set()
+    note: Span | None = None
+    is_routine: bool = False
+    is_background: bool = False
+    is_resent: bool = False
+    seq: int = 0
+
+    @property
+    def text(self) -> str:
+        """The labels as one string."""
+        return "  ".join(text for text, _ in self.labels)
+
+
+def has_arrived(outcome: Event | None) -> bool:
+    """Return whether an entry of `Row.outcomes` says that the packet reached its node. None means unknown."""
+    return outcome is not None and type(outcome.body) is not ev.DatagramDropped
+
+
+class _Arrival(NamedTuple):
+    """The event in which a node read the packet of a row, and whether it had read the same packet before."""
+
+    row: Row
+    event_id: int
+    is_repeated: bool
+
+
+class RowBuilder:
+    """Turns consecutive events into `rows`.
+
+    The constructor takes the cluster state before the first event. The builder applies the events to it.
+    """
+
+    def __init__(self, state: ClusterState) -> None:
+        self.rows: list[Row] = []
+        self._state = state
+        self._rows_by_packet: dict[int, Row] = {}
+        self._lifelines: dict[int, Lifeline] = {}
+        self._stalled = {nodeid for nodeid in state.nodes if _is_stalled(state, nodeid)}
+        self._previous_tokens: dict[totem.RingId, wire.Token] = {}
+        self._previous_joins: dict[int, tuple[tuple[int, ...], ...]] = {}
+        self._latest_shown_seqs: dict[totem.RingId, int] = {}
+        self._visit_notes: dict[int, Span] = {}
+        self._resend_event_id = -1
+        self._latest_arrival: _Arrival | None = None
+        self._has_shown_duplicate = False
+        self._resent_token_seqs: dict[int, int] = {}
+        self._nodes_with_lost_resend: set[int] = set()
+        self._sent_tokens: dict[int, wire.Token] = {}
+
+    @property
+    def end(self) -> int:
+        """The ID of the next event to add."""
+        return self._state.event_id + 1
+
+    def add_events(self, events: Iterable[Event], predicate: Callable[[Event], bool] | None = None) -> None:
+        """Add the next events. Those for which `predicate` is false get no row."""
+        for event in events:
+            body: Any = event.body
+            is_change = type(body) in (pmxcfs.ChangeApplied, pmxcfs.ChangeCommitted)
+            old_value = format_value(read_watched_value(self._state, event.node)) if is_change else ""
+            self._state.apply(event)
+            self._update_rows(event, body)
+            if predicate is not None and not predicate(event):
+                continue
+            if is_change:
+                self._add_value(event, old_value)
+            elif type(body) is ev.DatagramSent:
+                self._add_packet(event, body)
+            elif type(body) in _LABELS:
+                self._add_event(event, _LABELS[type(body)](body))
+            elif type(body) in _STATEFUL_LABELS:
+                self._add_event(event, _STATEFUL_LABELS[type(body)](self._state, event))
+
+    def _update_rows(self, event: Event, body: Any) -> None:
+        """Handle an event that adds something to the rows of other events."""
+        if type(body) in _OUTCOME_TYPES:
+            self._add_outcome(event, body)
+        elif type(body) is totem.TokenReceived:
+            self._visit_notes.pop(event.node, None)
+            self._note_discard(event.node)
+            self._show_accepted_resend(event)
+        elif is_duplicate_token(body):
+            self._add_ignored_token(event)
+        elif type(body) is totem.RetransmitChecked:
+            self._note_gap(event.node, body)
+        elif type(body) is totem.TokenReleased and body.reason == RETRANSMIT_TIMEOUT:
+            self._resend_event_id = event.id
+        elif type(body) is ev.Status and event.node in self._state.nodes:
+            self._update_stall(event)
+
+    def _update_stall(self, report: Event) -> None:
+        """Record that a stall has begun or ended. The report comes after the event that it is about."""
+        is_stalled = _is_stalled(self._state, report.node)
+        if is_stalled == (report.node in self._stalled):
+            return
+        self._stalled ^= {report.node}
+        for row in reversed(self.rows):
+            if row.event.time_ns < report.time_ns or report.node not in row.lifelines:
+                break
+            lifeline = row.lifelines[report.node]._replace(is_blocked=is_stalled, is_stalled=is_stalled)
+            row.lifelines = row.lifelines | {report.node: lifeline}
+            if row.event.id <= report.cause:
+                break
+
+    def _add_row(self, kind: RowKind, event: Event, tone: Tone, *labels: tuple[str, Emphasis]) -> Row:
+        self.rows.append(Row(kind, event, tone, labels, self._read_lifelines()))
+        return self.rows[-1]
+
+    def _read_lifelines(self) -> dict[int, Lifeline]:
+        lacking = self._state.multicasts.list_lacking_nodes()
+        lifelines = {
+            nodeid: Lifeline(
+                state=node.state,
+                is_blocked=nodeid in self._stalled or node.fsync_since_ns >= 0,
+                is_stalled=nodeid in self._stalled,
+                lacks_message=nodeid in lacking,
+            )
+            for nodeid, node in self._state.nodes.items()
+        }
+        if lifelines != self._lifelines:  # Most rows can share one dictionary.
+            self._lifelines = lifelines
+        return self._lifelines
+
+    # Events on a node
+
+    def _add_event(self, event: Event, label: Span | None) -> None:
+        if label is None:
+            return
+        mark = "≈ " if self._state.is_from_logs and event.inferred else ""
+        text = mark + replace_node_ids(label[0], self._state.nodes.values())
+        row = self.rows[-1] if self.rows else None
+        is_repeated = row is not None and row.text == text and event.node not in row.outcomes
+        if row is None or not is_repeated or event.time_ns - row.event.time_ns >= SIMULTANEOUS_NS:
+            row = self._add_row(RowKind.EVENT, event, label[1], (text, Emphasis.NONE))
+        row.outcomes.setdefault(event.node, event)
+
+    def _add_value(self, event: Event, old_value: str) -> None:
+        """Add a row if the watched line has a new value on the event's node."""
+        value = read_watched_value(self._state, event.node)
+        if (text := format_value(value)) and text != old_value:
+            self._add_event(event, (f"has “{text}” for {value.section}" if value.section else f"has {text}", Tone.DATA))
+
+    # Packets
+
+    def _add_packet(self, event: Event, body: ev.DatagramSent) -> None:
+        try:
+            packet = wire.decode(body.data)
+        except wire.WireError:
+            return  # A timeline that was loaded from a file can contain invalid packets.
+        match packet:
+            case wire.Token():
+                row = self._add_token(event, packet)
+            case wire.Mcast():
+                row = self._add_message(event, packet, body.data)
+            case wire.Join():
+                row = self._add_join(event, packet)
+            case wire.CommitToken():
+                lap = "first lap" if packet.token_seq <= len(packet.addr) else "second lap"
+                labels = ("commit", Emphasis.CHANGED), (lap, Emphasis.NONE)
+                row = self._add_row(RowKind.COMMIT_TOKEN, event, Tone.MEMBERSHIP, *labels)
+            case _:
+                row = self._add_row(RowKind.CONTROL, event, Tone.DIM, (PACKET_LABELS[body.kind], Emphasis.NONE))
+        row.targets = (body.target,) if body.target else self._list_recipients(event.node, row.kind)
+        self._rows_by_packet[event.id] = row
+
+    def _list_recipients(self, sender: int, kind: RowKind) -> tuple[int, ...]:
+        """Return the running nodes that a multicast addresses. A message goes only to the members."""
+        nodes = self._state.nodes
+        node = nodes.get(sender)
+        members = node.members if node is not None and node.state == "OPERATIONAL" and kind is RowKind.MESSAGE else ()
+        return tuple(
+            nodeid
+            for nodeid in members or nodes
+            if nodeid != sender and nodeid in nodes and nodes[nodeid].state != "DOWN"
+        )
+
+    def _add_token(self, event: Event, token: wire.Token) -> Row:
+        name = format_node(self._state, event.node)
+        has_timed_out = event.cause == self._resend_event_id >= 0
+        # A hold cancel message or the hold timer can also make a node send a token that it has already passed on.
+        # The retransmit timer can expire while a token is held, and then sends it for the first time.
+        if token == self._sent_tokens.get(event.node, token if has_timed_out else None):
+            row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, token))
+            row.note = (f"{name} resends the token.", Tone.DIM)
+            row.is_resent = True
+            row.is_routine = not has_timed_out or self._resent_token_seqs.get(event.node) == token.token_seq
+            if has_timed_out:
+                self._resent_token_seqs[event.node] = token.token_seq
+            return row
+        self._sent_tokens[event.node] = token
+        self._nodes_with_lost_resend.discard(event.node)
+        previous_token = self._previous_tokens.get(token.ring_id, token)
+        self._previous_tokens[token.ring_id] = token
+        row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, previous_token))
+        row.note = self._visit_notes.pop(event.node, None)
+        is_next_hop = token.token_seq == previous_token.token_seq + 1  # A capture or a filter can omit some hops.
+        if is_next_hop and row.labels[1][1] is Emphasis.SUBJECT and (row.note is None or row.note[1] is Tone.DIM):
+            row.note = f"{name} {'raises' if token.aru > previous_token.aru else 'lowers'} aru.", Tone.HEAD
+        has_shown_message = previous_token.seq < self._latest_shown_seqs.get(token.ring_id, 0)
+        is_subject = any(emphasis is Emphasis.SUBJECT for _, emphasis in row.labels)
+        row.is_routine = not (has_shown_message or is_subject or row.note)
+        return row
+
+    def _note_discard(self, nodeid: int) -> None:
+        """If a node has just discarded its copy of a message that a node had missed, note that for its next hop."""
+        readings = self._state.nodes[nodeid].aru_readings
+        message = find_message_at_stake(self._state, self._state.nodes)
+        if readings and message and readings.discarded_before < message.seq <= readings.discarded:
+            first = readings.discarded_before + 1 if readings.discarded_before >= 0 else message.seq
+            seqs = format_seqs(range(first, readings.discarded + 1))
+            self._visit_notes[nodeid] = f"{format_node(self._state, nodeid)} discards its copy of {seqs}.", Tone.TEXT
+
+    def _note_gap(self, nodeid: int, body: totem.RetransmitChecked) -> None:
+        """Remember what a node did about missing messages, for the row of the token that it passes on."""
+        name = format_node(self._state, nodeid)
+        if body.requested:
+            self._visit_notes[nodeid] = f"{name} requests {format_seqs(body.requested)}.", Tone.HEAD
+        elif waiting := [seq for seq, visits in body.missing if visits == 2]:  # At the first visit, it lowers aru.
+            self._visit_notes[nodeid] = f"{name} waits for {format_seqs(waiting)}.", Tone.DIM
+
+    def _add_message(self, event: Event, packet: wire.Mcast, data: bytes) -> Row:
+        message = self._state.multicasts.find_by_event(event.id)
+        seq = packet.seq if message is None else message.seq
+        is_recovered = packet.encapsulated == wire.ENCAPSULATED
+        contents = self._state.deliveries.read_packet(data)
+        is_background = all(content.purpose in BACKGROUND_PURPOSES for content in contents)
+        is_file_change = any(content.purpose is Purpose.FILE_CHANGE for content in contents)
+        name = choose_fitting_wording(MAX_LABEL_WIDTH, *label_message(self._state, contents))
+        label = f"{seq}  {name}", Emphasis.SUBJECT if is_file_change else Emphasis.NONE
+        row = self._add_row(RowKind.MESSAGE, event, Tone.DATA, label)
+        row.seq = seq
+        name = format_node(self._state, event.node)
+        if is_recovered:
+            row.note = f"{name} resends an old message.", Tone.HEAD
+        elif message is not None and len(message.send_event_ids) > 1:
+            row.note = f"{name} resends its copy.", Tone.HEAD
+        row.is_background = row.is_routine = is_background and row.note is None
+        if not row.is_background:
+            self._latest_shown_seqs[packet.ring_id] = packet.seq
+        return row
+
+    def _add_join(self, event: Event, join: wire.Join) -> Row:
+        sets = tuple(sorted(join.proc)), tuple(sorted(join.failed))
+        previous = self._previous_joins.get(event.node, (None, None))
+        self._previous_joins[event.node] = sets
+        labels = [
+            (
+                f"{name} {format_node_set(self._state, now)}",
+                Emphasis.NONE if now == before else Emphasis.CHANGED,
+            )
+            for name, now, before in zip(("proc", "fail"), sets, previous, strict=True)
+        ]
+        row = self._add_row(RowKind.JOIN, event, Tone.MEMBERSHIP, ("join", Emphasis.NONE), *labels)
+        row.is_routine = sets == previous
+        return row
+
+    def _add_outcome(self, event: Event, body: ev.DatagramReceived | ev.DatagramDropped | ev.DatagramQueued) -> None:
+        row = self._rows_by_packet.get(body.sent)
+        nodeid = body.target if isinstance(body, ev.DatagramDropped) else event.node
+        if row is None or nodeid not in row.targets:
+            return
+        row.outcomes.setdefault(nodeid, event)
+        if isinstance(body, ev.DatagramReceived):
+            self._add_arrival(row, event, body)
+        elif isinstance(body, ev.DatagramDropped):
+            self._add_loss(row)
+
+    def _add_loss(self, row: Row) -> None:
+        if row.is_resent:
+            row.is_routine &= row.event.node in self._nodes_with_lost_resend
+            self._nodes_with_lost_resend.add(row.event.node)
+        elif row.kind is RowKind.TOKEN:
+            row.is_routine = False
+        elif row.kind is RowKind.MESSAGE:
+            self._note_lacking_nodes(row)
+
+    def _note_lacking_nodes(self, row: Row) -> None:
+        message = self._state.multicasts.find_by_event(row.event.id)
+        if message is None:
+            return
+        missed = message.lost & {*self._state.multicasts.list_lacking_nodes()} & row.outcomes.keys()
+        lacking = [nodeid for nodeid in sorted(missed) if not has_arrived(row.outcomes[nodeid])]
+        if lacking:
+            verb = "lacks" if len(lacking) == 1 else "lack"
+            row.note = f"{format_nodes(self._state, lacking)} {verb} {row.seq}.", Tone.PROBLEM
+            row.is_background = row.is_routine = False
+
+    def _add_arrival(self, row: Row, event: Event, body: ev.DatagramReceived) -> None:
+        is_repeated = event.node in row.readers
+        row.readers.add(event.node)
+        is_late = row.kind is not RowKind.CONTROL and event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS
+        self._latest_arrival = _Arrival(row, event.id, is_repeated)
+        if is_late and not is_repeated:
+            self._add_event(event, (f"receives {PACKET_LABELS[body.kind]} late", Tone.TEXT))
+        elif is_late and row.kind is not RowKind.TOKEN:
+            self._add_event(event, (f"receives a duplicate of {PACKET_LABELS[body.kind]}", Tone.DIM))
+
+    def _show_accepted_resend(self, event: Event) -> None:
+        """Keep a resent token out of the folds if its target accepts it, because it restores the ring."""
+        arrival = self._latest_arrival
+        if arrival is not None and arrival.event_id == event.cause and arrival.row.is_resent:
+            arrival.row.is_routine = False
+
+    def _add_ignored_token(self, event: Event) -> None:
+        """Show that a node ignores a token that was resent, duplicated, or delayed. Repetitions are folded."""
+        if self._latest_arrival is None or self._latest_arrival.event_id != event.cause:
+            return
+        if self._state.spans.get_state(event.node, Part.COROSYNC) is State.SILENT:
+            return  # A capture shows that the packet arrived, but a hung corosync can't read it.
+        row, _, is_repeated = self._latest_arrival
+        name = format_node(self._state, event.node)
+        if event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS:
+            self._add_event(event, ("ignores a duplicate token", Tone.DIM))
+        elif row.is_resent and not is_repeated:
+            row.tone = Tone.DIM
+            row.is_routine &= row.event.node not in self._nodes_with_lost_resend
+            self._nodes_with_lost_resend.discard(row.event.node)
+            row.note = f"{name} ignores {format_node(self._state, row.event.node)}'s resend.", Tone.DIM
+        elif row.note is None:
+            row.note = f"{name} ignores a duplicate.", Tone.DIM
+            row.is_routine &= self._has_shown_duplicate
+            self._has_shown_duplicate = True
+
+
+def _label_token(token: wire.Token, previous: wire.Token) -> list[tuple[str, Emphasis]]:
+    """Return the seq, aru, and rtr of a token, with emphasis on what differs from the previous hop."""
+
+    def emphasize(is_changed: bool, reports_gap: bool) -> Emphasis:
+        return Emphasis.NONE if not is_changed else Emphasis.SUBJECT if reports_gap else Emphasis.CHANGED
+
+    has_gap = token.aru < token.seq or previous.aru < previous.seq
+    requested = format_seqs([seq for _, seq in token.rtr]) if token.rtr else "–"
+    return [
+        (f"seq {token.seq}", emphasize(token.seq != previous.seq, False)),
+        (f"aru {'–' if token.aru == NO_ARU else token.aru}", emphasize(token.aru != previous.aru, has_gap)),
+        (f"rtr {requested}", emphasize(token.rtr != previous.rtr, bool(token.rtr))),
+    ]
+
+
+def _is_stalled(state: ClusterState, nodeid: int) -> bool:
+    return find_stall(state.spans, nodeid, Part.COROSYNC, Part.PMXCFS) is not None
+
+
+def _name_processes(processes: tuple[str, ...]) -> str:
+    """Name the blocked processes. It matters which they are, because a blocked pmxcfs doesn't stop the token."""
+    return " and ".join(processes) if len(processes) <= 2 else f"{len(processes)} processes"
+
+
+def _label_wait(state: ClusterState, event: ev.Event) -> Span | None:
+    """Label the start of a wait, which is an `FsyncStarted` or a `ProcessBlocked` event, or the end of a slow fsync.
+
+    Only the longer fsyncs have both start events. To make them all look alike, their `ProcessBlocked` gets no label.
+    """
+    body: Any = event.body
+    node = state.nodes[event.node]
+    waited_ns = body.took_ns if isinstance(body, ev.FsyncFinished) else 0
+    is_disk_hung = state.spans.get_state(event.node, Part.DISK) in (State.DISK_HUNG, State.DISK_STALLED)
+    tone = Tone.PROBLEM if is_disk_hung or _is_stalled(state, event.node) else Tone.TEXT
+    if isinstance(body, ev.FsyncFinished):
+        return (f"fsync took {format_duration(waited_ns)}", tone) if waited_ns > SLOW_FSYNC_NS else None
+    if isinstance(body, ev.FsyncStarted):
+        is_shared = state.run is not None and state.run.host_model == "article"
+        waiting = "corosync and pmxcfs wait" if is_shared else f"{body.process} waits"
+        return f"{waiting} for fsync of {body.file}", tone
+    if body.disk and node.fsync_since_ns == event.time_ns:
+        return None
+    return f"{_name_processes(body.processes)} blocked: {body.reason}", tone if body.disk else Tone.PROBLEM
+
+
+def _label_pmxcfs_mode(state: ClusterState, event: ev.Event) -> Span | None:
+    body: Any = event.body
+    if body.machine != "dcdb" or body.mode not in ("SYNCED", "ERROR"):
+        return None
+    is_alone = body.mode == "SYNCED" and state.is_simulated and len(state.nodes[event.node].members) == 1
+    return "pmxcfs has no peers" if is_alone else f"pmxcfs {body.mode.lower()}", Tone.DIM
+
+
+def _label_silence(state: ClusterState, event: ev.Event) -> Span | None:
+    body: Any = event.body
+    if body.state is not State.SILENT:
+        return None
+    return "stops responding" if state.is_from_logs else "≈ stops responding", Tone.PROBLEM
+
+
+def _label_finished_write(body: ev.WriteFinished) -> Span | None:
+    if body.write <= 0:  # The HA services write all the time.
+        return None
+    if body.result is None:
+        return "✕ the write is aborted", Tone.PROBLEM
+    if body.result < 0:
+        return f"✕ write fails: {strerror(body.result)}", Tone.PROBLEM
+    return f"✓ OK after {format_duration(body.took_ns)}", Tone.SUCCESS
+
+
+def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
+    """Label a membership, a change of quorum, or a fault."""
+    match event.body:
+        case totem.MembershipInstalled(ring_id=ring_id) if not ring_id.seq:  # A log can merely list the members.
+            return "membership", Tone.HEAD
+        case totem.MembershipInstalled(ring_id=ring_id, joined=(), left=()) if event.inferred:  # It might be older.
+            return f"in membership {ring_id}", Tone.HEAD
+        case totem.MembershipInstalled(ring_id=ring_id, members=members):
+            text = f"new membership {ring_id}"
+            tone = Tone.HEAD
+            if members[1:]:  # Only the packets of a shared ring show when it forms.
+                return text, tone
+        case corosync.QuorumChanged(quorate=quorate):
+            text, tone = ("quorate", Tone.SUCCESS) if quorate else ("no quorum", Tone.PROBLEM)
+        case ev.NodeFenced():
+            text = "fenced"
+            tone = Tone.PROBLEM
+        case ev.NodePoweredOff():
+            text = "offline"
+            tone = Tone.PROBLEM
+        case ev.NodeBooted():
+            text = "boots"
+            tone = Tone.TEXT
+        case ev.HostLinkChanged(host=host, link=link, change="up" | "down" as change) if state.is_from_logs:
+            text = f"link {link} to {format_node(state, host)} {change}"
+            tone = Tone.TEXT if change == "up" else Tone.PROBLEM
+        case _:
+            return None
+    return f"≈ {text}" if event.inferred and not state.is_from_logs else text, tone
+
+
+_OUTCOME_TYPES = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.DatagramQueued})
+_FAULT_TYPES = ev.NodeFenced, ev.NodePoweredOff, ev.NodeBooted, ev.HostLinkChanged
+_STATEFUL_LABELS: dict[type, Callable[[ClusterState, Event], Span | None]] = {
+    **dict.fromkeys((totem.MembershipInstalled, corosync.QuorumChanged, *_FAULT_TYPES), _label_with_state),
+    **dict.fromkeys((ev.FsyncStarted, ev.FsyncFinished, ev.ProcessBlocked), _label_wait),
+    ev.Status: _label_silence,
+    pmxcfs.DfsmModeChanged: _label_pmxcfs_mode,
+}
+_LABELS: dict[type, Callable[[Any], Span | None]] = {
+    ev.Intervened: lambda body: None if body.action.startswith("write") else (f"▲ {body.text}", Tone.HEAD),
+    ev.ToolAnswered: lambda body: (f"✕ {body.command} fails", Tone.PROBLEM) if body.reason else None,
+    ev.ProcessStarted: lambda body: (f"{body.process} starts", Tone.TEXT),
+    ev.ProcessKilled: lambda body: (f"{body.process} stops abruptly", Tone.PROBLEM),
+    ev.ProcessResumed: lambda body: (
+        (f"{_name_processes(body.processes)} resumed after {format_duration(body.blocked_ns)}", Tone.TEXT)
+        if body.blocked_ns > SLOW_FSYNC_NS
+        else None
+    ),
+    ev.TimerExpired: lambda body: (
+        (f"{body.timer} timeout", Tone.PROBLEM) if body.timer in ("token loss", "consensus") else None
+    ),
+    ev.QdeviceVoted: lambda body: (
+        ("has the QDevice's vote", Tone.SUCCESS) if body.votes else (f"QDevice: {body.vote}", Tone.PROBLEM)
+    ),
+    ev.WriteStarted: lambda body: (
+        (f"client {'writes' if body.size else 'changes'} {body.path.rpartition('/')[2]}", Tone.DATA)
+        if body.write > 0
+        else None
+    ),
+    ev.WriteFinished: _label_finished_write,
+    totem.StateEntered: lambda body: None if body.state == "OPERATIONAL" else (body.state.lower(), Tone.MEMBERSHIP),
+    corosync.DaemonExited: lambda body: ("corosync exits", Tone.PROBLEM),
+}
+"""The label of each type of event that can get a row. A function returns None for an event that gets none."""

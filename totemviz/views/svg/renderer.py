@@ -1,0 +1,218 @@
+"""Renders terminal frames as one SVG image, which is animated if there are several frames.
+
+The image has no scripts and no external references, so it works in an `<img>` element and on GitHub. It stays small
+because a shape is written only once for all consecutive frames that show it. CSS animations switch the shapes on and
+off. Viewers that don't animate, or whose user prefers reduced motion, show one still frame.
+
+A group of shapes that isn't in all frames has a class such as `f2-5`, which stands for `range(2, 5)` of the frames. The
+manual's figure player relies on this to show one frame at a time.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from enum import IntEnum
+from html import escape
+from itertools import accumulate, groupby
+from typing import NamedTuple, TypeAlias
+
+from rich.cells import cell_len
+from rich.color import blend_rgb
+from rich.segment import Segment
+from rich.style import Style
+from rich.terminal_theme import SVG_EXPORT_THEME, TerminalTheme
+
+from totemviz.sanitize import escape_controls
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.svg.glyph_paths import (
+    CELL_HEIGHT_PX,
+    CELL_WIDTH_PX,
+    GlyphPath,
+    build_glyph_paths,
+    build_rectangle_path,
+)
+
+FONT_FAMILY = "DejaVu Sans Mono,Menlo,Consolas,Liberation Mono,monospace"
+FONT_SIZE_PX = 15
+BASELINE_PX = 14
+
+_WORD = r"[!-~¡-ſ]+"
+_RUN = re.compile(rf"(?P<words>{_WORD}(?: {_WORD})*)|(?P<graphic>[─-▟⠀-⣿])(?P=graphic)*|\S")
+"""Matches Latin words, repetitions of a graphic character, or one other character, whose width depends on the font."""
+
+Rows: TypeAlias = Sequence[Iterable[Segment]]
+
+
+class Frame(NamedTuple):
+    """One frame of an SVG image.
+
+    Attributes:
+        rows: The rows of a terminal screen, each as Rich segments.
+        duration_s: How long an animation shows the frame.
+        outlines: The areas of cells to draw attention to. They are outlined in the image's `currentColor`.
+    """
+
+    rows: Rows
+    duration_s: float = 1.0
+    outlines: Sequence[Region] = ()
+
+
+class _Layer(IntEnum):
+    BACKGROUND = 0
+    GRAPHICS = 1
+    TEXT = 2
+    OUTLINES = 3
+
+
+class _Shape(NamedTuple):
+    """A path or a text element. Shapes with the same `paint` (SVG attributes) can share an element."""
+
+    layer: _Layer
+    paint: str
+    markup: str
+
+
+class _Run(NamedTuple):
+    """Adjacent cells that have the same style."""
+
+    column: int
+    row: int
+    text: str
+    color: str
+    background: str
+    font: str
+
+
+def render_svg(
+    frames: Sequence[Frame], title: str, *, still_index: int = -1, theme: TerminalTheme = SVG_EXPORT_THEME
+) -> str:
+    """Return an SVG image that shows the frames in a loop, or a still image if there is only one frame.
+
+    Args:
+        frames: At least one frame.
+        title: The description for screen readers.
+        still_index: The frame to show instead of the animation if the user prefers reduced motion.
+        theme: The values of the ANSI colors and the default colors.
+    """
+    screens = [list(_split_into_runs(frame.rows, theme)) for frame in frames]
+    width_px = CELL_WIDTH_PX * max(run.column + cell_len(run.text) for runs in screens for run in runs)
+    height_px = CELL_HEIGHT_PX * max(len(frame.rows) for frame in frames)
+    page = Counter(run.background for run in screens[0] for _ in run.text).most_common(1)[0][0]
+    groups = _group_by_lifetime(
+        [
+            dict.fromkeys((*_draw_runs(runs, page), *map(_draw_outline, frame.outlines)))
+            for frame, runs in zip(frames, screens, strict=True)
+        ]
+    )
+
+    still_index %= len(frames)
+    names = {frame_range: f"f{frame_range.start}-{frame_range.stop}" for _, frame_range in groups}
+    names.pop(range(len(frames)), None)
+    body = []
+    for (layer, frame_range), shapes in groups.items():
+        attributes = f' class="{names[frame_range]}"' if frame_range in names else ""
+        attributes += "" if still_index in frame_range else ' visibility="hidden"'
+        body.append(f"<g{attributes}>{_write_shapes(layer, shapes)}</g>\n")
+    return (
+        f'<svg xmlns="http://www.w3.org/2000/svg" role="img" width="{width_px}" height="{height_px}" '
+        f'viewBox="0 0 {width_px} {height_px}" fill="none" font-family="{FONT_FAMILY}" font-size="{FONT_SIZE_PX}">\n'
+        f"<title>{_escape_text(title)}</title>\n"
+        "<style>path[fill]{shape-rendering:crispEdges}text{font-variant-ligatures:none}"
+        f"{_write_animations(names, [frame.duration_s for frame in frames])}</style>\n"
+        f'<rect width="{width_px}" height="{height_px}" fill="{page}"/>\n{"".join(body)}</svg>\n'
+    )
+
+
+def _escape_text(text: str) -> str:
+    """Escape text for XML, which also forbids two noncharacters that terminals accept."""
+    return escape(re.sub("[\ufffe\uffff]", "\ufffd", escape_controls(text)), quote=False)
+
+
+def _split_into_runs(rows: Rows, theme: TerminalTheme) -> Iterator[_Run]:
+    for row, segments in enumerate(rows):
+        column = 0
+        for text, optional_style, _ in Segment.simplify(Segment.filter_control(segments)):
+            style = optional_style or Style()
+            color = style.color.get_truecolor(theme) if style.color else theme.foreground_color
+            background = style.bgcolor.get_truecolor(theme, False) if style.bgcolor else theme.background_color
+            if style.reverse:
+                color, background = background, color
+            if style.dim:
+                color = blend_rgb(color, background, 0.35)
+            font = ' font-weight="700"' if style.bold else ""
+            font += ' font-style="italic"' if style.italic else ""
+            font += ' text-decoration="underline"' if style.underline else ""
+            yield _Run(column, row, text, color.hex, background.hex, font)
+            column += cell_len(text)
+
+
+def _draw_runs(runs: list[_Run], page: str) -> Iterator[_Shape]:
+    """Yield the shapes of one frame. `page` is the background color that needs no shapes."""
+    for (row, background), group in groupby(runs, lambda run: (run.row, run.background)):
+        if background != page:
+            adjacent = list(group)
+            rectangle = build_rectangle_path(0, 0, sum(cell_len(run.text) for run in adjacent), 1)
+            yield _place_path(_Layer.BACKGROUND, rectangle, adjacent[0].column, row, background)
+    for run in runs:
+        for match in _RUN.finditer(run.text):
+            text = match[0]
+            column = run.column + cell_len(run.text[: match.start()])
+            if (paths := build_glyph_paths(text[0], len(text))) is not None:
+                yield from (_place_path(_Layer.GRAPHICS, path, column, run.row, run.color) for path in paths)
+                continue
+            # The viewer's font might be wider or narrower than the grid.
+            length = f' textLength="{cell_len(text) * CELL_WIDTH_PX}"' if len(text) > 1 else ""
+            position = f'x="{column * CELL_WIDTH_PX}" y="{run.row * CELL_HEIGHT_PX + BASELINE_PX}"'
+            markup = f"<text {position}{length}>{_escape_text(text)}</text>"
+            yield _Shape(_Layer.TEXT, f'fill="{run.color}"{run.font}', markup)
+
+
+def _draw_outline(region: Region) -> _Shape:
+    left = region.x * CELL_WIDTH_PX - 2
+    top = region.y * CELL_HEIGHT_PX
+    width = region.width * CELL_WIDTH_PX + 4
+    height = region.height * CELL_HEIGHT_PX
+    paint = 'stroke="currentColor" stroke-width="2" stroke-linejoin="round"'
+    return _Shape(_Layer.OUTLINES, paint, f"M{left} {top}h{width}v{height}h-{width}z")
+
+
+def _place_path(layer: _Layer, path: GlyphPath, column: int, row: int, color: str) -> _Shape:
+    start = f"M{column * CELL_WIDTH_PX + path.x:g} {row * CELL_HEIGHT_PX + path.y:g}"
+    return _Shape(layer, path.paint.format(color=color), start + path.commands)
+
+
+def _group_by_lifetime(screens: list[dict[_Shape, None]]) -> dict[tuple[_Layer, range], list[_Shape]]:
+    """Group the shapes by their layer and by the range of consecutive frames that show them, in drawing order."""
+    groups: dict[tuple[_Layer, range], list[_Shape]] = defaultdict(list)
+    first_frames: dict[_Shape, int] = {}
+    for index, shapes in enumerate([*screens, {}]):
+        for shape in [shape for shape in first_frames if shape not in shapes]:
+            groups[shape.layer, range(first_frames.pop(shape), index)].append(shape)
+        for shape in shapes:
+            first_frames.setdefault(shape, index)
+    return dict(sorted(groups.items(), key=lambda item: item[0][0]))
+
+
+def _write_shapes(layer: _Layer, shapes: list[_Shape]) -> str:
+    by_paint: dict[str, str] = defaultdict(str)
+    for shape in shapes:
+        by_paint[shape.paint] += shape.markup
+    template = "<g {}>{}</g>" if layer is _Layer.TEXT else '<path {} d="{}"/>'
+    return "".join(template.format(paint, markup) for paint, markup in by_paint.items())
+
+
+def _write_animations(names: dict[range, str], durations_s: list[float]) -> str:
+    """Return the CSS that shows each named class only during its range of frames."""
+    if not names:
+        return ""
+    total_s = sum(durations_s)
+    percents = [f"{100 * start_s / total_s:.5g}%" for start_s in accumulate(durations_s, initial=0.0)]
+    rules = [f"g[class]{{visibility:hidden;animation-duration:{total_s:g}s;"]
+    rules.append("animation-timing-function:step-end;animation-iteration-count:infinite}")
+    for frame_range, name in names.items():
+        hide = f"{percents[frame_range.stop]}{{visibility:hidden}}" if frame_range.stop < len(durations_s) else ""
+        show = f"{percents[frame_range.start]}{{visibility:visible}}"
+        rules.append(f"\n.{name}{{animation-name:{name}}}@keyframes {name}{{{show}{hide}}}")
+    return f"@media(prefers-reduced-motion:no-preference){{{''.join(rules)}}}"

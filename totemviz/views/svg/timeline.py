@@ -1,0 +1,44 @@
+"""Export of the Timeline view as a still SVG image that is tall enough for all of its lanes."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from totemviz.events.timeline import Timeline
+from totemviz.model.analysis.history import History
+from totemviz.views.drawing.palette import Palette
+from totemviz.views.svg.renderer import Frame, render_svg
+from totemviz.views.timeline.scene import DisplayedRun, TimelineScene
+from totemviz.views.timeline.scene_renderer import draw_timeline
+from totemviz.views.timeline.time_axis import TimeAxis, list_card_times
+
+if TYPE_CHECKING:
+    from totemviz.session.comparison_runs import ComparisonRun
+
+
+def build_incident_scene(
+    timeline: Timeline, start_ns: int = 0, comparison: ComparisonRun | None = None
+) -> TimelineScene:
+    """Return what the Timeline view needs to draw the incident around the virtual time `start_ns`.
+
+    The scene's cursor is at the end of that incident, or at the end of the run if there is no incident. A
+    `comparison` is drawn below the run. It must have been simulated already.
+    """
+    history = History(timeline)
+    history.update()
+    runs = [DisplayedRun(history)]
+    if comparison is not None:
+        runs.append(DisplayedRun(comparison.history, comparison.offset_ns, comparison.label))
+    ends_ns = list_card_times(TimelineScene(tuple(runs), start_ns))
+    return TimelineScene(tuple(runs), max(ends_ns, default=history.end_ns))
+
+
+def render_timeline_svg(scene: TimelineScene, width: int, palette: Palette, axis: TimeAxis | None = None) -> str:
+    """Return an SVG image of the Timeline view that is `width` cells wide and tall enough for the whole scene.
+
+    `axis` maps times to columns. By default, it is fitted to the incident.
+    """
+    canvas = draw_timeline(replace(scene, scroll=0), width, None, flat=palette.flat, axis=axis).canvas
+    rows = [canvas.render_row(y, palette) for y in range(canvas.height)]
+    return render_svg([Frame(rows)], f"Timeline: {scene.runs[0].history.start.display_title}")

@@ -1,0 +1,195 @@
+"""The row of numbered cards, with arrows from causes to effects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from rich.cells import cell_len
+
+from totemviz.model.analysis.cards import MAX_MAIN_CARDS, Card, Edge
+from totemviz.views.drawing.canvas import Hotspot
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import truncate
+from totemviz.views.timeline.run_canvas import FADED_SHARE, RunCanvas, choose_tone, tint
+
+FULL_HEIGHT = 3
+"""The rows of a card that has a time. A card with one row less has only its words and its number."""
+
+MAX_TEXT_WIDTH = 28
+_SPACINGS = ((2, 3), (2, 2), (2, 1), (1, 1), (0, 1))
+"""The columns of padding in a card and of the gap between two cards, from the most to the least generous."""
+
+_ARROWS = {1: "▸", 2: "─▶", 3: " ▶"}
+
+
+@dataclass(eq=False)
+class CardBox:
+    """A card with its `lines` of text, from the canvas column `x`. Its number precedes the last line."""
+
+    card: Card
+    lines: list[str]
+    x: int = 0
+    padding: int = 0
+
+    @property
+    def width(self) -> int:
+        """The number of columns."""
+        *upper, last = self.lines
+        numbered_width = cell_len(f"{self.card.number} {last}") + min(1, self.padding)
+        return max(numbered_width, *(cell_len(line) + self.padding for line in upper))
+
+    @property
+    def right(self) -> int:
+        """The canvas column after the card."""
+        return self.x + self.width
+
+
+def choose_card_tone(card: Card) -> Tone:
+    """Return the color of a card."""
+    return Tone.SUCCESS if card.edge is Edge.END else choose_tone(card.span)
+
+
+def format_card_time(surface: RunCanvas, card: Card) -> str:
+    """Return the time of the fault, such as `at 5.0 s`, or of any other card relative to it, such as `+60.0 s`."""
+    mark = "≈ " if surface.history.timeline[card.event_id].inferred else ""
+    if card.number > 1 or surface.run.fault is not None:
+        return mark + surface.format_delay(card.time_ns)
+    return (mark or "at ") + surface.format_time(card.time_ns)
+
+
+def format_repeats(card: Card) -> str:
+    """Return a suffix such as ` ×3` for a step that happened more than once, or else ""."""
+    return f" ×{card.count}" if card.count > 1 else ""
+
+
+def draw_number(surface: RunCanvas, x: int, y: int, card: Card) -> None:
+    """Draw a card's number in the card's color at a position of the canvas. A click on it selects the card."""
+    tone = choose_card_tone(card)
+    if card.time_ns > surface.cursor_ns:
+        end = surface.canvas.put(x, y, str(card.number), tone, tint(tone, 0.2), bold=True)
+    else:
+        end = surface.canvas.put(x, y, str(card.number), Tone.INK, tone, bold=True)
+    _add_hotspot(surface, Region(x, y, end - x, 1), card)
+
+
+def _add_hotspot(surface: RunCanvas, region: Region, card: Card) -> None:
+    lines = [f"{surface.history.describe(card)} at {surface.format_time(card.time_ns)}"]
+    if card.edge is Edge.START:
+        lines.append(card.span.row.meaning)
+    axis_ns = card.time_ns - surface.run.origin_ns
+    event_id = card.event_id if surface.has_cursor else -1
+    surface.canvas.hotspots.append(Hotspot(region, tooltip="\n".join(lines), time_ns=axis_ns, event_id=event_id))
+
+
+class CardRow:
+    """The most important cards of a run that fit side by side if each is `height` rows tall.
+
+    Attributes:
+        boxes: The cards from left to right.
+        arcs: The (cause, effect) of the arrows that pass over another card. They need the row above the cards.
+    """
+
+    def __init__(self, surface: RunCanvas, height: int) -> None:
+        self._surface = surface
+        self._height = height
+        self.boxes = sorted(self._select(), key=lambda box: box.card.number)
+        self._arrange()
+        by_card = {box.card: box for box in self.boxes}
+        arrows = surface.incident.list_arrows(by_card) if by_card else []
+        self._arrows = [(by_card[cause], by_card[effect]) for cause, effect in arrows]
+        self.arcs = list(self._iter_arcs())
+
+    def _select(self) -> list[CardBox]:
+        """Return as many cards as fit. The card at the cursor displaces the least important one if necessary."""
+        ranking = self._surface.scene.rank_cards(self._surface.run)
+        ranking = sorted(ranking, key=lambda card: card is not self._surface.scene.selected_card)
+        boxes = [self._create_box(card) for card in ranking[:MAX_MAIN_CARDS]]
+        while len(boxes) > 1 and _measure(boxes, gap=1) > self._surface.canvas.width:
+            boxes.pop()
+        return boxes
+
+    def _create_box(self, card: Card) -> CardBox:
+        history = self._surface.history
+        subject, verb = card.describe(history.abbreviate_nodes, history.end_ns)
+        if len(subject) == 1:
+            subject = f"node {subject}"
+        lines = [truncate(subject, MAX_TEXT_WIDTH), truncate(verb, MAX_TEXT_WIDTH) + format_repeats(card)]
+        if self._height == FULL_HEIGHT:
+            lines.append(format_card_time(self._surface, card))
+        return CardBox(card, lines)
+
+    def _arrange(self) -> None:
+        """Place the cards side by side, with as much space as there is, and start as near the first time as fits."""
+        surface = self._surface
+        if not self.boxes:
+            return
+        for padding, gap in _SPACINGS:
+            for box in self.boxes:
+                box.padding = padding
+            spare = surface.canvas.width - _measure(self.boxes, gap)
+            if spare >= 0:
+                break
+        first = self.boxes[0]
+        time_x = surface.left + surface.to_column(first.card.time_ns)
+        x = max(0, min(time_x - first.width // 2, spare - 1))
+        for box in self.boxes:
+            box.x = x
+            x = box.right + gap
+
+    def _are_adjacent(self, cause: CardBox, effect: CardBox) -> bool:
+        return self.boxes.index(effect) == self.boxes.index(cause) + 1
+
+    def _iter_arcs(self) -> Iterator[tuple[CardBox, CardBox]]:
+        """Yield the long arrows that fit in one row. Two arrows can share it if they have an end in common."""
+        ranking = self._surface.incident.ranking
+        drawn: list[tuple[CardBox, CardBox]] = []
+        for cause, effect in sorted(self._arrows, key=lambda arrow: ranking.index(arrow[1].card)):
+            overlapping = [(start, end) for start, end in drawn if start.x < effect.x and cause.x < end.x]
+            is_readable = all(start is cause or end is effect for start, end in overlapping)
+            if is_readable and not self._are_adjacent(cause, effect):
+                drawn.append((cause, effect))
+                yield cause, effect
+
+    def draw(self, top: int) -> None:
+        """Draw the cards and the arrows between neighbors, from the canvas row `top`."""
+        for box in self.boxes:
+            self._draw_card(box, top)
+        for cause, effect in self._arrows:
+            if self._are_adjacent(cause, effect):
+                arrow = _ARROWS[effect.x - cause.right]
+                self._surface.canvas.put(cause.right, top + self._height - 2, arrow, Tone.DIM)
+
+    def draw_arcs(self, y: int) -> None:
+        """Draw the arrows that pass over other cards in the canvas row `y`."""
+        for cause, effect in sorted(self.arcs, key=lambda arc: arc[0].x - arc[1].x):
+            start = cause.right - 2
+            self._surface.canvas.put(start, y, f"╭{'─' * (effect.x - start)}▼", Tone.DIM)
+
+    def _draw_card(self, box: CardBox, top: int) -> None:
+        surface = self._surface
+        canvas = surface.canvas
+        card = box.card
+        tone = choose_card_tone(card)
+        is_ahead = card.time_ns > surface.cursor_ns
+        is_selected = card is surface.scene.selected_card
+        share = 0.15 if card.is_action else 0.26
+        if is_selected:
+            share += 0.16
+        region = Region(box.x, top, box.width, self._height)
+        canvas.fill(region, tint(tone, share * FADED_SHARE if is_ahead else share))
+        _add_hotspot(surface, region, card)
+
+        *upper, last = box.lines
+        indent = min(1, box.padding)
+        for y, line in enumerate(upper, top):
+            if canvas.flat:
+                canvas.put(box.x + indent - 1, y, "█" if is_selected else "┃", tone)
+            canvas.put(box.x + indent, y, line, Tone.TEXT if is_ahead else Tone.HEAD, bold=not is_ahead)
+        canvas.put_right(box.right - indent, region.bottom - 1, last, tone)
+        draw_number(surface, box.x, region.bottom - 1, card)
+
+
+def _measure(boxes: list[CardBox], gap: int) -> int:
+    return sum(box.width + gap for box in boxes) - gap

@@ -1,0 +1,154 @@
+"""Lanes, which show the states of one part over time, and the choice of the lanes that are worth a row."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from totemviz.events.status import Part, State
+from totemviz.model.analysis.cards import Card
+from totemviz.model.state.spans import Span
+from totemviz.views.timeline.run_canvas import RunCanvas, group_columns
+
+MAX_COLUMN_SHIFT = 2
+"""Lanes share a row if their problems begin and end within this many columns of each other."""
+
+_CONTEXT = {Part.PMXCFS: (Part.COROSYNC,), Part.DISK: (Part.COROSYNC, Part.PMXCFS)}
+"""The lanes that show whether a part's problem has spread, which matters even if it hasn't."""
+
+_CALM_PARTS = (Part.COROSYNC, Part.QUORUM)
+"""The lanes of a run without problems."""
+
+_ECHOES = (Part.TOKEN, Part.KNET, Part.HA)
+"""The parts that react to a problem on any node. Without a card, their lanes would only repeat that problem."""
+
+
+class LaneKey(NamedTuple):
+    """The `part` of a `node`, or a `guest`. Several parts of one kind, such as a node's HA daemons, share a lane."""
+
+    node: int
+    part: Part
+    guest: str = ""
+
+
+class Segment(NamedTuple):
+    """The `columns` in which a lane shows a `span`."""
+
+    span: Span
+    columns: range
+
+
+@dataclass(eq=False)
+class Lane:
+    """A row that shows the same part of one or more nodes, or one or more guests."""
+
+    keys: list[LaneKey]
+    segments: list[Segment]
+
+    @property
+    def part(self) -> Part:
+        """The kind of part."""
+        return self.keys[0].part
+
+    @property
+    def nodes(self) -> list[int]:
+        """The IDs of the nodes, in order. A guest has none."""
+        return sorted(key.node for key in self.keys if key.node)
+
+    @property
+    def problems(self) -> list[Segment]:
+        """The segments that are drawn as bars."""
+        return [segment for segment in self.segments if not segment.span.is_neutral]
+
+
+def get_lane_key(span: Span) -> LaneKey:
+    """Return the lane in which a span is marked."""
+    if span.state is State.FENCED:  # This continues the watchdog's countdown, and saves a row.
+        return LaneKey(span.node, Part.WATCHDOG)
+    part = span.status.part
+    return LaneKey(span.node, part, span.status.name if part is Part.GUEST else "")
+
+
+def list_marked_spans(card: Card) -> list[Span]:
+    """Return the spans in whose lanes a card belongs. For an action, these are the states that it set."""
+    return card.restated if card.is_action else card.spans
+
+
+def list_lanes(surface: RunCanvas, plotted: set[Part]) -> list[Lane]:
+    """Return the lanes of the visible period, starting with the most important one.
+
+    The parts in `plotted` have a plot instead, unless the scene asks for all steps.
+    """
+    spans = _collect_visible_spans(surface)
+    keys = _rank_keys(surface, spans)
+    if not surface.scene.lists_all_steps:
+        keys = [key for key in keys if key.part not in plotted]
+    if not keys:
+        keys = sorted(key for key in spans if key.part in _CALM_PARTS)
+    lanes: list[Lane] = []
+    for key in keys:
+        lane = Lane([key], _divide(surface, spans[key]))
+        twin = next((other for other in lanes if _look_alike(lane, other)), None)
+        if twin is None:
+            lanes.append(lane)
+        else:
+            twin.keys.append(key)
+    return lanes
+
+
+def _collect_visible_spans(surface: RunCanvas) -> dict[LaneKey, list[Span]]:
+    now_ns = surface.history.end_ns
+    spans = defaultdict(list)
+    for span in surface.history.spans:
+        is_over = span.end_ns is not None and span.end_ns < surface.edges_ns[0]
+        if is_over or span.start_ns >= surface.edges_ns[-1] or span.state in (State.ACTION, State.UNKNOWN):
+            continue
+        if span.is_neutral or span.is_notable(now_ns):
+            spans[get_lane_key(span)].append(span)
+    return dict(spans)
+
+
+def _rank_keys(surface: RunCanvas, spans: dict[LaneKey, list[Span]]) -> list[LaneKey]:
+    """Return the lanes of the cards, each followed by its context, and then the other lanes that have a problem."""
+    scene = surface.scene
+    keys = []
+    for card in scene.rank_cards(surface.run):
+        for key in dict.fromkeys(map(get_lane_key, list_marked_spans(card))):
+            keys += [key, *_list_context(key)]
+    if scene.explanation is None:
+        troubled = [key for key in sorted(spans) if not all(span.is_neutral for span in spans[key])]
+        keys += [key for key in troubled if scene.lists_all_steps or key.part not in _ECHOES]
+    return [key for key in dict.fromkeys(keys) if key in spans]
+
+
+def _list_context(key: LaneKey) -> list[LaneKey]:
+    return [LaneKey(key.node, part) for part in _CONTEXT.get(key.part, ())]
+
+
+def _divide(surface: RunCanvas, spans: list[Span]) -> list[Segment]:
+    """Return the segments of a lane. Each column shows its worst state, so that a brief problem stays visible."""
+    width = len(surface.edges_ns) - 1
+    shown: list[Span | None] = [None] * width
+    for span in sorted(spans, key=lambda span: (-span.rank, span.id)):
+        start = surface.to_column(span.start_ns)
+        if span.status.part is Part.CLIENT and span.status.since_ns is not None:  # A write is reported once it is slow.
+            start = surface.to_column(span.status.since_ns)
+        end = width if span.end_ns is None else surface.to_column(span.end_ns)
+        if not span.is_neutral:
+            end = max(end, start + 1)
+        columns = range(max(0, start), min(width, end))
+        shown[columns.start : columns.stop] = [span] * len(columns)
+    return [Segment(span, columns) for span, columns in group_columns(shown) if span is not None]
+
+
+def _look_alike(lane: Lane, other: Lane) -> bool:
+    if lane.part is not other.part or len(lane.problems) != len(other.problems):
+        return False
+    return all(map(_match_segments, lane.problems, other.problems))
+
+
+def _match_segments(one: Segment, other: Segment) -> bool:
+    shift = max(abs(one.columns.start - other.columns.start), abs(one.columns.stop - other.columns.stop))
+    is_same_state = (one.span.state, one.span.next_state) == (other.span.state, other.span.next_state)
+    return is_same_state and one.span.status.detail == other.span.status.detail and shift <= MAX_COLUMN_SHIFT

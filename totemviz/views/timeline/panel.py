@@ -1,0 +1,177 @@
+"""The panel of one run: its title, cards, lanes, and plots, from top to bottom."""
+
+from __future__ import annotations
+
+from functools import cache
+from itertools import groupby
+from typing import NamedTuple
+
+from totemviz.events.status import Part
+from totemviz.model.analysis.cards import Card
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import truncate
+from totemviz.views.timeline.card_row import CardRow, choose_card_tone, draw_number
+from totemviz.views.timeline.connectors import Connector, draw_connectors
+from totemviz.views.timeline.detail_level import DetailLevel
+from totemviz.views.timeline.lane_painter import draw_lane, draw_lane_labels
+from totemviz.views.timeline.lanes import Lane, get_lane_key, list_lanes, list_marked_spans
+from totemviz.views.timeline.plots import TokenPlot, choose_plots, draw_plot
+from totemviz.views.timeline.run_canvas import RunCanvas
+from totemviz.views.timeline.title import draw_title
+
+NAME_WIDTH = 13
+"""The columns for the name of a lane or a plot, with its margins."""
+
+MAX_NUMBER_SHIFT = 4
+"""The number of columns by which a number in a lane can move to the right of its time, to avoid other numbers."""
+
+_LOWER_PARTS = (Part.MEMBERSHIP, Part.GUEST)
+"""The lanes that show consequences for the whole cluster, and are therefore below the plots."""
+
+
+class _Rows(NamedTuple):
+    """The canvas rows at which the parts of a panel begin, and the row after its end."""
+
+    cards: int
+    body: int
+    lanes: dict[Lane, int]
+    token_plot: int | None
+    plots: list[int]
+    end: int
+
+
+class Panel:
+    """Draws one run on its drawing area. Call `measure` to find a level of detail that fits, and then call `draw`."""
+
+    def __init__(self, surface: RunCanvas) -> None:
+        self.surface = surface
+        edges_ns = surface.edges_ns
+        is_visible = len(edges_ns) > 1
+        self._has_token_plot = is_visible and surface.history.series.token_waits.get_peak(edges_ns[0], edges_ns[-1]) > 0
+        self._plots = choose_plots(surface)
+        self._lanes = list_lanes(surface, {Part.TOKEN} if self._has_token_plot else set())
+        self._get_cards = cache(lambda height: CardRow(surface, height))
+        self._get_groups = cache(self._group_lanes)
+
+    def measure(self, detail: DetailLevel) -> int:
+        """Return the number of rows that the panel needs at a level of detail."""
+        return self._assign_rows(0, detail).end
+
+    def _group_lanes(self, count: int) -> tuple[list[list[Lane]], list[Lane]]:
+        """Return the most important lanes: those above the plots, grouped by their nodes, and those below."""
+        lanes = sorted(self._lanes[:count], key=lambda lane: list(Part).index(lane.part))
+        owners = [lane.nodes for lane in lanes]
+        upper = [lane for lane in lanes if lane.part not in _LOWER_PARTS]
+        upper.sort(key=lambda lane: owners.index(lane.nodes))
+        groups = [list(group) for _, group in groupby(upper, lambda lane: lane.nodes)]
+        return groups, [lane for lane in lanes if lane.part in _LOWER_PARTS]
+
+    def _assign_rows(self, top: int, detail: DetailLevel) -> _Rows:
+        cards = self._get_cards(detail.card_height)
+        cards_y = y = top + 1 + max(detail.section_gap, detail.arc_height if cards.arcs else 0)
+        if cards.boxes:
+            y += detail.card_height + detail.connector_height
+        body_y = y
+
+        groups, lower = self._get_groups(min(detail.lane_count, len(self._lanes)))
+        lane_rows = {}
+        for group in groups:
+            for lane in group:
+                lane_rows[lane] = y
+                y += 1 + detail.lane_gap
+            y += max(0, detail.section_gap - detail.lane_gap)
+        token_y = None
+        if self._has_token_plot and detail.token_height:
+            token_y = y
+            y += detail.token_height + detail.section_gap
+        plot_rows = []
+        for _ in self._plots[: detail.plot_count]:
+            plot_rows.append(y)
+            y += detail.plot_height + detail.section_gap
+        for lane in lower:
+            lane_rows[lane] = y
+            y += 1 + detail.lane_gap
+        last_gap = detail.lane_gap if lower else detail.section_gap
+        return _Rows(cards_y, body_y, lane_rows, token_y, plot_rows, max(body_y, y - last_gap))
+
+    def draw(self, top: int, detail: DetailLevel) -> None:
+        """Draw the run at a level of detail, from the canvas row `top`."""
+        surface = self.surface
+        rows = self._assign_rows(top, detail)
+        cards = self._get_cards(detail.card_height)
+        surface.canvas.fill(Region(0, top, surface.canvas.width, rows.end - top), Tone.CARD)
+        draw_title(surface, top, [box.card for box in cards.boxes])
+        cards.draw(rows.cards)
+        if detail.arc_height:
+            cards.draw_arcs(rows.cards - 1)
+
+        self._draw_lanes(rows)
+        for plot, y in zip(self._plots, rows.plots, strict=False):
+            draw_plot(surface, y, detail.plot_height, plot)
+        token_plot = None
+        if rows.token_plot is not None:
+            token_plot = TokenPlot(surface, rows.token_plot, detail.token_height)
+            token_plot.draw()
+
+        connectors = self._draw_numbers(cards, rows, token_plot)
+        for lane, y in rows.lanes.items():
+            draw_lane_labels(surface, y, lane)
+        if token_plot is not None:
+            token_plot.draw_labels()
+        if detail.connector_height:
+            draw_connectors(surface, rows.cards + detail.card_height, detail.connector_height, connectors)
+        self._draw_cursor(rows)
+
+    def _draw_lanes(self, rows: _Rows) -> None:
+        surface = self.surface
+        width = surface.left - NAME_WIDTH - 1
+        previous_nodes = None
+        for lane, y in rows.lanes.items():
+            if lane.nodes != previous_nodes or lane.part in _LOWER_PARTS:
+                names = surface.history.abbreviate_nodes(lane.nodes, width)
+                if not names and lane.part is not Part.GUEST:
+                    names = "all"
+                surface.canvas.put(1, y, truncate(names, width), Tone.HEAD, bold=True)
+            previous_nodes = lane.nodes
+            draw_lane(surface, y, lane)
+
+    def _draw_numbers(self, cards: CardRow, rows: _Rows, token_plot: TokenPlot | None) -> list[Connector]:
+        """Put the number of each card in its lane, and return the lines that connect the cards with these numbers."""
+        surface = self.surface
+        connectors = []
+        for box in cards.boxes:
+            card = box.card
+            time_x = surface.left + surface.to_column(card.time_ns)
+            y = _find_row(card, rows, token_plot)
+            if y is None or not surface.left <= time_x < surface.canvas.width - 1:
+                continue
+            card_x = min(max(time_x, box.x), box.right - 1)
+            connectors.append(Connector(card_x, time_x, y, choose_card_tone(card)))
+            for x in range(time_x, time_x + MAX_NUMBER_SHIFT + 1):
+                if surface.is_clear(x, y) and surface.is_clear(x + len(str(card.number)) - 1, y):
+                    draw_number(surface, x, y, card)
+                    break
+        return connectors
+
+    def _draw_cursor(self, rows: _Rows) -> None:
+        """Draw a vertical line that gives way to text."""
+        surface = self.surface
+        if not 0 <= surface.cursor_column < surface.axis.width:
+            return
+        x = surface.left + surface.cursor_column
+        for y in range(rows.body, rows.end):
+            if surface.canvas.get_cell(x, y)[0] in " ─╌┊▏▁▂▒░" and surface.is_clear(x, y):
+                surface.canvas.put(x, y, "│", Tone.HEAD)
+
+
+def _find_row(card: Card, rows: _Rows, token_plot: TokenPlot | None) -> int | None:
+    """Return the canvas row of the lane or the plot in which a card is marked, or None if that isn't shown."""
+    for span in list_marked_spans(card)[:1]:
+        key = get_lane_key(span)
+        if key.part is Part.TOKEN and token_plot is not None:
+            return token_plot.find_y(card.time_ns)
+        for lane, y in rows.lanes.items():
+            if key in lane.keys:
+                return y
+    return None

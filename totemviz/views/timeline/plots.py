@@ -1,0 +1,195 @@
+"""The drawing of plots: the time since the last token, and the latencies, rates, and queues that matter."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from totemviz.events.status import State
+from totemviz.formatting import format_duration
+from totemviz.model.analysis.time_series import CountSeries, PeakSeries
+from totemviz.units import MS, SECOND
+from totemviz.views.drawing.palette import Blend, Tone
+from totemviz.views.drawing.text import choose_label
+from totemviz.views.timeline.run_canvas import RunCanvas, group_columns, tint
+
+_EIGHTHS = " ▁▂▃▄▅▆▇█"
+
+TOKEN_SHARES = {Tone.SUCCESS: 0.3, Tone.TOKEN: 0.75, Tone.PROBLEM: 0.7}
+"""The strengths of the colors of a normal wait, a long one, and one that exceeds the timeout."""
+
+_HOLD_MARGIN = 1.2
+"""An idle ring causes waits of up to this multiple of the hold time."""
+
+
+class Plot(NamedTuple):
+    """A bar chart, such as that of the fsync latency.
+
+    Attributes:
+        name: The label to the left of the plot.
+        term: The glossary entry that explains the plot.
+        series: The data.
+        format_value: Formats the highest value, which is a rate per second for a `CountSeries`.
+        threshold: The value from which the plot is worth showing.
+    """
+
+    name: str
+    term: str
+    series: PeakSeries | CountSeries
+    format_value: Callable[[int], str]
+    threshold: int
+    tone: Tone = Tone.DATA
+
+
+def choose_plots(surface: RunCanvas) -> list[Plot]:
+    """Return the plots, other than that of the token, that are worth showing, with the most important one first."""
+    series = surface.history.series
+    format_rate = "{}/s".format
+    # If only one run had the plots of normal activity, the runs would seem to differ.
+    is_calm = not any(incident.cards for incident in surface.scene.incidents.values())
+    plots = [
+        Plot("fsync time", "fsync", series.fsync_waits, format_duration, 50 * MS),
+        Plot("write time", "client", series.write_waits, format_duration, 1 if is_calm else 20 * MS),
+        Plot("retransmits", "rtr", series.messages_resent, format_rate, 3),
+        Plot("send queue", "send queue", series.queue_depth, str, 50),
+    ]
+    if is_calm:
+        plots.append(Plot("messages", "multicast", series.messages_sent, format_rate, 1))
+    # Nodes resend the token during every stall. That is part of the story only if it replaces lost packets.
+    if any(card.span.state is State.TOKEN_RESENT and card.count > 1 for card in surface.incident.cards):
+        plots.append(Plot("token retry", "token", series.tokens_resent, format_rate, 1, Tone.TOKEN))
+    return [plot for plot in plots if plot.series.get_peak(surface.edges_ns[0], surface.edges_ns[-1]) >= plot.threshold]
+
+
+def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> None:
+    """Draw a plot in the `height` canvas rows from `top`, scaled to the highest visible value."""
+    values = [plot.series.get_peak(start_ns, end_ns) for start_ns, end_ns in pairwise(surface.edges_ns)]
+    peak = max([1, *values])
+    colors = [surface.shade(plot.tone, 0.5, column) for column in range(len(values))]
+    _draw_bars(surface, top, height, [value / peak * height for value in values], colors)
+    name_y = top + max(0, height - 2)
+    surface.put_name(name_y, plot.name)
+    surface.canvas.explain(0, name_y, surface.left, plot.term)
+    label = f"max {plot.format_value(peak)}"
+    if height > 1:
+        surface.put_name(name_y + 1, label, Tone.FAINT)
+    else:
+        room = max(surface.list_rooms(top, range(surface.axis.width), " ▁"), key=len, default=range(0))
+        surface.put(min(room.start, surface.axis.width - len(label) - 1), top, f" {label} ", Tone.DIM, Tone.CARD)
+
+
+def _draw_bars(surface: RunCanvas, top: int, height: int, heights: list[float], colors: Sequence[Blend]) -> None:
+    for column, row, text, color, background in iter_bar_pieces(height, heights, colors):
+        surface.put(column, top + row, text, color, background)
+
+
+def iter_bar_pieces(
+    height: int, heights: list[float], colors: Sequence[Blend]
+) -> Iterator[tuple[int, int, str, Blend, Blend | None]]:
+    """Yield (column, row, text, color, background) to draw a chart of `height` rows, with a bar in each column.
+
+    `heights` is in rows, and any value above 0 is visible.
+    """
+    eighths = [max(round(rows * 8), rows > 0) for rows in heights]
+    for level in range(height):
+        fills = [min(8, max(0, count - 8 * level)) for count in eighths]
+        for (fill, color), columns in group_columns(zip(fills, colors, strict=True)):
+            if fill:
+                background = color if fill == 8 else None  # A full block leaves gaps in some fonts.
+                yield columns.start, height - 1 - level, _EIGHTHS[fill] * len(columns), color, background
+
+
+def judge_token_wait(wait_ns: int, timeout_ns: int, hold_ns: int) -> Tone:
+    """Return the color of a wait for the token, given the token timeout and the hold time, which are 0 if unknown."""
+    if 0 < timeout_ns <= wait_ns:
+        return Tone.PROBLEM
+    return Tone.TOKEN if wait_ns > (hold_ns or SECOND) * _HOLD_MARGIN else Tone.SUCCESS
+
+
+class TokenPlot:
+    """A bar chart of the longest time that any running node has waited for the token, with the timeout as a line.
+
+    It fills `height` canvas rows from `top`. The scale depends only on the timeout, so it doesn't change when a timeout
+    occurs. Call `draw`, then draw anything that goes on top of the plot, and call `draw_labels` last.
+    """
+
+    def __init__(self, surface: RunCanvas, top: int, height: int) -> None:
+        self._surface = surface
+        self._top = top
+        self._height = height
+        self._bottom = top + height - 1
+        series = surface.history.series
+        self._waits_ns = [series.token_waits.get_peak(start, end) for start, end in pairwise(surface.edges_ns)]
+        self._timeouts = [series.get_timeouts(edge + surface.run.origin_ns) for edge in surface.axis.edges_ns[:-1]]
+        longest_timeout_ns = max(timeouts.token_ns for timeouts in self._timeouts)
+        scale_ns = longest_timeout_ns or max([4 * SECOND, *self._waits_ns]) / 2
+        timeout_level = max(int(height * 0.45 - 0.5), min(1, height - 1))
+        self._row_ns = scale_ns / (timeout_level + 0.5)
+        self._tones = [self._judge(column) for column in range(len(self._waits_ns))]
+
+    def find_y(self, time_ns: int) -> int:
+        """Return the canvas row of the top of the bar at a time."""
+        return self._to_y(self._surface.history.series.token_waits.get_peak(time_ns - 1, time_ns))
+
+    def _to_y(self, wait_ns: float) -> int:
+        return max(self._top, self._bottom - int(wait_ns / self._row_ns))
+
+    def _judge(self, column: int) -> Tone:
+        wait_ns = self._waits_ns[column]
+        # A wait can begin before a reload and end after it.
+        timeouts = self._surface.history.series.get_timeouts(self._surface.edges_ns[column] - wait_ns)
+        return judge_token_wait(wait_ns, timeouts.token_ns, max(timeouts.hold_ns, self._timeouts[column].hold_ns))
+
+    def _list_timeout_lines(self) -> list[tuple[int, range]]:
+        periods = group_columns(timeouts.token_ns for timeouts in self._timeouts)
+        return [(token_ns, columns) for token_ns, columns in periods if token_ns and self._height > 1]
+
+    def draw(self) -> None:
+        """Draw the bars, the line of the timeout, and the name of the plot."""
+        surface = self._surface
+        line_color = tint(Tone.PROBLEM if Tone.PROBLEM in self._tones else Tone.DIM, 0.55)
+        for token_ns, columns in self._list_timeout_lines():
+            surface.put(columns.start, self._to_y(token_ns), "╌" * (len(columns) - 1), line_color)
+        colors = [surface.shade(tone, TOKEN_SHARES[tone], column) for column, tone in enumerate(self._tones)]
+        _draw_bars(surface, self._top, self._height, [wait_ns / self._row_ns for wait_ns in self._waits_ns], colors)
+        surface.put_name(self._bottom, "token wait")
+        surface.canvas.explain(0, self._bottom, surface.left, "token timeout")
+
+    def draw_labels(self) -> None:
+        """Write the longest wait, the timeout, and a note about the longest calm period where there is room."""
+        self._label_peak()
+        for token_ns, columns in self._list_timeout_lines():
+            prefix = "shortest " if self._timeouts[columns[-1]].do_differ else ""
+            labels = [f"{prefix}{name} {token_ns / SECOND:g} s" for name in ("token timeout", "timeout")]
+            self._surface.annotate(self._to_y(token_ns), columns, labels, Tone.DIM)
+        self._label_calm_period()
+
+    def _label_peak(self) -> None:
+        surface = self._surface
+        peak_ns = max(self._waits_ns)
+        column = self._waits_ns.index(peak_ns)
+        if self._tones[column] is Tone.SUCCESS:
+            return
+        y = self._to_y(peak_ns)
+        duration = format_duration(round(peak_ns, -8))
+        for room in surface.list_rooms(y, range(column + 1, surface.axis.width), " ╌▁▂"):
+            if room.start <= column + 3:  # A card's number might be in between.
+                text = choose_label([f" no token for {duration} ", f" {duration} "], len(room))
+                surface.put(room.start, y, text, surface.shade(self._tones[column], 1, column))
+
+    def _label_calm_period(self) -> None:
+        is_calm = (tone is Tone.SUCCESS and ns > 0 for tone, ns in zip(self._tones, self._waits_ns, strict=True))
+        periods = [columns for calm, columns in group_columns(is_calm) if calm]
+        if not periods:
+            return
+        columns = max(periods, key=len)
+        is_new = Tone.PROBLEM in self._tones[: columns.start]
+        labels = ["a new token circulates" if is_new else "the token keeps circulating", "circulating"]
+        y = self._to_y(max(self._waits_ns[columns.start : columns.stop])) - 1
+        if y == self._to_y(self._timeouts[columns.start].token_ns):
+            y -= 1
+        if y >= self._top:
+            self._surface.annotate(y, columns, labels, tint(Tone.SUCCESS, 0.8))
+        elif not is_new:  # A flat plot has room only on its bars.
+            self._surface.annotate(self._bottom, columns, labels, tint(Tone.SUCCESS, 0.8), over="▁▂▃")

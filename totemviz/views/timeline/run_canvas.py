@@ -1,0 +1,128 @@
+"""The drawing surface of one run, with its colors and the helpers that all parts of the picture use."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator
+from itertools import groupby
+from typing import TypeVar
+
+from totemviz.events.state_table import Severity
+from totemviz.events.status import Part, State
+from totemviz.formatting import format_duration
+from totemviz.model.state.spans import Span
+from totemviz.units import SECOND
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.palette import Blend, Paint, Tone
+from totemviz.views.drawing.text import choose_label
+from totemviz.views.timeline.scene import DisplayedRun, TimelineScene
+from totemviz.views.timeline.time_axis import TimeAxis
+
+FADED_SHARE = 0.55
+"""The share of its color that something keeps after the cursor."""
+
+_MAX_DELAY_IN_SECONDS_NS = 1000 * SECOND
+
+_NON_TEXT = frozenset(" ─╌┄┊│▏▁▂▃▄▅▆▇█▒░")
+"""The characters of lines and bars, which text can touch or cover."""
+
+_PART_TONES = {Part.TOKEN: Tone.TOKEN, Part.MEMBERSHIP: Tone.MEMBERSHIP, Part.CLIENT: Tone.DATA}
+_STATE_TONES = {State.ACTION: Tone.HEAD, State.TOKEN_TIMEOUT: Tone.PROBLEM, State.WRITE_LOST: Tone.PROBLEM}
+
+_Value = TypeVar("_Value")
+
+
+def tint(tone: Tone, share: float) -> Blend:
+    """Return the background color of the Timeline view with a fraction `share` (0 to 1) of `tone` mixed in."""
+    return Blend(Tone.CARD, tone, round(share, 2))
+
+
+def choose_tone(span: Span) -> Tone:
+    """Return the color of the card and the bar of a span that isn't neutral."""
+    default = Tone.DIM if span.row.severity is Severity.INFO else Tone.PROBLEM
+    return _STATE_TONES.get(span.state) or _PART_TONES.get(span.status.part, default)
+
+
+def group_columns(values: Iterable[_Value], start: int = 0) -> Iterator[tuple[_Value, range]]:
+    """Yield each value that consecutive columns share, with these columns. The first value is in column `start`."""
+    for value, same in groupby(values):
+        end = start + len(list(same))
+        yield value, range(start, end)
+        start = end
+
+
+class RunCanvas:
+    """The drawing area of one run in the Timeline view, which combines the canvas with the time axis.
+
+    A `column` counts from 0 at the left edge of the axis, whereas `x` and `y` are positions on the canvas. Times are
+    the run's own virtual times, which differ from those of the shared axis by `run.origin_ns`.
+
+    Attributes:
+        left: The canvas column at which the axis begins.
+        incident: The run's incident at the cursor.
+        edges_ns: The time at the left edge of each column that the run has reached, and at the end of the last one.
+        cursor_column: The column of the cursor, which can be outside the axis.
+    """
+
+    def __init__(self, canvas: Canvas, scene: TimelineScene, run: DisplayedRun, axis: TimeAxis, left: int) -> None:
+        self.canvas = canvas
+        self.scene = scene
+        self.run = run
+        self.axis = axis
+        self.left = left
+        self.history = run.history
+        self.incident = scene.incidents[run]
+        self.cursor_ns = scene.cursor_ns + run.origin_ns
+        self.cursor_column = axis.to_column(scene.cursor_ns)
+        count = bisect_right(axis.edges_ns, run.end_ns, hi=axis.width)
+        self.edges_ns = [edge_ns + run.origin_ns for edge_ns in axis.edges_ns[: count + 1]]
+        self.edges_ns[-1] = min(self.edges_ns[-1], run.history.end_ns + 1)
+
+    @property
+    def has_cursor(self) -> bool:
+        """Whether this is the session's own run."""
+        return self.run is self.scene.runs[0]
+
+    def to_column(self, time_ns: int) -> int:
+        """Return the column of a time, which is negative or at least `axis.width` if the time isn't visible."""
+        return self.axis.to_column(time_ns - self.run.origin_ns)
+
+    def format_time(self, time_ns: int) -> str:
+        """Format a time as the axis does, such as `5.0 s` or `03:04:05`."""
+        return self.scene.format_time(time_ns - self.run.origin_ns, 0 if self.scene.has_date else 1)
+
+    def format_delay(self, time_ns: int) -> str:
+        """Format a time relative to the fault of the incident, such as `+60.0 s`."""
+        fault_ns = self.incident.start_ns if self.run.fault is None else self.run.fault.time_ns
+        delay_ns = time_ns - fault_ns
+        if delay_ns >= _MAX_DELAY_IN_SECONDS_NS:
+            return f"+{format_duration(delay_ns)}"
+        return f"{delay_ns / SECOND:+z.1f} s"
+
+    def shade(self, tone: Tone, share: float, column: int) -> Blend:
+        """Return `tint(tone, share)`, or a weaker color if `column` is after the cursor."""
+        return tint(tone, share * FADED_SHARE if column > self.cursor_column else share)
+
+    def put(self, column: int, y: int, text: str, color: Paint, background: Paint | None = None) -> None:
+        """Draw text from a column of the axis. Without `background`, the cells keep their background."""
+        self.canvas.put(self.left + column, y, text, color, background)
+
+    def put_name(self, y: int, text: str, color: Paint = Tone.TEXT) -> None:
+        """Draw the name of the canvas row `y`, right-aligned in the margin to the left of the time axis."""
+        self.canvas.put_right(self.left - 1, y, text, color)
+
+    def is_clear(self, x: int, y: int) -> bool:
+        """Return whether a canvas cell and its left and right neighbors are free of text. Bars don't count as text."""
+        get_cell = self.canvas.get_cell
+        return {get_cell(x - 1, y)[0], get_cell(x, y)[0], get_cell(x + 1, y)[0]} <= _NON_TEXT
+
+    def list_rooms(self, y: int, columns: range, characters: Iterable[str] = _NON_TEXT) -> list[range]:
+        """Return the stretches among some columns that have only the given characters, by default lines and bars."""
+        is_free = (self.canvas.get_cell(self.left + column, y)[0] in characters for column in columns)
+        return [room for free, room in group_columns(is_free, columns.start) if free]
+
+    def annotate(self, y: int, columns: range, labels: Iterable[str], color: Paint, over: str = " ─╌┄") -> None:
+        """Center the first label that fits in the longest stretch of some columns with only characters in `over`."""
+        room = max(self.list_rooms(y, columns, over), key=len, default=range(0))
+        text = choose_label((f" {label} " for label in labels), len(room))
+        self.put(room.start + (len(room) - len(text)) // 2, y, text, color)

@@ -1,0 +1,157 @@
+"""The description of what the Timeline view shows, independent of its size."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+from typing import NamedTuple
+
+from totemviz.formatting import format_time_of_day
+from totemviz.model.analysis.cards import Card, Incident
+from totemviz.model.analysis.history import History
+from totemviz.model.analysis.why import Reason
+from totemviz.units import SECOND
+
+
+class KnownFault(NamedTuple):
+    """A fault that a recording doesn't show, such as `pve3 disk hangs`, with the run's virtual time."""
+
+    text: str
+    time_ns: int
+
+
+class Stop(NamedTuple):
+    """A place to move the cursor to: a time on the axis, and the ID of an event of the first run or -1."""
+
+    time_ns: int
+    event_id: int = -1
+
+
+@dataclass(frozen=True)
+class DisplayedRun:
+    """One simulation or recording in the Timeline view, and its position on the time axis that all runs share.
+
+    Attributes:
+        history: The states, plots, and incidents of the run.
+        origin_ns: The run's own virtual time at time 0 of the axis. Subtract it to get a time on the axis.
+        label: The title that distinguishes the run from the other one, or "" for the run's own title.
+        fault: The fault from which the times on the cards are counted, if it isn't the first card.
+    """
+
+    history: History
+    origin_ns: int = 0
+    label: str = ""
+    fault: KnownFault | None = None
+
+    @property
+    def end_ns(self) -> int:
+        """The time on the axis up to which the run is known."""
+        return self.history.end_ns - self.origin_ns
+
+
+class Explanation(NamedTuple):
+    """The causes of one event, which the Timeline view shows after the "Explain why" command.
+
+    Attributes:
+        title: The heading, such as `Causes of “C fenced”`.
+        reasons: The lines of text. Their cards are the only ones that are drawn.
+        rerun_progress: The progress of the reruns that test the user's actions, from 0 to 1, or None if none runs.
+    """
+
+    title: str
+    reasons: list[Reason]
+    rerun_progress: float | None = None
+
+
+@dataclass(frozen=True)
+class TimelineScene:
+    """Everything that the Timeline view shows, independent of its size. Pass it to `draw_timeline`.
+
+    Times are on the axis that all runs share, which is a run's virtual time minus its `origin_ns`.
+
+    Attributes:
+        runs: At least one run. The first one has the cursor, and the axis is labeled with its clock.
+        cursor_ns: The time of the cursor.
+        cursor_event_id: The ID of the first run's event at the cursor, or -1 if that doesn't matter.
+        can_grow: Whether the runs might continue, so that the axis should leave room for that.
+        planned_end_ns: The time at which a scripted run ends, or 0 if no end is planned.
+        explanation: If set, the first run shows the causes of one event instead of the whole incident.
+        lists_all_steps: Whether all cards of the first run's incident are listed below the axis.
+        scroll: The number of rows by which the text below the axis is scrolled down.
+        in_lesson: Whether a lesson is running, which needs less room for the future.
+        is_behind: Whether the first run's history has yet to read some events, as after a long jump.
+    """
+
+    runs: tuple[DisplayedRun, ...]
+    cursor_ns: int
+    cursor_event_id: int = -1
+    can_grow: bool = False
+    planned_end_ns: int = 0
+    explanation: Explanation | None = None
+    lists_all_steps: bool = False
+    scroll: int = 0
+    in_lesson: bool = False
+    is_behind: bool = False
+
+    @cached_property
+    def incidents(self) -> dict[DisplayedRun, Incident]:
+        """The incident at the cursor in each run."""
+        return {run: run.history.find_incident(self.cursor_ns + run.origin_ns) for run in self.runs}
+
+    @cached_property
+    def selected_card(self) -> Card | None:
+        """The card of the first run whose event is at the cursor, or None."""
+        for card in self.incidents[self.runs[0]].cards:
+            if Stop(card.time_ns, card.event_id) == (self.cursor_ns, self.cursor_event_id):
+                return card
+        return None
+
+    def rank_cards(self, run: DisplayedRun) -> list[Card]:
+        """Return the cards that a run can show, starting with the most important one."""
+        ranking = self.incidents[run].ranking
+        if self.explanation is None or run is not self.runs[0]:
+            return ranking
+        event_ids = [reason.card.event_id for reason in self.explanation.reasons if reason.card is not None]
+        explained = [card for card in ranking if card.event_id in event_ids]
+        return sorted(explained, key=lambda card: card.event_id not in (event_ids[0], event_ids[-1]))
+
+    def list_stops(self) -> list[Stop]:
+        """Return the places that the arrow keys move the cursor to, in order: the causes, or else all cards."""
+        if self.explanation is not None:
+            events = (reason.event for reason in self.explanation.reasons)
+            return sorted(Stop(event.time_ns, event.id) for event in events if event is not None)
+        first, *others = self.runs
+        stops = [Stop(card.time_ns, card.event_id) for card in first.history.cards]
+        other_times_ns = {card.time_ns - run.origin_ns for run in others for card in run.history.cards}
+        other_times_ns -= {stop.time_ns for stop in stops}
+        stops += [Stop(time_ns) for time_ns in other_times_ns if 0 <= time_ns <= first.end_ns]
+        return sorted(stops)
+
+    @property
+    def start_ns(self) -> int:
+        """The time at which the earliest run starts."""
+        return min(-run.origin_ns for run in self.runs)
+
+    @property
+    def end_ns(self) -> int:
+        """The time up to which the longest run is known."""
+        return max(run.end_ns for run in self.runs)
+
+    @property
+    def clock_offset_ns(self) -> int:
+        """The value to add to a time on the axis to get the Unix time or the virtual time that the labels show."""
+        return self.runs[0].history.start.epoch_ns + self.runs[0].origin_ns
+
+    @property
+    def has_date(self) -> bool:
+        """Whether the first run has a real date, so that times are shown as the time of day."""
+        return bool(self.runs[0].history.start.epoch_ns)
+
+    def format_time(self, axis_ns: int, decimals: int = 1) -> str:
+        """Format a time on the axis as `03:04:05.6` if the first run has a date, and otherwise as `12.5 s`.
+
+        `decimals` is the number of digits after the decimal point, from 0 to 3.
+        """
+        if not self.has_date:
+            return f"{(axis_ns + self.clock_offset_ns) / SECOND:.{decimals}f} s"
+        return format_time_of_day(axis_ns + self.clock_offset_ns)[: 9 + decimals].removesuffix(".")

@@ -1,0 +1,135 @@
+"""The text below the ruler: an explanation, the list of all steps, or the log lines of a recording."""
+
+from __future__ import annotations
+
+import textwrap
+from bisect import bisect_right
+from typing import NamedTuple
+
+from totemviz.events.events import Event
+from totemviz.formatting import join_with_and
+from totemviz.model.analysis.cards import Card
+from totemviz.model.analysis.why import Reason
+from totemviz.views.drawing.canvas import Hotspot
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.timeline.card_row import draw_number, format_repeats
+from totemviz.views.timeline.run_canvas import RunCanvas
+
+_TIME_WIDTH = 13
+_TEXT_X = _TIME_WIDTH + 4
+"""The canvas column of the text, which follows the time and the number of a card."""
+
+
+class TextLine(NamedTuple):
+    """One row of text.
+
+    Attributes:
+        text: What happened.
+        remark: Fainter text that follows it.
+        event: The event that the row describes, or None.
+        time: The label to the left of the text.
+        card: The card whose number precedes the text, or None.
+    """
+
+    text: str
+    remark: str = ""
+    event: Event | None = None
+    time: str = ""
+    card: Card | None = None
+
+
+def list_step_lines(surface: RunCanvas, max_rows: int | None) -> list[TextLine]:
+    """Return the rows of the scene's explanation or of its list of all steps, if it has either.
+
+    If the explanation needs more than `max_rows`, it keeps the meaning of only the state at the cursor or at the end.
+    """
+    scene = surface.scene
+    if scene.explanation is None:
+        return [_describe_card(surface, card) for card in surface.incident.cards if scene.lists_all_steps]
+    reasons = scene.explanation.reasons
+    lines = [line for reason in reasons for line in _wrap(surface, reason)]
+    if max_rows is None or len(lines) <= max_rows:
+        return lines
+    current = lines[_find_current(surface, lines)].event
+    brief = [reason if reason.event is current else reason._replace(meaning="") for reason in reasons]
+    return [line for reason in brief for line in _wrap(surface, reason)]
+
+
+def _describe_card(surface: RunCanvas, card: Card) -> TextLine:
+    numbers = sorted(cause.number for cause in card.causes if cause in surface.incident.cards)
+    relation = "likely due to" if surface.incident.is_uncertain else "due to"
+    remark = f" ({relation} {join_with_and(map(str, numbers))})" if numbers else ""
+    event = surface.history.timeline[card.event_id]
+    text = ("≈ " if event.inferred else "") + surface.history.describe(card) + format_repeats(card)
+    return TextLine(text, remark, event, surface.format_delay(card.time_ns), card)
+
+
+def _wrap(surface: RunCanvas, reason: Reason) -> list[TextLine]:
+    lines = []
+    remaining = len(reason.text)
+    width = max(10, surface.canvas.width - _TEXT_X - 1)
+    for row in textwrap.wrap(f"{reason.text} {reason.meaning}", width, break_on_hyphens=False):
+        lines.append(TextLine(row[:remaining], row[remaining:], reason.event))
+        remaining = max(0, remaining - len(row) - 1)
+    if lines and reason.event is not None:
+        time_ns = reason.event.time_ns
+        has_cards = bool(surface.scene.rank_cards(surface.run))
+        time = surface.format_delay(time_ns) if has_cards else surface.scene.format_time(time_ns, 3)
+        lines[0] = lines[0]._replace(time=time, card=reason.card)
+    return lines
+
+
+def list_log_lines(surface: RunCanvas, count: int) -> list[TextLine]:
+    """Return a recording's last `count` log lines up to the cursor. If there are fewer, later lines fill the list."""
+    history = surface.history
+    reached = bisect_right(history.log_event_ids, history.timeline.position_at(surface.cursor_ns))
+    start = max(0, reached - count)
+    lines = []
+    for event_id in history.log_event_ids[start : start + max(0, count)]:
+        event = history.timeline[event_id]
+        text = f"{history.names.get(event.node, '')} {event.body.subsystem}: {event.body.text}".strip()
+        lines.append(TextLine(text, "", event, surface.format_time(event.time_ns)))
+    return lines
+
+
+def _find_current(surface: RunCanvas, lines: list[TextLine]) -> int:
+    """Return the index of the last row of the latest event that the cursor has reached, or 0."""
+    events = [(line.event.id, index) for index, line in enumerate(lines) if line.event is not None]
+    reached = [entry for entry in events if entry[0] <= surface.scene.cursor_event_id]
+    return max(reached)[1] if reached else 0
+
+
+def draw_text_lines(surface: RunCanvas, rows: range, lines: list[TextLine]) -> range:
+    """Draw as many lines as fit in some canvas rows, and return the useful values of `TimelineScene.scroll`.
+
+    Without scrolling, the line at the cursor is visible. A click on a line moves the cursor to its event.
+    """
+    if not lines or not rows:
+        return range(1)
+    current = _find_current(surface, lines)
+    hidden = max(0, len(lines) - len(rows))
+    start = min(max(0, current + 2 - len(rows)), hidden)
+    first = min(max(0, start + surface.scene.scroll), hidden)
+    for y, line in zip(rows, lines[first:], strict=False):
+        _draw_line(surface, y, line, Tone.HEAD if line.event is lines[current].event else Tone.TEXT)
+    if first > 0:
+        surface.canvas.put(0, rows[0], "↑", Tone.HEAD)
+    if first < hidden:
+        surface.canvas.put(0, rows[-1], "↓", Tone.HEAD)
+    return range(-start, hidden - start + 1)
+
+
+def _draw_line(surface: RunCanvas, y: int, line: TextLine, tone: Tone) -> None:
+    canvas = surface.canvas
+    event = line.event
+    if event is not None:
+        region = Region(0, y, canvas.width, 1)
+        tooltip = line.text + line.remark
+        canvas.hotspots.append(Hotspot(region, tooltip=tooltip, time_ns=event.time_ns, event_id=event.id))
+        if event.time_ns > surface.cursor_ns:
+            tone = Tone.FAINT
+    canvas.put_right(_TIME_WIDTH, y, line.time, Tone.FAINT)
+    canvas.put_line(_TEXT_X, y, [(line.text, tone), (line.remark, Tone.FAINT)])
+    if line.card is not None:
+        draw_number(surface, _TEXT_X - 1 - len(str(line.card.number)), y, line.card)
