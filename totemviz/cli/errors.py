@@ -41,7 +41,7 @@ REMOVED_FEATURES = {
     "database": "To inspect a copy of config.db, open it with sqlite3.",
     "explain --anonymous": "Replace private names and addresses in the report before you post it.",
     "lint --anonymous": "Replace private names and addresses in the report before you post it.",
-    "explain --check": "In scripts, use the verdict field from totemviz explain --json.",
+    "explain --check": "In scripts, use the outcome field from totemviz explain --json.",
     "run --diagram": "Use totemviz export --animation FILE --view sequence instead.",
     "replay --diagram": "Use totemviz export --animation FILE --view sequence instead.",
     "lesson --new": 'Copy a bundled lesson instead. See "Write a lesson" in the manual.',
