@@ -151,7 +151,7 @@ def _check_outputs(request: ExportOptions) -> None:
 
 
 def _check_output_paths(request: ExportOptions, images: SvgOptions) -> None:
-    """Raise `UserError` or `OSError` before the work starts if an output file couldn't be written after it."""
+    """Raise `UserError` or `OSError` if an output file can't be written, so that the export fails early."""
     database_names = [name for _, name in request.databases]
     seen: set[Path] = set()
     for name in (request.out, request.pcap, *images.paths, *database_names):

@@ -10,4 +10,5 @@ lesson. `paper_scenarios` has the runs that show where corosync differs from the
 the scenario files that the students of a course hand in.
 
 The subpackage `puzzles` has the levels of the track "Break the protocol," which are games rather than guided steps.
+The subpackage `dials` runs one scenario with several values of one field.
 """

@@ -4,9 +4,11 @@ Data flows in one direction, from files to events to status reports. The result 
 a simulation. Whatever follows from one of the named `rules` is marked as inferred, and everything else that wasn't
 observed stays unknown.
 
+- `inputs` reads a timeline from the files of one cluster. Start reading there.
 - `packets` reads pcap files, decodes and decrypts knet packets, and aligns the clocks of several captures.
 - `observers` identifies the nodes and infers events from their packets.
-- `capture_loader` combines these steps to turn captures into a timeline.
+- `capture_loader` combines `packets` and `observers` to turn captures into a timeline.
+- `logs` turns log lines into events, and `merge` puts them into one timeline with those of the captures.
 - `statuses` derives status reports from the events of captures and logs.
 
 This package and `totemviz.sim` don't import each other. import-linter enforces this rule.

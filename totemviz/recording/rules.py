@@ -51,7 +51,8 @@ class Rule(Enum):
     )
     PACKET_HEADERS = (
         "C1",
-        "Packet headers identify the nodes. Shared packets align clocks, and skipped token numbers reveal gaps.",
+        "Packet headers identify the nodes. Packets that appear in several captures are used to align their clocks. "
+        "Skipped token numbers reveal gaps in a capture.",
         "knet's `onwire.h`, `totemsrp.c`",
     )
     RING = (

@@ -6,4 +6,7 @@ the past creates a branch (`branches`). `capture_preview` provides a session tha
 
 `input_loading` opens a session from the user's files. `serialize` and `autosave` save sessions. Long operations are
 cancellable `jobs` that report their progress. `export` and `explain` turn a timeline into text.
+
+`settling` decides when a run can end, and `outcome` measures its result. `trials` runs the simulations for dials and
+repeated runs, and `reruns` tests which of the user's actions an outcome depends on.
 """

@@ -82,7 +82,7 @@ class LogEvent(StrEnum):
 
 
 class StatedStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A status that a message states about its own node, or about the `{host}`, `{peer}`, or `{guest}` in it.
+    """A status that a message reports for its own node, or for the `{host}`, `{peer}`, or `{guest}` in it.
 
     Attributes:
         detail: The `detail` of the status.

@@ -61,7 +61,7 @@ class NodeSnapshot(msgspec.Struct):
     failed: tuple[int, ...] = ()
     """The nodes that it considered failed at that time."""
     added_to_sets: frozenset[int] = frozenset()
-    """The nodes that it added to `proc` or `failed` at that time."""
+    """The nodes that this node added to `proc` or `failed` when it last entered gather."""
     answered: frozenset[int] = frozenset()
     """The nodes that have sent a join message with exactly this node's `proc` and `failed` lists."""
     answered_before_join: tuple[int, frozenset[int]] | None = None

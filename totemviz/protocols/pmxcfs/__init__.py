@@ -7,8 +7,8 @@ situations need more work:
 
 - A node was offline. When the group changes, each member sends an *index* with one digest for each file. All members
   choose the one with the highest version as the leader, and members that differ adopt the leader's tree.
-- A partition has no quorum. Its writes are rejected before they are sent, and again on delivery. Only one partition can
-  create new versions, so choosing the highest version loses no data.
+- A partition has no quorum. Its writes are rejected before they are sent, and again on delivery. The quorate partition
+  therefore normally has the highest version.
 - The process restarts. Each change is also stored as one SQLite transaction. Commits go to the write-ahead log without
   waiting for the disk, and no node waits for another node's commit.
 

@@ -108,7 +108,7 @@ def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
 
 
 def _eliminate(candidates: dict[str, set[int]], ids: dict[str, int]) -> None:
-    """Add each host to `ids` that has only one possible ID left."""
+    """If a host has only one possible ID left, add that host to `ids`."""
     previous_count = -1
     while len(ids) > previous_count:
         previous_count = len(ids)

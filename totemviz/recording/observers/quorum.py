@@ -125,7 +125,7 @@ class QuorumObserver:
         return list(counts.items())
 
     def _recall_lone_votes(self, time_ns: int, membership: MembershipInstalled) -> list[_Announcement]:
-        """Return the votes of a node that is alone, whose announcements don't reach the wire if it has no links."""
+        """Return an isolated node's nearest vote announcement, because a node without links can't send a new one."""
         node, *peers = membership.members
         if peers or self._qdevice_votes or not self._by_node[node]:
             return []

@@ -51,7 +51,7 @@ def _list_multicasts(state: ClusterState, now_ns: int, layers: Collection[Layer]
 
 
 def _label_message(state: ClusterState, progress: MulticastProgress, layers: Collection[Layer]) -> Label:
-    """Return the label of a multicast, or `NO_LABEL` for routine traffic in a picture that is about a write."""
+    """Return the label of a multicast, or `NO_LABEL` for routine traffic while the view focuses on writes."""
     message = state.deliveries.find_message(progress.ring_id, progress.seq)
     is_about_writes = Layer.PMXCFS in layers and Layer.SYNC not in layers
     if is_about_writes and message and not message.file_changes:

@@ -41,7 +41,7 @@ class Segment(NamedTuple):
 
 @dataclass(eq=False)
 class Lane:
-    """A row that shows the same part of one or more nodes, or one or more guests."""
+    """A row that shows the states of a part or a guest. Several nodes or guests can share a row."""
 
     keys: list[LaneKey]
     segments: list[Segment]
