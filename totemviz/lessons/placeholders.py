@@ -29,32 +29,36 @@ def find_placeholder_error(text: str, event_kinds: Mapping[str, str]) -> str:
     event that the check matches. The arguments of `key`, `fault`, `see`, and `variant` aren't validated.
     """
     for kind, argument in PLACEHOLDER_PATTERN.findall(text):
-        if kind == VARIANT_PLACEHOLDER:
-            continue
-        if kind not in RUN_PLACEHOLDERS + UI_PLACEHOLDERS:
-            known = ", ".join(RUN_PLACEHOLDERS + UI_PLACEHOLDERS)
-            return f"{{{kind}:{argument}}}: Unknown placeholder. Use one of {known}."
-        if kind == "timeout" and not set(argument.split("+")) <= {*TIMEOUT_NAMES}:
-            return f"{{{kind}:{argument}}}: Unknown timeout. Use one of {', '.join(TIMEOUT_NAMES)}."
-        if kind not in ("span", "value"):
-            continue
-        names = [name.partition(".")[0].strip() for name in argument.split(",")]
-        if kind == "span" and len(names) != 2:
-            return f"{{{kind}:{argument}}}: Name two checks, as in {{span:stall,loss}}."
-        for name in names:
-            if name not in event_kinds:
-                available = ", ".join(event_kinds) or "none"
-                return (
-                    f"{{{kind}:{argument}}}: There is no check named {name!r} before this text is shown. "
-                    f"Available names: {available}."
-                )
-        if kind == "value":
-            fields = get_event_fields(BODY_BY_KIND[event_kinds[names[0]]])
-            if argument.partition(".")[2] not in fields:
-                return (
-                    f"{{{kind}:{argument}}}: Unknown field. {event_kinds[names[0]]} has {', '.join(fields)}. "
-                    f"Write {{value:{names[0]}.FIELD}}."
-                )
+        if problem := _check_placeholder(kind, argument, event_kinds):
+            return f"{{{kind}:{argument}}}: {problem}"
+    return ""
+
+
+def _check_placeholder(kind: str, argument: str, event_kinds: Mapping[str, str]) -> str:
+    known = RUN_PLACEHOLDERS + UI_PLACEHOLDERS
+    if kind not in known and kind != VARIANT_PLACEHOLDER:
+        return f"Unknown placeholder. Use one of {', '.join(known)}."
+    if kind == "timeout" and not set(argument.split("+")).issubset(TIMEOUT_NAMES):
+        return f"Unknown timeout. Use one of {', '.join(TIMEOUT_NAMES)}."
+    if kind in ("span", "value"):
+        return _check_references(kind, argument, event_kinds)
+    return ""
+
+
+def _check_references(kind: str, argument: str, event_kinds: Mapping[str, str]) -> str:
+    """Return what is wrong with the checks or the field that a `span` or `value` placeholder names, or ""."""
+    names = [name.partition(".")[0].strip() for name in argument.split(",")]
+    if kind == "span" and len(names) != 2:
+        return "Name two checks, as in {span:stall,loss}."
+    for name in names:
+        if name not in event_kinds:
+            available = ", ".join(event_kinds) or "none"
+            return f"There is no check named {name!r} before this text is shown. Available names: {available}."
+    if kind == "value":
+        event_kind = event_kinds[names[0]]
+        fields = get_event_fields(BODY_BY_KIND[event_kind])
+        if argument.partition(".")[2] not in fields:
+            return f"Unknown field. {event_kind} has {', '.join(fields)}. Write {{value:{names[0]}.FIELD}}."
     return ""
 
 

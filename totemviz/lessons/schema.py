@@ -485,38 +485,43 @@ def _validate_placeholders(step: LessonStep, event_kinds: dict[str, str]) -> Non
     to it.
     """
     kinds_after_task = event_kinds | {check.name: check.event for check in step.check if check.name}
-    texts: list[tuple[tuple[object, ...], str, dict[str, str]]] = [
-        *(((field,), getattr(step, field), event_kinds) for field in ("title", "text", "task")),
-        *((("check", i, "task"), check.task, event_kinds) for i, check in enumerate(step.check)),
-        *((("hints",), hint, event_kinds) for hint in step.hints),
-        *(
-            (("near", i, "say"), near_miss.say, event_kinds | {NEAR_MISS_EVENT_NAME: near_miss.event})
-            for i, near_miss in enumerate(step.near)
-        ),
-        *(((field,), getattr(step, field), kinds_after_task) for field in ("headline", "why")),
-    ]
-    for phase, question, available in (("predict", step.predict, event_kinds), ("saw", step.saw, kinds_after_task)):
-        if question is not None:
-            texts += [
-                ((phase, "question"), question.question, available),
-                ((phase, "because"), question.because, kinds_after_task),
-            ]
-            texts += [((phase, "span"), f"{{span:{question.span}}}", kinds_after_task)] if question.span else []
-            for number, choice in enumerate(question.choices):
-                choice_path = (phase, "choices", number)
-                texts += [
-                    ((*choice_path, "text"), choice.text, available),
-                    ((*choice_path, "because"), choice.because, kinds_after_task),
-                ]
-                texts += (
-                    [((*choice_path, "event"), f"{{span:{choice.event},{choice.event}}}", kinds_after_task)]
-                    if choice.event
-                    else []
-                )
-    for key_path, text, names in texts:
-        if problem := find_placeholder_error(text, names):
-            raise LessonFieldError(tuple(map(str, key_path)), problem)
+    for field in ("title", "text", "task"):
+        _validate_text(getattr(step, field), event_kinds, field)
+    for number, check in enumerate(step.check):
+        _validate_text(check.task, event_kinds, "check", number, "task")
+    for hint in step.hints:
+        _validate_text(hint, event_kinds, "hints")
+    for number, near_miss in enumerate(step.near):
+        kinds_after_miss = event_kinds | {NEAR_MISS_EVENT_NAME: near_miss.event}
+        _validate_text(near_miss.say, kinds_after_miss, "near", number, "say")
+    for field in ("headline", "why"):
+        _validate_text(getattr(step, field), kinds_after_task, field)
+    if step.predict is not None:
+        _validate_question_texts(step.predict, "predict", event_kinds, kinds_after_task)
+    if step.saw is not None:
+        _validate_question_texts(step.saw, "saw", kinds_after_task, kinds_after_task)
     event_kinds |= kinds_after_task
+
+
+def _validate_question_texts(
+    question: Question, key: str, kinds_when_asked: dict[str, str], kinds_when_graded: dict[str, str]
+) -> None:
+    _validate_text(question.question, kinds_when_asked, key, "question")
+    _validate_text(question.because, kinds_when_graded, key, "because")
+    if question.span:
+        _validate_text(f"{{span:{question.span}}}", kinds_when_graded, key, "span")
+    for number, choice in enumerate(question.choices):
+        choice_path = (key, "choices", number)
+        _validate_text(choice.text, kinds_when_asked, *choice_path, "text")
+        _validate_text(choice.because, kinds_when_graded, *choice_path, "because")
+        if choice.event:
+            _validate_text(f"{{span:{choice.event},{choice.event}}}", kinds_when_graded, *choice_path, "event")
+
+
+def _validate_text(text: str, event_kinds: dict[str, str], *key_path: str | int) -> None:
+    """Raise `LessonFieldError` for the field at `key_path` if its text has an invalid placeholder."""
+    if problem := find_placeholder_error(text, event_kinds):
+        raise LessonFieldError(tuple(map(str, key_path)), problem)
 
 
 def _validate_check(check: TaskCheck) -> None:

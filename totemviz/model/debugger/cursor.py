@@ -125,22 +125,34 @@ class Cursor:
             self.state.apply(self.timeline[position])
             self._apply_pending_reports()
             return
-        segment = (position + 1) // COARSE_CHECKPOINT_INTERVAL
-        if (current + 1) // COARSE_CHECKPOINT_INTERVAL != segment:
+        self._replay_from_checkpoint(position)
+        self._apply_pending_reports()
+
+    def _replay_from_checkpoint(self, position: int) -> None:
+        """Apply the events up to `position` to the nearest earlier state, and store checkpoints on the way.
+
+        Fine checkpoints are kept only in the segment between two coarse ones that contains `position`.
+        """
+        current_count = self.state.event_id + 1
+        target_count = position + 1
+        segment = target_count // COARSE_CHECKPOINT_INTERVAL
+        if current_count // COARSE_CHECKPOINT_INTERVAL != segment:
             self._checkpoints = {
                 count: state for count, state in self._checkpoints.items() if count % COARSE_CHECKPOINT_INTERVAL == 0
             }
-        nearest = max(count for count in self._checkpoints if count <= position + 1)
-        if position < current or nearest > current + 1:
+        nearest = max(count for count in self._checkpoints if count <= target_count)
+        if not nearest <= current_count <= target_count:
             self.state = self._checkpoints[nearest].copy()
             self._lookahead_id = -1
-        for event in self.timeline.iter_range(self.position + 1, position + 1):
+        for event in self.timeline.iter_range(self.position + 1, target_count):
             self.state.apply(event)
             count = event.id + 1
-            is_near = count // COARSE_CHECKPOINT_INTERVAL == segment or count % COARSE_CHECKPOINT_INTERVAL == 0
-            if count % FINE_CHECKPOINT_INTERVAL == 0 and is_near and count not in self._checkpoints:
+            if count % FINE_CHECKPOINT_INTERVAL or count in self._checkpoints:
+                continue
+            is_in_segment = count // COARSE_CHECKPOINT_INTERVAL == segment
+            is_coarse = count % COARSE_CHECKPOINT_INTERVAL == 0
+            if is_in_segment or is_coarse:
                 self._checkpoints[count] = self.state.copy()
-        self._apply_pending_reports()
 
     def _apply_pending_reports(self) -> None:
         """Add the status reports of the current instant to the spans.
@@ -233,7 +245,10 @@ class Cursor:
         def ends_step(event: Event) -> bool:
             body = event.body
             if isinstance(body, totem.StateEntered):
-                (recovering.add if body.state == recovery_start else recovering.discard)(event.node)
+                if body.state == recovery_start:
+                    recovering.add(event.node)
+                else:
+                    recovering.discard(event.node)
             if isinstance(body, totem.StateEntered | totem.MembershipInstalled):
                 return _MEMBERSHIP_STEP_ENDS[step](event)
             if not _STEP_ENDS[step](event) or node not in (None, event.node):
@@ -300,16 +315,23 @@ class Cursor:
 def _find_followed_write(state: ClusterState, time_ns: int) -> WriteProgress | None:
     """Return the write that is on its way to the disks at a time up to that of `state`, unless it is stuck."""
     write = next((write for write in reversed(state.writes.values()) if write.started_ns <= time_ns), None)
-    if write is None:
-        return None
-    if not 0 <= write.finished_ns <= time_ns:
-        return write if time_ns - write.started_ns < MAX_CALL_WAIT_NS else None
-    if write.failed or not write.changes or time_ns - write.finished_ns >= MAX_FLUSH_WAIT_NS:
-        return None
+    return write if write is not None and _is_under_way(state, write, time_ns) else None
+
+
+def _is_under_way(state: ClusterState, write: WriteProgress, time_ns: int) -> bool:
+    has_returned = 0 <= write.finished_ns <= time_ns
+    if not has_returned:
+        return time_ns - write.started_ns < MAX_CALL_WAIT_NS
+    if write.failed or not write.changes:
+        return False
+    if time_ns - write.finished_ns >= MAX_FLUSH_WAIT_NS:
+        return False
     change = write.changes[-1]
+    last_flush_ns = max(change.durable.values(), default=0)
+    if time_ns < last_flush_ns:
+        return True
     members = (state.nodes[nodeid] for nodeid in state.nodes[write.node].members if nodeid not in change.lost)
-    is_awaited = any(is_flush_pending(change, node) for node in members if node.pmxcfs_alive)
-    return write if is_awaited or time_ns < max(change.durable.values(), default=0) else None
+    return any(is_flush_pending(change, node) for node in members if node.pmxcfs_alive)
 
 
 def _is_fault_or_command(event: Event) -> bool:

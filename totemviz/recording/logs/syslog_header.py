@@ -128,27 +128,33 @@ def split_log_line(line: str) -> SplitLogLine | None:
     """
     start = _LEADING_TIMESTAMP.match(line)
     if start is None:
-        if (file_header := _COROSYNC_FILE_HEADER.match(line)) is not None:
-            return _split_corosync_file_line(file_header, line[file_header.end() :], "file")
-        if (container := _CONTAINER_PREFIX.match(line)) is not None:
-            parsed = split_log_line(line[container.end() :])
-            return parsed and parsed._replace(node=parsed.node or container["service"] or container["pod"])
-        if (prefix := _PREFIX_BEFORE_TIMESTAMP.match(line)) is not None:
-            return split_log_line(line[prefix.end() :].rstrip('",'))
-        if (
-            (parsed := _split_fragment(line)) is None
-            and " [" in line
-            and (inner := _EMBEDDED_COROSYNC_LINE.search(line, 0, 160)) is not None
-        ):
-            return split_log_line(line[inner.start() :])
-        return parsed
+        return _split_without_timestamp(line)
     stamp_format = start.lastgroup or ""
-    parsed = SplitLogLine(stamp_format, start[stamp_format], *_split_after_timestamp(line[start.end() :])[2:])
-    if stamp_format in ("boot", "ctime") and not parsed.pid and parsed.process not in PROGRAMS:
-        return SplitLogLine(
-            stamp_format, start[stamp_format], "", "kernel", 0, "", "kernel", line[start.end() :], "syslog"
-        )
+    stamp = start[stamp_format]
+    rest = line[start.end() :]
+    parsed = SplitLogLine(stamp_format, stamp, *_split_after_timestamp(rest)[2:])
+    is_from_dmesg = stamp_format in ("boot", "ctime") and not parsed.pid and parsed.process not in PROGRAMS
+    if is_from_dmesg:
+        return SplitLogLine(stamp_format, stamp, "", "kernel", 0, "", "kernel", rest, "syslog")
     return parsed
+
+
+def _split_without_timestamp(line: str) -> SplitLogLine | None:
+    """Split a line that doesn't begin with a timestamp, although one can follow a prefix."""
+    if file_header := _COROSYNC_FILE_HEADER.match(line):
+        return _split_corosync_file_line(file_header, line[file_header.end() :], "file")
+    if container := _CONTAINER_PREFIX.match(line):
+        parsed = split_log_line(line[container.end() :])
+        if parsed is None or parsed.node:
+            return parsed
+        return parsed._replace(node=container["service"] or container["pod"])
+    if prefix := _PREFIX_BEFORE_TIMESTAMP.match(line):
+        return split_log_line(line[prefix.end() :].rstrip('",'))
+    if fragment := _split_fragment(line):
+        return fragment
+    if " [" in line and (inner := _EMBEDDED_COROSYNC_LINE.search(line, 0, 160)):
+        return split_log_line(line[inner.start() :])
+    return None
 
 
 @lru_cache(maxsize=4096)

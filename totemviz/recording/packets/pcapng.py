@@ -15,7 +15,7 @@ from itertools import chain
 from pathlib import Path
 
 from totemviz.errors import UserError
-from totemviz.events.events import DatagramReceived, DatagramSent, NodeAdded, RunStarted
+from totemviz.events.events import DatagramReceived, DatagramSent, Event, NodeAdded, RunStarted
 from totemviz.events.multicast_dissector import dissect_multicast, format_fields
 from totemviz.events.timeline import Timeline
 from totemviz.fileio.atomic import write_atomic
@@ -93,28 +93,31 @@ def iter_packet_blocks(timeline: Timeline, event_ids: Container[int]) -> Iterato
     nodes: list[int] = []
     epoch_ns = 0
     for event in timeline:
-        body = event.body
-        sent = event
-        targets = [event.node]
-        if isinstance(body, RunStarted):
-            nodes = [info.nodeid for info in body.nodes]
-            epoch_ns = body.effective_epoch_ns
-        elif isinstance(body, NodeAdded):
-            nodes.append(body.info.nodeid)
-        elif isinstance(body, DatagramSent) and not event.inferred:
-            targets = [body.target] if body.target else nodes
-        elif isinstance(body, DatagramReceived) and event.cause >= 0 and timeline[event.cause].inferred:
-            sent = timeline[event.cause]
-        else:
-            continue
-        if isinstance(sent.body, DatagramSent) and event.id in event_ids:
-            comment = describe_totem_message(sent.body.data)
-            for target in targets:
-                if target != sent.node:
-                    addresses = _get_node_address(sent.node), _get_node_address(target)
-                    yield encode_packet_block(
-                        epoch_ns + event.time_ns, *addresses, (PORT, PORT), sent.body.data, comment
-                    )
+        match event.body:
+            case RunStarted() as start:
+                nodes = [info.nodeid for info in start.nodes]
+                epoch_ns = start.effective_epoch_ns
+            case NodeAdded(info=info):
+                nodes.append(info.nodeid)
+            case DatagramSent(target=target) if event.id in event_ids and not event.inferred:
+                targets = [target] if target else nodes
+                yield from _encode_copies(event, targets, epoch_ns + event.time_ns)
+            case DatagramReceived() if event.id in event_ids and event.cause >= 0:
+                sent = timeline[event.cause]
+                if sent.inferred:
+                    yield from _encode_copies(sent, [event.node], epoch_ns + event.time_ns)
+
+
+def _encode_copies(sent: Event, targets: list[int], unix_time_ns: int) -> Iterator[bytes]:
+    """Yield a block with the packet of the event `sent` for each target other than its sender."""
+    if not isinstance(sent.body, DatagramSent):
+        return
+    data = sent.body.data
+    comment = describe_totem_message(data)
+    source = _get_node_address(sent.node)
+    for target in targets:
+        if target != sent.node:
+            yield encode_packet_block(unix_time_ns, source, _get_node_address(target), (PORT, PORT), data, comment)
 
 
 def describe_totem_message(message: bytes) -> str:

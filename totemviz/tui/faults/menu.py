@@ -210,16 +210,24 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         if not fault.prompt:
             self.dismiss(self._build_interventions(fault, ""))
             return
-        quoted = fault.command and re.search(rf"`{re.escape(fault.command)} ([^`]+)`", self._task_text)
-        half = " ".join([*self._labels.values()][: max(1, len(self._labels) // 2)])
-        offered = fault.format_parameters(self._requested) if self._requested and self._is_requested(fault) else ""
-        field = PromptField(
-            fault.prompt.format(disks=", ".join(DISK_PROFILES)),
-            quoted[1] if quoted else offered or fault.default.format(half=half),
-        )
+        field = PromptField(fault.prompt.format(disks=", ".join(DISK_PROFILES)), self._suggest_parameters(fault))
         prompt = PromptDialog(self._format_label(fault), [field], partial(self._build_interventions, fault), "apply")
         self.query_one(".box").visible = False
         self.app.push_screen(prompt, self._finish_prompt)
+
+    def _suggest_parameters(self, fault: FaultMenuEntry) -> str:
+        """Return the parameters from the lesson's task or its solution, or else the fault's default ones."""
+        if fault.command:
+            quoted = re.search(rf"`{re.escape(fault.command)} ([^`]+)`", self._task_text)
+            if quoted is not None:
+                return quoted[1]
+        if self._requested and self._is_requested(fault):
+            parameters = fault.format_parameters(self._requested)
+            if parameters:
+                return parameters
+        labels = list(self._labels.values())
+        half_count = max(1, len(labels) // 2)
+        return fault.default.format(half=" ".join(labels[:half_count]))
 
     def _finish_prompt(self, interventions: tuple[Intervention, ...] | None) -> None:
         self.dismiss(interventions)

@@ -42,8 +42,8 @@ def replace_node_ids(text: str, nodes: Iterable[NodeSnapshot]) -> str:
 def draw_state_name(node: NodeSnapshot) -> Span:
     """Return the (text, tone) of the name of a node's state, which is dimmed if it is operational or unknown."""
     name = format_node_state(node)
-    return name, Tone.DIM if name in ("operational", "?") else Tone.PROBLEM if name in (
-        "gather",
-        "silent",
-        "down",
-    ) else Tone.TEXT
+    if name in ("operational", "?"):
+        return name, Tone.DIM
+    if name in ("gather", "silent", "down"):
+        return name, Tone.PROBLEM
+    return name, Tone.TEXT

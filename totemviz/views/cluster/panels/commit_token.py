@@ -5,7 +5,7 @@ from __future__ import annotations
 from rich.cells import cell_len
 
 from totemviz.model.narration.formatting import format_node, format_nodes
-from totemviz.model.state.commit_table import CommitTable, read_commit_table
+from totemviz.model.state.commit_table import CommitRow, CommitTable, read_commit_table
 from totemviz.protocols.totem.effects import RingId
 from totemviz.views.cluster.panels.file_sync import draw_file_sync
 from totemviz.views.cluster.parts import Panel, Space
@@ -64,21 +64,7 @@ def _draw_table(canvas: Canvas, scene: ClusterScene, table: CommitTable, region:
     ranked = sorted(enumerate(table.rows), key=lambda item: (not item[1].lacks, abs(item[0] - sender)))
     x = region.x + _NAME_WIDTH
     for _, row in sorted(ranked[:count]):
-        name = format_node(scene.state, row.nodeid)
-        # Long names often differ only at their ends, so the ID is clearer than a shortened name.
-        name = name if cell_len(name) <= _CELL_WIDTH - 3 else truncate(str(row.nodeid), _CELL_WIDTH - 3)
-        if row.nodeid == table.sender:
-            canvas.put_chip(x - 1, region.y, name, Tone.MEMBERSHIP)
-        else:
-            canvas.put(x, region.y, name, Tone.HEAD, bold=True)
-        if row.old_ring_id is None:
-            for y in region.y + 1, region.y + 2:
-                canvas.put(x, y, "·", Tone.FAINT)
-        else:
-            old_ring = _name_old_ring(table, row.old_ring_id)
-            canvas.put(x, region.y + 1, truncate(old_ring, _CELL_WIDTH - 1))
-            aru = (f"{row.aru} ◀", Tone.PROBLEM) if row.lacks else (str(row.aru), Tone.TEXT)
-            canvas.put_line(x, region.y + 2, [aru], x + _CELL_WIDTH)
+        _draw_entry(canvas, scene, table, row, x, region.y)
         x += _CELL_WIDTH
     if len(table.rows) > count:
         canvas.put(x - 1, region.y, "…", Tone.DIM)
@@ -87,6 +73,25 @@ def _draw_table(canvas: Canvas, scene: ClusterScene, table: CommitTable, region:
         lines = wrap_text(text, region.right - x - 2, region.height)
         for y, line in enumerate(lines, region.bottom - len(lines)):
             canvas.put_line(x + 1, y, [(line, tone)])
+
+
+def _draw_entry(canvas: Canvas, scene: ClusterScene, table: CommitTable, row: CommitRow, x: int, top: int) -> None:
+    """Draw the column with the name, the old ring, and the aru of one node."""
+    name = format_node(scene.state, row.nodeid)
+    # Long names often differ only at their ends, so the ID is clearer than a shortened name.
+    name = name if cell_len(name) <= _CELL_WIDTH - 3 else truncate(str(row.nodeid), _CELL_WIDTH - 3)
+    if row.nodeid == table.sender:
+        canvas.put_chip(x - 1, top, name, Tone.MEMBERSHIP)
+    else:
+        canvas.put(x, top, name, Tone.HEAD, bold=True)
+    if row.old_ring_id is None:
+        for y in top + 1, top + 2:
+            canvas.put(x, y, "·", Tone.FAINT)
+    else:
+        old_ring = _name_old_ring(table, row.old_ring_id)
+        canvas.put(x, top + 1, truncate(old_ring, _CELL_WIDTH - 1))
+        aru = (f"{row.aru} ◀", Tone.PROBLEM) if row.lacks else (str(row.aru), Tone.TEXT)
+        canvas.put_line(x, top + 2, [aru], x + _CELL_WIDTH)
 
 
 MEMBERSHIP_CHANGE = Panel({Layer.MEMBERSHIP, Layer.SYNC}, lambda _: [Space(1, len(_NAMES))], _draw)
