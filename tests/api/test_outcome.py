@@ -81,21 +81,23 @@ def test_only_an_explicit_stop_time_cuts_a_run_short(setting: str, expected_s: i
     text = f'{setting}\ncluster.nodes = 1\ninterventions = [{{ at = "3s", action = "write", node = 1 }}]'
     (tmp_path / "run.toml").write_text(text)
     output = json.loads(run_totemviz("run", "run.toml", "--headless", "--json", cwd=tmp_path).stdout)
-    assert (output["summary"], output["outcome"]["duration_s"]) == ("No node lost quorum.", expected_s)
+    assert output["outcome"]["duration_s"] == expected_s
+    assert output["outcome"]["kept_quorum"] == ["pve1"]
 
 
 def test_slow_startup_is_not_an_incident(tmp_path: Path) -> None:
     (tmp_path / "run.toml").write_text('start.stagger = "12s"\ncluster.nodes = 2')
     run = totemviz.simulate(tmp_path / "run.toml")
     assert "awaiting_quorum" in [step.kind for step in run.chain()]
-    assert (run.outcome().summary, run.outcome().chain) == ("No node lost quorum.", ())
+    assert run.outcome().kept_quorum == ("pve1", "pve2")
+    assert run.outcome().chain == ()
 
 
 @pytest.mark.parametrize("time_s", [0, 61])
 def test_until_reaches_any_time(time_s: int) -> None:
     result = run_totemviz("run", "--nodes", 1, "--no-ha", "--headless", "--json", "--until", f"{time_s}s")
     assert (result.returncode, json.loads(result.stdout)["virtual_seconds"]) == (0, time_s)
-    assert f"became true at {time_s}.000000 s" in result.stderr
+    assert f" {time_s}.000000 s" in result.stderr
 
 
 @pytest.mark.slow

@@ -19,7 +19,6 @@ from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.sim.scenario import HaSpec, Scenario
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 
-CAPTURE = ROOT / "tests" / "recording" / "data" / "coldboot-pve2.pcap.gz"
 CONF = ROOT / "tests/protocols/corosync/data/proxmox-5-nodes.conf"
 EXPECTED_ERRORS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
 

@@ -16,7 +16,7 @@ GUEST_ON_EACH_NODE = HaSpec((1, 2, 3))
 
 
 @pytest.mark.slow
-def test_broken_watchdog_lets_guest_run_on_two_nodes():
+def test_broken_watchdog_lets_guest_run_on_two_nodes(snapshot):
     world = run_cluster(
         175, do.BreakWatchdog(at=seconds(10), node=3), do.CutLinks(at=seconds(20), nodes=(3,)), ha=GUEST_ON_EACH_NODE
     )
@@ -25,17 +25,15 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes():
     descriptions = [
         describe_event(event, cursor.state) for event, _ in find_events(world.timeline, ev.GuestStarted, after_s=90)
     ]
-    assert descriptions == ["VM 130 starts on A, so two copies now use the same disk"], (
-        "a future event is described as it will be when it happens"
-    )
+    assert descriptions == snapshot, "a future event is described as it will be when it happens"
     cursor.seek_time(seconds(175))
     assert cursor.state.guests["vm:130"].runs_on == (3, 1)
     downtime_row = compare_runs(cursor, cursor, seconds(175)).rows[0]
-    assert downtime_row.first == "none, but it runs twice", "zero downtime must not look like a success"
+    assert downtime_row.first == snapshot, "zero downtime must not look like a success"
 
 
 @pytest.mark.slow
-def test_late_report_of_a_lost_lock_does_not_date_the_end_of_the_watchdog_updates():
+def test_late_report_of_a_lost_lock_does_not_date_the_end_of_the_watchdog_updates(snapshot):
     """The LRM hangs in the failed pmxcfs, so it reports the loss only when pmxcfs is restarted."""
     world = run_cluster(
         46,
@@ -48,9 +46,7 @@ def test_late_report_of_a_lost_lock_does_not_date_the_end_of_the_watchdog_update
     assert report.time_ns - updates[-1].time_ns > seconds(30)
     cursor = Cursor(world.timeline)
     cursor.seek_time(report.time_ns)
-    assert describe_event(report, cursor.state) == (
-        "the LRM on C reports that it has lost its HA lock, which it needs to update the watchdog"
-    )
+    assert describe_event(report, cursor.state) == snapshot
 
 
 @pytest.mark.slow

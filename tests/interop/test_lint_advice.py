@@ -35,7 +35,9 @@ QUORUM = (
     *("two_node: 1", "two_nodes: 1", "expected_votes: 1", "expected_votes: 9", "wait_for_all: 1"),
     *("last_man_standing: 1", "auto_tie_breaker: 1", "device {;model: net;votes: 1;}", "device {;model: net;}"),
 )
-FILES = [*sorted((TESTS / "lint" / "confs").glob("*.conf")), *sorted(DATA.glob("*.conf"))]
+CASES = TESTS / "lint" / "cases"
+COROSYNC_1_FILE = CASES / "conf-multicast-token-215" / "corosync.conf"
+FILES = [*sorted(set(CASES.glob("*/corosync.conf")) - {COROSYNC_1_FILE}), *sorted(DATA.glob("*.conf"))]
 HEAD = """
 totem {
     version: 2
@@ -81,7 +83,7 @@ def load_sample_confs() -> dict[str, str]:
     generated = {
         f"{votes} {totem} {quorum}": make_conf_text(votes, totem, quorum) for votes, totem, quorum, _ in WARNING_CASES
     }
-    return {path.stem: read_text(path) for path in FILES} | generated
+    return {str(path.relative_to(TESTS)): read_text(path) for path in FILES} | generated
 
 
 @pytest.mark.slow

@@ -119,7 +119,6 @@ class CrashBound(Invariant):
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
         self._departure: _Departure | None = None
-        self._whole = False
 
     def get_handlers(self) -> Mapping[type, Handler]:
         return {

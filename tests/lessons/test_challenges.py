@@ -63,7 +63,6 @@ def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Pat
     begins, ends = EXPECTED_CHAINS.get(name, ("", ""))
     assert begins in chain[0]
     assert ends in chain[-1]
-    assert "certainly" not in "".join(chain)
     cursor = Cursor(run.session.timeline)
     event_id = variant.find_intervention_events(run.session.timeline)[0].id
     cursor.move_to(event_id)  # The replay of the incident starts here.

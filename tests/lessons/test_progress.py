@@ -11,7 +11,7 @@ from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import load_lesson
 from totemviz.lessons.task_solver import complete_phase
-from totemviz.sim.interventions import KillPermanently
+from totemviz.sim.interventions import KillPermanently, StallDisk
 from totemviz.units import SECOND
 
 
@@ -60,7 +60,7 @@ def test_free_play_is_not_saved(tmp_path: Path) -> None:
     run.session.advance(SECOND)
     ProgressStore(tmp_path).save(run)
     resumed = ProgressStore(tmp_path).resume(run.lesson)
-    assert [action.text for action in resumed.session.scenario.interventions] == ["stall the disk on node 3 for 20s"]
+    assert [type(action) for action in resumed.session.scenario.interventions] == [StallDisk]
     run.end_free_play()
     assert all(node.corosync_alive for node in run.session.cursor.state.nodes.values())
     while not run.finished:

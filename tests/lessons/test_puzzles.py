@@ -243,7 +243,7 @@ def test_the_example_in_the_guide_passes_the_check(tmp_path: Path) -> None:
     (tmp_path / "my-level.toml").write_text(EXAMPLE, encoding="utf-8")
     result = run_totemviz("my-level.toml", "--check", cwd=tmp_path)
     assert result.returncode == 0
-    assert "is won after you dropped memory: 6144 to A" in result.stdout
+    assert "memory: 6144" in result.stdout, "the winning move is reported"
 
 
 @pytest.mark.slow

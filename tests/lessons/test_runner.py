@@ -147,17 +147,16 @@ def test_duration_and_ordering_questions_are_graded_by_the_run() -> None:
     for seconds, feedback in ((2.9, "It is on the clock."), (3.1, "")):
         run.answer(round(seconds * SECOND))
         assert run.retry_feedback == feedback
-    assert (run.prediction_result, run.explanation) == (
-        True,
-        "Correct. The earlier question was “?” You predicted “up → out → again.” Look.\n\nSo it is.",
-    )
+    assert run.prediction_result is True
+    assert "up → out → again" in run.explanation
+    assert run.explanation.endswith(f"{order.because}\n\n{step.why}")
     run = make_run(timeline, msgspec.structs.replace(step, predict=None, saw=order))
     seek_and_update(run, 3)
     # One stray choice precedes the correct order.
     for number, feedback in ((0, ""), (2, ""), (1, "Look."), (0, "")):
         run.answer(number)
         assert run.retry_feedback == feedback
-    assert run.explanation == "Correct. So it is."
+    assert run.explanation.endswith(step.why)
 
 
 @pytest.mark.parametrize(

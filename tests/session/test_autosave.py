@@ -45,8 +45,8 @@ def test_each_changed_session_gets_its_own_file():
         autosaver.save(at_exit=True)
     os.utime(autosavers[0].path, (0, 0))  # Both files might have been written within one tick of the clock.
     assert [autosave.interventions for autosave in list_autosaves()] == [
-        ("write /etc/pve/second.cfg on node 1",),
-        ("write /etc/pve/first.cfg on node 1",),
+        (WriteFile(node=1, path="second.cfg").text,),
+        (WriteFile(node=1, path="first.cfg").text,),
     ]
     assert (autosavers[2].has_file, autosavers[2].has_unsaved_changes) == (False, False)
 
@@ -114,5 +114,5 @@ def test_the_summary_describes_the_moment_at_which_the_session_resumes(forks):
         write_file(session, "branch.cfg")
     autosaver.save(at_exit=True)
     (autosave,) = list_autosaves()
-    assert autosave.interventions == (("write /etc/pve/branch.cfg on node 1",) if forks else ())
+    assert autosave.interventions == ((WriteFile(node=1, path="branch.cfg").text,) if forks else ())
     assert autosave.cursor_time_ns == restore_session(*load_scenario(autosave.path)).cursor.state.time_ns

@@ -113,7 +113,7 @@ def test_calls_fail_when_pmxcfs_is_killed():
 
 
 @pytest.mark.slow
-def test_power_loss_terminates_running_commands():
+def test_power_loss_terminates_running_commands(snapshot):
     run = run_measured(
         do.CreateGuest(at=at(5), node=3, duration=at(4)),
         do.CutLinks(at=at(6), nodes=(3,)),
@@ -130,7 +130,7 @@ def test_power_loss_terminates_running_commands():
     state = cursor.state
     assert [write.failed for write in state.writes.values()] == [False, True]
     finished = [event for event in run.timeline if isinstance(event.body, WriteFinished)]
-    assert "because the host went down" in describe_event(finished[-1], state)
+    assert describe_event(finished[-1], state) == snapshot
 
 
 def test_concurrent_creation_of_one_vmid_has_one_winner():

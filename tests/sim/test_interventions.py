@@ -21,6 +21,7 @@ from totemviz.session.serialize import (
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.interventions.config import RELOADABLE_KEYS
+from totemviz.sim.net.links import MANUAL_DROP_REASON
 from totemviz.sim.scenario import (
     ClusterSpec,
     Scenario,
@@ -66,7 +67,7 @@ def test_only_the_selected_token_is_dropped() -> None:
     flight = step_until_in_flight(session, "orf_token")
     session.intervene(do.DropPacket(sent_event=flight.send_event_id, target=flight.target))
     (dropped,) = get_delivery_events(session, flight)
-    assert isinstance(dropped.body, ev.DatagramDropped) and dropped.body.reason == "dropped by hand"
+    assert isinstance(dropped.body, ev.DatagramDropped) and dropped.body.reason == MANUAL_DROP_REASON
     assert isinstance(session.timeline[dropped.cause].body, ev.Intervened)
     assert sum(isinstance(event.body, ev.DatagramDropped) for event in session.timeline) == 1
 
@@ -273,6 +274,6 @@ def test_a_repeated_write_is_skipped_while_its_node_is_off():
     assert [event.body.write for event in session.timeline if isinstance(event.body, ev.WriteStarted)] == [1]
 
 
-def test_a_packet_that_is_selected_by_its_kind_is_not_promised_to_exist() -> None:
-    assert do.DropPacket(kind="orf_token").packet_text == "the token (if it is in flight)"
-    assert do.DropPacket(kind="orf_token", sent_event=7).packet_text == "the token"
+def test_a_packet_that_is_selected_by_its_kind_is_not_promised_to_exist(snapshot) -> None:
+    assert do.DropPacket(kind="orf_token").packet_text == snapshot
+    assert do.DropPacket(kind="orf_token", sent_event=7).packet_text == snapshot

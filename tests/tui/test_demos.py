@@ -101,7 +101,7 @@ async def test_playback_says_when_a_recording_has_ended(end_ns: int, advice: str
         await user.press("space")
         await user.wait_until(lambda: not user.workspace.clock.playing)
         await user.settle()
-        assert f"This is the end of the recording. Press {advice}" in user.workspace.notice
+        assert advice in user.workspace.notice
 
 
 @pytest.mark.slow

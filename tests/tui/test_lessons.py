@@ -177,7 +177,7 @@ async def test_last_lesson_shows_its_packet_and_announces_the_next_track() -> No
             assert not re.search("Node +Node", user.text)
             await finish_phase(user)
         prompt = " ".join(paragraph.text for paragraph in user.simulator.lessons.text.prompt)
-        assert f"end of the track “{TRACKS['protocol'].title}" in prompt
+        assert TRACKS["protocol"].title in prompt
         assert TRACKS["failures"].title in prompt
 
 
@@ -307,7 +307,8 @@ async def test_nodes_disagree_before_the_token_appears() -> None:
         while not user.workspace.lesson.finished:
             assert not re.search("token|◆", user.text)
             await finish_phase(user)
-        assert "A and C have memory: 4096, but B has memory: 8192." in user.text
+        assert "memory: 4096" in user.text
+        assert "memory: 8192" in user.text
         assert "≠" in user.text
 
 

@@ -57,7 +57,8 @@ async def test_the_whole_track_can_be_played_from_the_start_screen() -> None:
             assert level.task in user.text
             await solve(user, name)
             await user.press("enter")
-            assert f"This is where {level.rule_name} defeats your attack." in user.text
+            assert user.app.screen.game.review.moment == user.app.screen.game.decisive_moment
+            assert level.rule_name in user.text
             is_last = "safe delivery" in user.lines[0]  # Corosync must not appear to have that rule.
             names = ("Corosync", "Paper") if is_last else ("Rule off", "Rule on")
             assert all(name in user.text for name in names) and ("Rule o" in user.text) != is_last
@@ -102,21 +103,23 @@ async def test_a_failed_attack_is_explained_and_can_be_undone() -> None:
         await user.press("enter", "b", "x", "enter", "enter", "enter")
         assert "Saved by   The retransmit list." in user.text
         await user.press("y")
-        assert "B put the missing memory: 8192 on" in user.app.screen.text.headline
+        assert user.app.screen.game.review.moment == user.app.screen.game.defense
+        assert "memory: 8192" in user.app.screen.text.headline
         await user.press("u", "u", "h")
         assert "just got its OK" in user.text and "Hint 1/2" in user.text and "You dropped" in user.text
         await user.press("x")
         assert len(user.app.screen.game.attack.moves) == 1, "no node is preselected"
         await user.press("c", "x", "enter")
-        assert "Solved in 2 moves" in user.text
+        assert user.app.screen.game.attack.is_won
+        assert len(user.app.screen.game.attack.moves) == 2
 
 
 @pytest.mark.slow
 async def test_a_shared_solution_is_not_the_viewers_progress() -> None:
     async with drive(open_level("break-order", is_shared=True)) as user:
-        assert "Someone solved this level in 1 move." in user.text
+        assert len(user.app.screen.game.shared_moves) == 1
         await user.press("enter", "enter")
-        assert "You broke it." in user.text
+        assert user.app.screen.game.attack.is_won
         assert not user.workspace.progress.finished_names
         await solve(user, "break-order", "r")
         assert user.workspace.progress.finished_names == {"break-order"}
@@ -128,7 +131,8 @@ async def test_playback_hides_the_result_until_a_key_skips_it(monkeypatch: pytes
     async with drive(open_level("break-order", is_shared=True)) as user:
         user.app.animation_level = "full"
         await user.press("enter")
-        assert "The admin on A set memory: 4096." in user.text and "Solved" not in user.text
+        assert "memory: 4096" in user.app.screen.text.headline
+        assert "Solved" not in user.text
         await user.press("enter", "enter")
         assert "Solved" in user.text
 

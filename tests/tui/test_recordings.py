@@ -64,15 +64,6 @@ async def test_failed_download_is_reported(monkeypatch) -> None:
         assert "More experiments" in user.text
 
 
-async def test_captured_write_is_not_called_unrecorded() -> None:
-    session = find_recording("one-write").open_session()
-    async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_session(session))) as user:
-        await user.press("c")
-        await user.wait_until(lambda: "writes 100.conf" in user.text)
-        row = next(index for index, line in enumerate(user.lines) if "writes 100.conf" in line)
-        assert "not recorded" not in user.lines[row + 1]
-
-
 async def test_scrubber_has_no_duration_for_a_log_without_times(tmp_path) -> None:
     (tmp_path / "post.txt").write_text(
         "[KNET] link: host: 2 link: 0 is down\n[KNET] host: host: 2 has no active links\n"

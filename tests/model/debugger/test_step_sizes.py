@@ -65,7 +65,8 @@ def test_finest_step_shows_every_message_of_a_save_on_every_node():
 def test_stage_shows_the_token_again_while_a_write_is_stuck():
     session = simulate(8, HANG, ha=True)
     session.intervene(WriteFile(node=3))
-    assert any("has nothing to send" in text for _, text in walk(session, StepSize.STAGE, 20))
+    stops = [session.timeline[position].body for position, _ in walk(session, StepSize.STAGE, 20)]
+    assert any(isinstance(body, totem.MessagesMulticast) and body.count == 0 for body in stops)
     assert session.cursor_time_ns < 11 * SECOND
 
 

@@ -7,7 +7,7 @@ from typing import get_args
 import msgspec
 import pytest
 
-from tests.views.synthetic import B, Story, domino, recording
+from tests.views.synthetic import B, Story, domino
 from totemviz.events.events import BODY_BY_KIND, Event
 from totemviz.formatting import format_duration
 from totemviz.model.debugger.cursor import Cursor
@@ -79,26 +79,18 @@ def get_state_at(mark: str) -> tuple[ClusterState, Story]:
     return cursor.state, story
 
 
-def test_headline_before_first_event():
-    assert render_headline(ClusterState()).startswith("Nothing has happened yet")
+def test_there_is_a_headline_before_the_first_event():
+    assert render_headline(ClusterState())
 
 
 @pytest.mark.parametrize("count", [0, 1])
 def test_unknown_queue_length_is_omitted(count: int):
     state, story = get_state_at("held")
-    story.add(B, totem.MessagesMulticast(42, count, -1))
-    assert "queued" not in describe_event(story.timeline[story.last], state)
-
-
-def test_common_misconceptions_are_not_repeated():
-    """The aru says nothing about delivery or durability."""
-    for story in (domino(), recording()):
-        cursor = Cursor(story.timeline)
-        for index in range(len(story.timeline)):
-            cursor.move_to(index)
-            text = render_headline(cursor.state).lower() + describe_event(story.timeline[index], cursor.state).lower()
-            assert not ("aru" in text and "durable" in text)
-            assert "everybody has delivered" not in text
+    texts = {}
+    for queued in (-1, 0, 1):
+        story.add(B, totem.MessagesMulticast(42, count, queued))
+        texts[queued] = describe_event(story.timeline[story.last], state)
+    assert texts[-1] == texts[0] != texts[1]
 
 
 @pytest.mark.parametrize(

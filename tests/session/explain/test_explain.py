@@ -196,11 +196,11 @@ def test_empty_logs_beside_captures_are_only_notes() -> None:
     assert totemviz.load(*paths).nodes == ("pve1", "pve2", "pve3")
 
 
-def test_uneventful_capture_gets_no_advice_about_logs(tmp_path: Path) -> None:
+def test_uneventful_capture_gets_no_advice_about_logs(tmp_path: Path, snapshot) -> None:
     directory = find_recording("one-write").directory
     idle = write_frames(tmp_path / "idle.pcap", read_frames(directory / "pve1.pcap.gz")[:60])
     [hint] = json.loads(run_totemviz("explain", "--json", idle, directory / "authkey").stdout)["hints"]
-    assert "journalctl" not in hint
+    assert hint == snapshot
 
 
 def test_logs_alone_show_an_overwritten_majority() -> None:

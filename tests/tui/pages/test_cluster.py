@@ -52,8 +52,7 @@ async def test_narration_gives_up_its_margins_so_that_32_nodes_have_a_row_each()
     session = Session(story.timeline)
     session.cursor.move_to(len(story.timeline) - 1)
     async with drive(TotemvizApp(session)) as user:
-        assert "pve32" in user.text
-        assert "more nodes" not in user.text
+        assert {f"pve{nodeid}" for nodeid in range(1, 33)} <= set(user.text.split())
 
 
 async def test_header_does_not_call_five_nodes_three() -> None:

@@ -34,13 +34,11 @@ def read_node_page(session: Session, nodeid: int, width: int = 80) -> str:
     return "\n".join("".join(text for text, _ in line) for line in lines)
 
 
-def test_a_received_or_lost_message_is_named_for_its_purpose():
+def test_a_received_or_lost_message_is_named_for_its_purpose(snapshot):
     session = lose_a_message()
     events = (event for event in session.timeline if isinstance(event.body, ev.DatagramReceived | ev.DatagramDropped))
     texts = [describe(session, event) for event in events if event.body.kind == "mcast" and event.time_ns > 5e9]
-    assert "B receives a change to 100.conf from A" in texts
-    assert any(text.startswith("a change to 100.conf from A to C is lost") for text in texts)
-    assert not any("a message" in text for text in texts)
+    assert sorted(set(texts)) == snapshot
 
 
 def test_a_timer_that_has_just_started_has_an_empty_bar():

@@ -87,9 +87,10 @@ async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alo
         await user.press("c")
         await user.wait_until(lambda: "C removed at +7.9 s" in user.text)
         assert user.find("MEASURED MODEL")[1] > user.find("ARTICLE MODEL")[1]
-        assert "The upper timeline shows the same run in the article model." in user.text
+        notice = user.workspace.notice[:40]
+        assert notice in user.text
         await user.press("1")
-        assert "The upper timeline" not in user.text
+        assert notice not in user.text
         await user.press("2", "c")
         assert "Without “C disk hangs”" in user.text
         await user.wait_until(lambda: user.simulator.comparison.run.end_ns == 16 * SECOND)
@@ -108,8 +109,10 @@ async def test_a_new_user_sees_the_hung_disk_in_both_models_within_ten_keys():
         user.workspace.refresh()
         await user.wait_until(user.simulator.comparison.update)
         await user.settle()
-        assert "C fenced at +71.0 s · C removed at +77.4 s" in user.text
-        await user.wait_until(lambda: "C removed at +7.9 s · C fenced at +71.0 s" in user.text)
+        for history, removed_s in (user.workspace.session.history, 77.4), (user.simulator.comparison.run.history, 7.9):
+            times_s = {card.kind: (card.time_ns - history.cards[0].time_ns) / SECOND for card in history.cards}
+            assert (times_s["fenced"], times_s["removed"]) == pytest.approx((71.0, removed_s), abs=0.1)
+        await user.wait_until(lambda: "+77.4 s" in user.text and "+7.9 s" in user.text)
 
 
 async def test_the_second_run_gets_the_faults_that_are_injected_later():
@@ -128,7 +131,8 @@ async def test_another_branch_can_be_the_second_run():
     session.advance(9 * SECOND)
     async with drive(TotemvizApp(session)) as user:
         await user.press("c")
-        assert "same run without “" in user.text, "without a disk fault, the other model comes last"
+        model = user.simulator.comparison.run.history.start.host_model
+        assert model == session.history.start.host_model, "without a disk fault, the other model comes last"
         await user.press("c")
         await user.wait_until(lambda: "C removed at" in user.text.partition("Branch “main”")[2])
         session.switch_branch(session.branches[0])

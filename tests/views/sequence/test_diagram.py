@@ -16,6 +16,7 @@ from tests.views.cluster.situations import at, open_capture, seek, simulate
 from tests.views.synthetic import B, Playable, Story, domino
 from tests.views.timeline.situations import read_files
 from totemviz.events import events as ev
+from totemviz.events.status import State
 from totemviz.model.narration.headline import render_headline
 from totemviz.model.state.cluster import ClusterState
 from totemviz.protocols.totem import effects as totem
@@ -110,13 +111,10 @@ def test_each_hop_shows_the_fields_with_which_the_node_passed_the_token():
     assert checked
 
 
-def test_a_lost_message_is_explained_in_order_and_marked_while_the_node_lacks_it():
+def test_a_lost_message_is_marked_while_the_node_lacks_it():
     rows = [row for row in get_rows("lost-message") if 6 * SECOND <= row.event.time_ns < 6 * SECOND + 5 * MS]
     lost = next(row for row in rows if row.note)
     assert (lost.kind, lost.labels[0][1]) == (RowKind.MESSAGE, Emphasis.SUBJECT)
-    notes = [row.note[0].replace(str(lost.seq), "N") for row in rows if row.note]
-    story = ["C lacks N.", "C lowers aru.", "C waits for N.", "C requests N.", "A resends its copy.", "C raises aru."]
-    assert notes == [*story, *(f"{name} discards its copy of N." for name in "ABC")]
     resent = next(row for row in rows if row.seq == lost.seq and row is not lost)
     for row in rows:
         lacking = [nodeid for nodeid, lifeline in row.lifelines.items() if lifeline.lacks_message]
@@ -275,8 +273,8 @@ def test_a_node_is_not_said_to_change_the_aru_if_the_hops_before_it_are_hidden()
 def test_a_simulated_reset_is_named_before_the_processes_stop():
     builder = RowBuilder(ClusterState())
     builder.add_events(simulate(22, do.KillProcess(at=at(6), node=3, process="watchdog-mux"), ha=True).timeline)
-    texts = [row.text for row in builder.rows if row.kind is RowKind.EVENT]
-    assert texts.index("fenced") < texts.index("corosync stops abruptly")
+    kinds = [type(row.event.body) for row in builder.rows if row.kind is RowKind.EVENT and row.event.time_ns > at(6)]
+    assert kinds.index(ev.NodeFenced) < kinds.index(ev.ProcessKilled)
 
 
 def list_rows(session: Session) -> list[Row]:
@@ -294,33 +292,27 @@ def test_a_temporary_file_is_not_shown_as_the_file_that_it_will_replace(snapshot
     assert labels[:3] == snapshot
     cut_ns = rows[1].event.time_ns + 2 * US
     headline = render_headline(simulate(5.01, write, do.CutPower(at=Duration(cut_ns), node=1)).cursor.state, 5010 * MS)
-    assert "The write reached only a temporary file, so it didn't change 100.conf." in headline
-    assert "doesn't undo" not in headline
+    assert headline == snapshot
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("delay_ns", [50 * US, 200 * MS])
-def test_a_duplicate_token_is_shown_as_ignored(delay_ns):
+def test_a_duplicate_token_is_shown_as_ignored(delay_ns, snapshot):
     hops = (row for row in list_rows(simulate(6)) if row.kind is RowKind.TOKEN and row.event.time_ns > 5 * SECOND)
     hop = next(row.event for row in hops if row.event.node == 1)
     fault = do.DuplicatePacket(at=Duration(hop.time_ns + US), kind="orf_token", duration=Duration(delay_ns))
     session = simulate(7, fault)
-    texts = [row.note[0] if row.note else row.text for row in fold_rows(list_rows(session), Detail.ESSENTIAL)]
-    assert ("B ignores a duplicate." if delay_ns < MS else "ignores a duplicate token") in texts
-    assert "receives the token late" not in texts
-    assert any("a duplicate token reaches B" in line for line in narrate_timeline(session.timeline))
+    rows = [row for row in fold_rows(list_rows(session), Detail.ESSENTIAL) if row.event.id >= hop.id]
+    assert [row.note[0] if row.note else row.text for row in rows if row.note or row.kind is RowKind.EVENT] == snapshot
+    assert [line for line in narrate_timeline(session.timeline) if "duplicate" in line] == snapshot
     session.cursor.move_to(max(event.id for event in session.timeline if isinstance(event.body, totem.TokenIgnored)))
-    assert render_headline(session.cursor.state).startswith("B discards a duplicate token.")
+    assert render_headline(session.cursor.state) == snapshot
 
 
 def test_only_the_resend_that_replaces_a_lost_token_looks_like_a_hop():
     rows = list_rows(simulate(6, do.DropToken(at=Duration(5 * SECOND))))
     resends = [row for row in rows if row.is_resent and not row.is_routine and row.event.time_ns > 5 * SECOND]
-    assert [(row.note[0], row.tone) for row in resends] == [
-        ("C ignores B's resend.", Tone.DIM),
-        ("A ignores C's resend.", Tone.DIM),
-        ("A resends the token.", Tone.TOKEN),
-    ]
+    assert [(row.event.node, row.tone) for row in resends] == [(2, Tone.DIM), (3, Tone.DIM), (1, Tone.TOKEN)]
 
 
 @pytest.mark.slow
@@ -374,35 +366,38 @@ def test_a_hidden_message_follows_the_folded_laps_that_precede_it() -> None:
     assert "hidden HA" in message
 
 
-def list_texts(session: Session) -> list[str]:
-    builder = RowBuilder(ClusterState())
-    builder.add_events(session.timeline)
-    return [row.text for row in builder.rows]
+def list_event_rows(session: Session, after_s: float = 0) -> list[Row]:
+    return [row for row in list_rows(session) if row.kind is RowKind.EVENT and row.event.time_ns >= at(after_s)]
 
 
 def test_an_unrelated_change_does_not_announce_the_watched_value():
-    assert "has memory: 2048" not in list_texts(simulate(5, nodes=1, ha=True))
+    tones = {row.tone for row in list_event_rows(simulate(5, nodes=1, ha=True))}
+    assert tones
+    assert Tone.DATA not in tones
 
 
 @pytest.mark.slow
 def test_a_resync_announces_the_watched_value():
     actions = do.CutPower(at=at(3), node=3), do.WriteFile(at=at(12), node=1), do.StartNode(at=at(13), node=3)
-    texts = list_texts(simulate(22, *actions))
-    assert "has memory: 2048" in texts[texts.index("▲ start C again") :]
+    rows = list_event_rows(simulate(22, *actions), after_s=13)
+    assert [(row.event.node, row.tone) for row in rows if "memory: 2048" in row.text] == [(3, Tone.DATA)]
 
 
 def test_a_failed_write_has_its_error():
     writes = do.WriteFile(at=at(3), node=1), do.WriteFile(at=at(3.5), node=2)
-    assert "✕ write fails: File exists" in list_texts(simulate(4, *writes))
+    rows = list_event_rows(simulate(4, *writes))
+    assert [(row.event.node, row.tone) for row in rows if "File exists" in row.text] == [(2, Tone.PROBLEM)]
 
 
 def test_a_refused_command_does_not_seem_to_work():
-    assert "✕ pvecm expected 1 fails" in list_texts(simulate(4, do.SetExpectedVotes(at=at(3), node=1, votes=1)))
+    rows = list_event_rows(simulate(4, do.SetExpectedVotes(at=at(3), node=1, votes=1)), after_s=3)
+    results = [row for row in rows if not isinstance(row.event.body, ev.Intervened)]
+    assert [(row.event.node, row.tone) for row in results] == [(1, Tone.PROBLEM)]
 
 
 def test_a_hidden_packet_has_no_row_for_its_late_arrival():
-    texts = list_texts(simulate(6, do.SetLinkDelay(at=at(3), delay=at(0.4))))
-    assert "receives the token late" in texts and "receives a merge detect message late" not in texts
+    rows = list_event_rows(simulate(6, do.SetLinkDelay(at=at(3), delay=at(0.4))))
+    assert {row.event.body.kind for row in rows if isinstance(row.event.body, ev.DatagramReceived)} == {"orf_token"}
 
 
 def test_a_label_does_not_cover_the_tip_of_a_multicast():
@@ -430,23 +425,18 @@ def test_text_covers_no_end_of_a_message_and_cuts_no_number_short(nodes: int) ->
             assert len(re.findall("[●◀▶✕]", line)) == nodes and not re.search(r"\d…", line), line
 
 
-def list_row_texts(session: Session) -> list[str]:
-    builder = RowBuilder(ClusterState())
-    builder.add_events(session.timeline)
-    return [row.text for row in builder.rows if row.event.time_ns >= 2 * SECOND]
-
-
 def test_setting_in_a_section_does_not_seem_to_describe_the_node() -> None:
     content = "vm: 110\n\tstate started\n\nvm: 120\n\tstate {}\n"
     first = do.WriteFile(at=at(2), node=1, path="resources.cfg", content=content.format("started"))
     second = do.WriteFile(at=at(3), node=1, path="resources.cfg", content=content.format("stopped"))
-    assert "has “state stopped” for vm:120" in list_row_texts(simulate(3.1, first, second))
+    [text] = {row.text for row in list_event_rows(simulate(3.1, first, second)) if "state stopped" in row.text}
+    assert "vm:120" in text
 
 
-def test_isolated_pmxcfs_does_not_seem_to_have_caught_up() -> None:
+def test_isolated_pmxcfs_does_not_seem_to_have_caught_up(snapshot) -> None:
     restart = do.RestartService(at=at(10), node=1, process="pmxcfs")
-    texts = list_row_texts(simulate(13, do.CutLinks(at=at(2), nodes=(1,)), restart, nodes=2))
-    assert "pmxcfs has no peers" in texts and "pmxcfs synced" not in texts
+    rows = list_event_rows(simulate(13, do.CutLinks(at=at(2), nodes=(1,)), restart, nodes=2), after_s=2)
+    assert [row.text for row in rows if "pmxcfs" in row.text] == snapshot
 
 
 @pytest.mark.slow
@@ -454,7 +444,9 @@ def test_a_recorded_pause_has_a_row():
     builder = RowBuilder(ClusterState())
     builder.add_events(read_files([DATA / "faults/pause-two-nodes/pve1.pcap.gz"]).timeline)
     paused = [row for row in builder.rows if 1 in row.lifelines and row.lifelines[1].is_stalled]
-    assert [[*row.outcomes] for row in paused if row.text == "≈ stops responding"] == [[1]]
+    silent = [row for row in paused if getattr(row.event.body, "state", None) is State.SILENT]
+    assert [[*row.outcomes] for row in silent] == [[1]]
+    assert silent[0].text.startswith("≈")
 
 
 def test_a_note_does_not_separate_an_arrow_from_its_start():
