@@ -270,3 +270,13 @@ def test_failed_write_shows_the_linux_error_message_on_any_host(monkeypatch):
     monkeypatch.setattr("os.strerror", lambda number: f"Unknown error: {number}")
     scene = build_scene(RenderContext(session, session.cursor_time_ns), SUBJECT_LAYERS[Subject.WRITE])
     assert scene.nodes[3].fuse.wordings[0] == "▲ Permission denied"
+
+
+@pytest.mark.slow
+def test_warning_about_a_lost_write_ends_with_the_next_write() -> None:
+    session = SITUATIONS["lost-write"]()
+    assert "lost" in render(RenderContext(session, session.cursor_time_ns), SMALL, resolve_layers(["write"]))
+    session.intervene(do.WriteFile(node=1))
+    session.advance(at(1))
+    assert session.cursor.state.files.lost_writes
+    assert "lost" not in render(RenderContext(session, session.cursor_time_ns), SMALL, resolve_layers(["write"]))

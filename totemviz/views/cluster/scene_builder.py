@@ -9,7 +9,7 @@ from totemviz.events.status import Part
 from totemviz.formatting import format_count
 from totemviz.model.narration.formatting import format_node
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.guarantees import Guarantee, check_guarantees
+from totemviz.model.state.guarantees import Guarantee, Verdict, check_guarantees
 from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
 from totemviz.model.state.rings import RingGroup, RingStatus, group_rings
 from totemviz.model.state.watched_line import WatchedLine
@@ -102,7 +102,7 @@ class _SceneBuilder:
         self._statuses = {nodeid: StatusLabels(state, nodeid, self._problems, self._now_ns) for nodeid in state.nodes}
         self._write = find_current_write(state) if Layer.FILE in layers else None
         self._watched = _choose_line(state, self._write)
-        self._guarantees = check_guarantees(state)
+        self._guarantees = _choose_guarantees(state)
         displayed_line = self._watched if Layer.FILE in layers else None
         self._values = ValueLabels(state, displayed_line, self._guarantees[Guarantee.SAME_FILES])
 
@@ -257,6 +257,14 @@ class _SceneBuilder:
             tags = (create_label("token_last_seen", Tone.TOKEN, "token last seen", "last seen"),)
         progress = network_labels.measure_progress(self._state, position.node, position.target, age_ns)
         return TokenScene(TokenMotion.IN_FLIGHT, position.node, tags, progress)
+
+
+def _choose_guarantees(state: ClusterState) -> dict[Guarantee, Verdict]:
+    """Return the verdicts to show. An earlier loss is omitted, because it would seem to be about the latest write."""
+    verdicts = dict(check_guarantees(state))
+    if state.files.lost_writes and find_displayed_loss(state) is None:
+        del verdicts[Guarantee.NOTHING_LOST]
+    return verdicts
 
 
 def _choose_line(state: ClusterState, write: WriteProgress | None) -> WatchedLine | None:
