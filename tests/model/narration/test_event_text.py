@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from enum import EnumType
 from typing import get_args
 
 import msgspec
 import pytest
 
 from tests.views.synthetic import B, Story, domino
-from totemviz.events.events import BODY_BY_KIND, Event
+from totemviz.events.events import BODY_BY_KIND, WORLD, Event
+from totemviz.events.status import Part, State, Status
 from totemviz.formatting import format_duration
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.narration.event_text import describe_event
@@ -16,6 +18,7 @@ from totemviz.model.narration.headline import render_headline
 from totemviz.model.state.cluster import ClusterState
 from totemviz.protocols.pmxcfs.effects import PmxcfsExited
 from totemviz.protocols.totem import effects as totem
+from totemviz.session.export.transcript import TranscriptFilter, narrate_timeline
 
 MS = 1_000_000
 
@@ -29,6 +32,8 @@ def make_sample_body(kind: type) -> object:
             values[field.name] = totem.RingId(1, 9)
         elif "Level" in text:
             values[field.name] = totem.LogLevel.NOTICE
+        elif isinstance(field.type, EnumType):
+            values[field.name] = next(iter(field.type))
         elif choices := get_args(field.type) if "Literal" in text else ():
             values[field.name] = choices[0]
         elif "dict" in text:
@@ -109,3 +114,22 @@ def test_unknown_queue_length_is_omitted(count: int):
 )
 def test_format_duration(time_ns, text):
     assert format_duration(time_ns) == text
+
+
+def test_status_names_its_subject_without_identifiers():
+    state, _ = get_state_at("held")
+    guest = Status(Part.GUEST, State.GUEST_DOWN, "vm:120")
+    assert "VM 120:" in describe_event(Event(1, 0, WORLD, 0, guest), state)
+    for reported in State:
+        text = describe_event(Event(1, 0, B, 0, Status(Part.HA_DAEMON, reported)), state)
+        assert " B" in text
+        assert "_" not in text
+        assert "{" not in text
+
+
+def test_status_is_narrated_only_on_request():
+    state, story = get_state_at("held")
+    story.add(B, Status(Part.DISK, State.DISK_HUNG))
+    text = describe_event(story.timeline[story.last], state)
+    assert text not in "".join(narrate_timeline(story.timeline))
+    assert text in "".join(narrate_timeline(story.timeline, TranscriptFilter(kinds=["status"])))

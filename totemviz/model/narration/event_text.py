@@ -27,6 +27,8 @@ from totemviz.events.multicast_dissector import (
     extract_recovered_message,
     iter_file_changes,
 )
+from totemviz.events.state_table import FIELD_PATTERN, NEUTRAL_STATES, get_row, load_table
+from totemviz.events.status import Part, Status
 from totemviz.events.timeline import Timeline
 from totemviz.formatting import format_count, format_duration, join_with_and
 from totemviz.model.narration import formatting
@@ -154,6 +156,17 @@ def get_event_style(event: ev.Event) -> EventStyle:
     """Return the style in which the event list draws an event."""
     style = load_event_texts()[type(event.body)].style
     return style if isinstance(style, EventStyle) else style(event.body)
+
+
+def _describe_status(body: Status, node: str, state: ClusterState) -> str:
+    subject = body.name or load_table().parts[body.part].title
+    if body.part is Part.GUEST:
+        subject = formatting.format_guest(subject)
+    if node != formatting.format_node(state, ev.WORLD):
+        subject += f" on {node}"
+    labels = () if body.state in NEUTRAL_STATES else get_row(body.state).labels
+    plain_labels = (label for label in labels if not FIELD_PATTERN.search(label))
+    return f"status of {subject}: {next(plain_labels, body.state.replace('_', ' '))}"
 
 
 def _describe_timeouts_changed(body: ev.TimeoutsChanged, node: str, state: ClusterState) -> str:
@@ -325,6 +338,7 @@ _DESCRIBED_IN_CODE: dict[type, EventDisplaySpec] = {
     ev.Intervened: EventDisplaySpec(
         _describe_intervened, is_milestone=True, style=lambda body: EventStyle("text" if body.is_scripted else "data")
     ),
+    Status: EventDisplaySpec(_describe_status),
     ev.TimeoutsChanged: EventDisplaySpec(_describe_timeouts_changed),
     ev.DatagramSent: EventDisplaySpec(_describe_datagram_sent),
     ev.WriteFinished: EventDisplaySpec(_describe_write_finished),

@@ -21,6 +21,7 @@ from totemviz.events.events import (
     WriteStarted,
     get_event_kind,
 )
+from totemviz.events.status import Status
 from totemviz.events.timeline import Timeline
 from totemviz.formatting import format_count
 from totemviz.model.debugger.idle_rotations import is_idle_rotation_event
@@ -87,8 +88,8 @@ def format_transcript(timeline: Timeline, event_filter: TranscriptFilter = ALL_E
 def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EVENTS) -> Iterator[str]:
     """Yield one timestamped sentence for each event that passes the filter.
 
-    Consecutive token visits in which nothing happens are replaced by one line with their number, unless the filter
-    selects event kinds.
+    Unless the filter selects event kinds, consecutive token visits in which nothing happens are replaced by one line
+    with their number, and status reports are omitted, because they restate other events.
     """
     state = ClusterState()
     idle_visits = 0
@@ -97,6 +98,8 @@ def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EV
         idle_visits += not is_narrated and (event_filter.events is None or visit[0].id in event_filter.events)
         for event in visit:
             state.apply(event)
+            if event_filter.kinds is None and isinstance(event.body, Status):
+                continue
             if is_narrated and event_filter.matches(event):
                 if idle_visits:
                     yield f"{'':14}  ⋮ {format_count(idle_visits, 'idle token visit')}"
