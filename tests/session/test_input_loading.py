@@ -39,7 +39,7 @@ SQLITE = b"SQLite format 3\0" + bytes(4000)
 ELF = b"\x7fELF\2\1\1" + bytes(9)
 PICTURE = b"\x89PNG\r\n\x1a\n"
 SAMPLES = {
-    FileType.DIAL: [b"[dominoes]"],
+    FileType.DIAL: [b"[dominoes]", b'    title = "Indented"\n    [dominoes]'],
     FileType.CAPTURE: (b"\xd4\xc3\xb2\xa1", b"\xa1\xb2\x3c\x4d", b"\x0a\x0d\x0d\x0a"),
     FileType.SNOOP: (b"snoop\0\0\0",),
     FileType.DATABASE: (SQLITE,),
