@@ -33,6 +33,11 @@ async def test_six_keys_show_the_whole_chain_without_color(monkeypatch: pytest.M
         assert "fsync" in user.lines[y - 1]
         assert [box[0] for box in user.lines[y + 1].split()] == [*"▀▀▀▀▀▀╰"]
 
+        await user.press("question_mark")
+        assert "domino" in user.text
+        assert "Step forward" not in user.text
+        await user.press("escape")
+
         run = experiment.chain.worst_run
         await user.press("enter")
         await user.wait_until(lambda: not user.workspace.is_booting)
@@ -62,8 +67,8 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
     async with drive(TotemvizApp(on_start=lambda app: app.dials.show(experiment)), (80, 24)) as user:
         await user.click_text("Add your own disk")
         await user.submit("900")
-        await user.paste("FSYNCS/SECOND:     33.18")
-        assert [chains[0].position.value for chains in experiment.results[-2:]] == ["usb-stick", "33.18 fsyncs/s"]
+        await user.paste("FSYNCS/SECOND:     23.45")
+        assert [chains[0].position.value for chains in experiment.results[-2:]] == ["usb-stick", "23.45 fsyncs/s"]
         await user.wait_until(lambda: experiment.chain.runs)
         verdict = describe_verdict(experiment.chain)
         assert verdict in user.text

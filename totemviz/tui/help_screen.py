@@ -36,6 +36,7 @@ SYMBOLS = (
     ("✖", "A failure, such as a lost packet or a node that is offline."),
     ("◂", "In the Timeline view, a label for the short bar on its left."),
     ("×3", "In the Timeline view, how often a step happened. The card has the time of the first occurrence."),
+    ("≈", "Something that a recording only implies, so it is inferred."),
     ("?", "A value that the recording doesn't contain."),
 )
 KEY_COLUMN_WIDTH = 36
@@ -72,11 +73,14 @@ class HelpDialog(Dialog[None]):
         keymap: The commands and their keys.
         view_help: The name and the description of the current view, or None.
         search: The initial search text.
+        screen_help: The description of a screen to which the simulator's keys don't apply, or None.
     """
 
     AUTO_FOCUS = "Input"
 
-    def __init__(self, keymap: Keymap, view_help: tuple[str, str] | None = None, search: str = "") -> None:
+    def __init__(
+        self, keymap: Keymap, view_help: tuple[str, str] | None = None, search: str = "", screen_help: str | None = None
+    ) -> None:
         super().__init__("Help and glossary", {"down": "scroll", "escape": "close"})
         keys = {
             group: [
@@ -91,9 +95,14 @@ class HelpDialog(Dialog[None]):
         self._text_sections = [
             *([HelpSection("This view", [view_help])] if view_help else []),
             HelpSection("Mouse", MOUSE_ACTIONS),
-            HelpSection("Legend", SYMBOLS),
-            HelpSection("Glossary", sorted(GLOSSARY.items(), key=lambda entry: entry[0].lower())),
         ]
+        if screen_help:
+            self._key_sections = []
+            self._text_sections = [HelpSection("This screen", [("Overview", screen_help)])]
+        self._text_sections.append(HelpSection("Legend", SYMBOLS))
+        self._text_sections.append(
+            HelpSection("Glossary", sorted(GLOSSARY.items(), key=lambda entry: entry[0].lower()))
+        )
         self._search = search.lower()
         self._text = Static()
 
@@ -129,7 +138,7 @@ class HelpDialog(Dialog[None]):
         width = min(MAX_WIDTH, self.size.width) - 7
         keys = self._filter(self._key_sections)
         texts = self._filter(self._text_sections)
-        if self._search or width < 2 * KEY_COLUMN_WIDTH:
+        if self._search or not keys or width < 2 * KEY_COLUMN_WIDTH:
             sections = [*reversed(texts), *keys] if self._search else [*keys, *texts]
             lines = [line for section in sections for line in _draw_section(section, width)]
         else:

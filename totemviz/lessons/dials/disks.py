@@ -48,7 +48,7 @@ class Verdict(StrEnum):
 _PREDICATES = {
     Verdict.GOOD: "is good enough",
     Verdict.USABLE: "is usable if backups stay off it",
-    Verdict.WEAK: f"is a poor choice, with fewer than {LOW_FSYNCS_PER_SECOND} fsyncs/s",
+    Verdict.WEAK: f"is a poor choice (under {LOW_FSYNCS_PER_SECOND} fsyncs/s)",
     Verdict.UNFIT: "isn't good enough",
 }
 

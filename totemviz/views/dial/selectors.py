@@ -93,7 +93,7 @@ def _draw_result(canvas: Canvas, cell: Region, chain: Chain) -> None:
     verdict = judge_disk(chain)
     if verdict is None:
         tone = Tone.FAINT
-        canvas.put(cell.right, cell.y, f"{len(chain.runs)} of {chain.run_count} runs", tone)
+        canvas.put(cell.right, cell.y, "simulating…", tone)
     else:
         mark, tone = _VERDICT_MARKS[verdict]
         canvas.put(cell.right, cell.y, f"{mark} {verdict}", tone)
