@@ -226,6 +226,7 @@ async def test_a_refused_command_is_not_reported_as_done() -> None:
         user.simulator.interventions.apply([do.SetExpectedVotes(node=1, votes=4)])
         await user.settle()
         assert "Action:" in user.text
+        assert "INVALID_PARAM" not in user.text
 
 
 async def test_header_counts_a_node_that_was_added() -> None:
@@ -317,3 +318,12 @@ async def test_a_comparison_lists_every_action_that_is_in_only_one_branch() -> N
         assert "Actions that are in only one branch" in user.text
         assert user.text.count(" s  you: ") == 2
         assert " │ offline" in user.text
+
+
+async def test_escape_closes_the_list_of_all_steps() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        await user.press("a")
+        assert user.simulator.views.timeline.lists_all_steps
+        await user.press("escape")
+        assert user.app.screen is user.simulator
+        assert not user.simulator.views.timeline.lists_all_steps

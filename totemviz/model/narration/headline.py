@@ -223,7 +223,13 @@ def _list_last_incident(state: ClusterState, version: int, parts: frozenset[Part
     roots = (state.spans[root] for root in collect_roots(periods))
     since_ns = max((root.start_ns for root in roots if root.state is State.ACTION), default=0)
     recent = (period for period in periods if period.end_ns is not None and period.end_ns >= since_ns)
-    return [period for period in recent if period.status.part in parts]
+    return [period for period in recent if period.status.part in parts and not _is_old_reply(state, period)]
+
+
+def _is_old_reply(state: ClusterState, span: Span) -> bool:
+    """Return whether a span is a failed command that would be mistaken for the reply to a later intervention."""
+    action = state.last_intervention
+    return span.state is State.COMMAND_FAILED and action is not None and span.id < action.id
 
 
 @lru_cache(maxsize=1)

@@ -230,12 +230,13 @@ class SimulatorScreen(WorkspaceScreen):
             self.set_focus(self._filter)
 
     def action_back(self) -> None:
-        """Handle Escape: close the event filter, the "why" page, or the comparison, or else deselect the node.
+        """Handle Escape: close the filter, the "why" page, the comparison, or the step list, or deselect the node.
 
         Closing the "why" page or the comparison returns to the view that the user came from. During a lesson, both stay
         open. If none of this applies, return to the run's dial, or else go to the start screen.
         """
         is_guided = self.workspace.guiding_lesson is not None
+        timeline = self.views.timeline
         if self._filter.display:
             self._clear_filter()
         elif self.page is Page.WHY and not is_guided:
@@ -244,6 +245,8 @@ class SimulatorScreen(WorkspaceScreen):
             self.comparison.set_visible(False)
             self.action_show(self._page_before_comparison)
             self.workspace.show_notice("")
+        elif self.page is Page.TIMELINE and timeline is not None and timeline.lists_all_steps:
+            timeline.lists_all_steps = False
         elif self.selected_node:
             self.selected_node = 0
         elif self.workspace.return_to_dial is not None:
