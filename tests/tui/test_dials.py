@@ -67,8 +67,8 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
     async with drive(TotemvizApp(on_start=lambda app: app.dials.show(experiment)), (80, 24)) as user:
         await user.click_text("Add your own disk")
         await user.submit("900")
-        await user.paste("FSYNCS/SECOND:     23.45")
-        assert [chains[0].position.value for chains in experiment.results[-2:]] == ["usb-stick", "23.45 fsyncs/s"]
+        await user.paste("FSYNCS/SECOND:     60.18")
+        assert [chains[0].position.value for chains in experiment.results[-2:]] == ["usb-stick", "60.18 fsyncs/s"]
         await user.wait_until(lambda: experiment.chain.runs)
         verdict = describe_verdict(experiment.chain)
         assert verdict in user.text
