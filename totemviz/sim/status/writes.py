@@ -17,6 +17,12 @@ from totemviz.units import SECOND
 SLOW_WRITE_NS = 2 * SECOND
 """How long a write must wait to be reported."""
 
+_REASONS = {
+    "too_few_votes": "because the value is below the total votes",
+    "too_many_votes": "because the node would lose quorum",
+}
+"""Why corosync has refused a request. Its result code doesn't say."""
+
 _MODE_STATES = {
     DfsmMode.SYNCED: State.OK,
     DfsmMode.START_SYNC: State.PMXCFS_SYNCING,
@@ -96,7 +102,8 @@ class WriteReporter(Reporter):
 
     def _on_answer(self, node: int, body: ev.ToolAnswered) -> None:
         if body.answer != "OK":
-            self._board.report_moment(node, Status(Part.CLIENT, State.COMMAND_FAILED, body.command, detail=body.answer))
+            detail = f"{body.answer}, {_REASONS[body.reason]}" if body.reason in _REASONS else body.answer
+            self._board.report_moment(node, Status(Part.CLIENT, State.COMMAND_FAILED, body.command, detail=detail))
 
     def _on_change(self, node: int, body: ChangeApplied) -> None:
         tree = self._trees[node]
