@@ -120,7 +120,7 @@ def test_display_filters_and_info_column_work(clear: Path) -> None:
 
 def test_encrypted_packet_shows_how_to_decrypt(clear: Path) -> None:
     lines = run_tshark(clear.with_name("sealed.pcap"), "-c", "1")
-    assert "Encrypted. To decrypt it, run: totemviz replay FILE --authkey" in lines[0]
+    assert "Encrypted. To decrypt it, run: totemviz export FILE --authkey" in lines[0]
 
 
 def test_wireshark_option_prints_dissector_and_install_path() -> None:

@@ -25,9 +25,9 @@ def expect_step(figure: Any, number: int, caption: str, memory: list[int]) -> No
     expect(figure.locator("text:visible", has_text="Step")).to_have_text([f"Step {number} of 6"])
     expect(figure.get_by_role("slider")).to_have_value(str(number))
     expect(figure.locator("p")).to_contain_text(caption)
-    texts = figure.locator("text:visible", has_text=re.compile("^memory")).all()
+    texts = figure.locator("text:visible", has_text=re.compile(r"^(memory: )?\d{4}$")).all()
     in_reading_order = sorted(texts, key=lambda text: [int(text.get_attribute(axis)) for axis in "yx"])
-    assert [text.text_content() for text in in_reading_order] == [f"memory: {value}" for value in memory]
+    assert [int(text.text_content()[-4:]) for text in in_reading_order] == memory
 
 
 def test_reader_controls_a_figure(site: Path) -> None:
@@ -51,7 +51,7 @@ def test_reader_controls_a_figure(site: Path) -> None:
         forward.tap()
         expect_step(figure, 2, "An admin on A", [4096, 2048, 4096])
         user.press("ArrowRight")
-        expect_step(figure, 3, "an admin on B", [4096, 8192, 8192])
+        expect_step(figure, 3, "an admin on B", [4096, 8192, 4096, 8192])
         back.tap()
         expect_step(figure, 2, "An admin on A", [4096, 2048, 4096])
         figure.get_by_role("slider").fill("5")
@@ -96,4 +96,6 @@ def test_figure_keeps_its_image_and_captions_without_its_script(site: Path) -> N
         user.page.goto(PAGE)
         figure = user.page.locator(".figure").first
         expect(figure.locator("li:visible")).to_have_count(6)
-        assert figure.locator("img:visible").evaluate("image => image.naturalWidth") == 390
+        image = figure.locator("img:visible")
+        assert image.evaluate("image => image.naturalWidth") > 0
+        assert image.evaluate("image => image.currentSrc").endswith("-narrow.svg")

@@ -55,7 +55,7 @@ SAMPLE_LOG = (
 UNCHECKED_PYC_HEADER = MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8)
 """The header of a .pyc file that Python loads without checking it against the source (PEP 552)."""
 
-LAZY_DEPENDENCIES = ("jinja2", "networkx", "tomlkit")
+LAZY_DEPENDENCIES = ("jinja2.meta", "networkx", "tomlkit")
 """Packages that totemviz imports only inside functions."""
 
 FileContents: TypeAlias = dict[str, bytes]
@@ -70,6 +70,7 @@ def list_modules_loaded_by_analyzer() -> dict[str, ModuleType]:
     """
     sys.dont_write_bytecode = False  # Cached bytecode speeds up the next build.
     import_module("totemviz.web.log_analyzer").analyze_files([SAMPLE_LOG])
+    import_module("rich.cells").cell_len("\N{IDEOGRAPHIC SPACE}")  # Rich loads its table of widths on first use.
     modules = dict(sys.modules)
     for name in modules:
         if name.startswith("totemviz.") and name != __name__:
