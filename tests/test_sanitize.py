@@ -24,6 +24,7 @@ ALLOWED_WRITERS = {
     "session/process_pool.py",
     "tui/terminal/line_filters.py",
     "tui/terminal/textual_internals.py",
+    "views/drawing/text.py",
     "web/__main__.py",
     "web/textual_driver.py",
     "web/dependencies.py",
@@ -33,7 +34,7 @@ ALLOWED_WRITERS = {
 
 Textual's output passes through `tui/terminal/line_filters.py`. The `web` modules are the browser's Textual driver and
 build scripts whose output is captured. `tui/terminal/textual_internals.py` only hands out the driver, and
-`session/process_pool.py` only passes on the stream.
+`session/process_pool.py` only passes on the stream. The console in `views/drawing/text.py` only wraps text.
 """
 ALLOWED_SUBPROCESS_USERS = {"version.py"}
 """The modules that run another program and capture its output."""
