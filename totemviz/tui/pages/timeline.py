@@ -12,7 +12,6 @@ from totemviz.model.analysis.why import Change, Topic, choose_topic, explain, fi
 from totemviz.session.reruns import find_action_effects_job
 from totemviz.session.simulation import Simulation
 from totemviz.tui.widgets.canvas_widget import CanvasWidget, Navigable
-from totemviz.tui.widgets.delayed_call import call_after_delay
 from totemviz.tui.widgets.dialogs import JobRunner
 from totemviz.tui.widgets.messages import CommandRequested, SeekToEvent, SeekToTime
 from totemviz.views.drawing.canvas import Canvas, Hotspot
@@ -120,7 +119,7 @@ class TimelineView(CanvasWidget, Navigable):
         history = session.history
         is_complete = history.update(max(session.now_ns, context.now_ns), EVENTS_PER_FRAME)
         if not is_complete:
-            call_after_delay(self, INDEXING_DELAY_S, self._continue_indexing)
+            self.run_worker(self._continue_indexing, group="indexing", exclusive=True)  # type: ignore[arg-type]
         own_run = DisplayedRun(history, fault=self.fault)
         runs = (own_run, *filter(None, [self.comparison]))
         scenario = session.branch.scenario if session.branch is not None and not context.in_lesson else None
@@ -138,7 +137,9 @@ class TimelineView(CanvasWidget, Navigable):
             is_behind=not (is_complete or context.playing),
         )
 
-    def _continue_indexing(self) -> None:
+    async def _continue_indexing(self) -> None:
+        """Request another frame soon. This is a worker, so that an export waits for the complete picture."""
+        await asyncio.sleep(INDEXING_DELAY_S)
         if self.render_context is not None and not self.render_context.playing:
             self._viewport.reset()
         self.request_redraw()
