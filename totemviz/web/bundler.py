@@ -55,7 +55,7 @@ SAMPLE_LOG = (
 UNCHECKED_PYC_HEADER = MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8)
 """The header of a .pyc file that Python loads without checking it against the source (PEP 552)."""
 
-LAZY_DEPENDENCIES = ("jinja2.meta", "networkx", "tomlkit")
+LAZY_DEPENDENCIES = ("jinja2.meta", "networkx", "statistics", "tomlkit")
 """Packages that totemviz imports only inside functions."""
 
 FileContents: TypeAlias = dict[str, bytes]
@@ -115,6 +115,8 @@ def _import_remaining_modules() -> None:
         with suppress(ImportError, OSError):  # Some modules can't be imported in a browser.
             if not name.endswith("__main__"):
                 import_module(name)
+    # Jinja2 loads more modules when it compiles a template, such as the codec for string literals.
+    import_module("jinja2").Template("{{ 'text' }}").render()
 
 
 def _pop_recordings(app_files: dict[str, bytes]) -> dict[str, dict[str, bytes]]:
