@@ -48,12 +48,12 @@ class MembershipStatuses:
         return self._keep_changes(statuses)
 
     def remove(self, nodeids: Collection[int], majority: Collection[int]) -> dict[int, Status]:
-        """Note that some nodes have left a `majority` that stays together. The result is as for `install`."""
+        """Record that `nodeids` have left the `majority`, and return the changed statuses by node ID."""
         removed = Status(Part.MEMBERSHIP, State.REMOVED, peers=tuple(majority))
         return self._keep_changes(dict.fromkeys(nodeids, removed))
 
     def change(self, nodeid: int, joined: Collection[int], gone: Collection[int]) -> dict[int, Status]:
-        """Apply a membership of which the log of `nodeid` shows only the changes. The result is as for `install`."""
+        """Apply a membership change that `nodeid` logged without a member list, and return the changed statuses."""
         statuses = {peer: Status(Part.MEMBERSHIP, State.UNKNOWN) for peer in joined if peer != nodeid}
         if statuses:
             statuses[nodeid] = Status(Part.MEMBERSHIP, State.UNKNOWN)

@@ -46,7 +46,7 @@ def _check_placeholder(kind: str, argument: str, event_kinds: Mapping[str, str])
 
 
 def _check_references(kind: str, argument: str, event_kinds: Mapping[str, str]) -> str:
-    """Return what is wrong with the checks or the field that a `span` or `value` placeholder names, or ""."""
+    """Return an error message if a `span` or `value` placeholder names an invalid check or field, or else ""."""
     names = [name.partition(".")[0].strip() for name in argument.split(",")]
     if kind == "span" and len(names) != 2:
         return "Name two checks, as in {span:stall,loss}."

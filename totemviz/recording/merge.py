@@ -37,7 +37,7 @@ from totemviz.units import SECOND
 _SAME_EVENT_NS = 5 * SECOND
 """The time by which a log and a capture can disagree about the same event."""
 _UNRELATED_NS = 600 * SECOND
-"""Logs whose lines are all further from a capture than this are about something else."""
+"""The gap between the logs and a capture above which they are considered unrelated."""
 
 
 class MergedRecording(msgspec.Struct, frozen=True):
@@ -265,5 +265,5 @@ class _Merger:
 
 
 def _is_captured_late(body: ev.Body) -> bool:
-    """Return whether only a later packet reveals such an event, so that the log's version has the better time."""
+    """Return whether a capture shows this type of event late, which makes the log's timestamp more accurate."""
     return isinstance(body, ev.HostLinkChanged | ev.ProcessStarted)

@@ -29,7 +29,7 @@ SLOWDOWN_FACTOR = 10
 """The summary mentions writes if their median duration has grown by this factor."""
 
 _PARTS_WITH_CONSEQUENCES = (Part.WATCHDOG, Part.HA, Part.TOKEN)
-"""The parts whose timers bring a new consequence. Other timers only end an injected fault."""
+"""The parts whose timers cause a further effect when they expire. Other timers only end an injected fault."""
 
 
 def measure_outcome(session: Simulation) -> Outcome:
@@ -112,7 +112,7 @@ def _complete_summary(outcome: Outcome, state: ClusterState, now_ns: int) -> str
 
 
 def _describe_broken_guarantees(outcome: Outcome) -> str:
-    """Return a clause about the broken guarantees, unless the summary already opens with the damage."""
+    """Return a clause about the broken guarantees, or "" if there are none or the summary already covers them."""
     broken = list_broken_guarantees(outcome)
     is_described = State.GUEST_TWICE in outcome.states_s or State.WRITE_LOST in outcome.states_s
     return describe_broken_guarantees(broken) if broken and not is_described else ""
@@ -134,7 +134,7 @@ def _describe_pending_timer(state: ClusterState, phraser: Phraser) -> list[str]:
 
 
 def _describe_survival(outcome: Outcome) -> str:
-    """Return clauses about the worse things that didn't happen, and about a near miss."""
+    """Return clauses about the failures that the cluster avoided, such as fencing, and about any near miss."""
     clauses = list(_iter_quorum_clause(outcome))
     if outcome.has_ha and not outcome.fenced:
         # HA also calls it fencing when it takes the lock of an offline node.

@@ -22,7 +22,7 @@ MAX_SETTLING_NS = 600 * SECOND
 """The longest time to wait after the last fault. Some clusters never settle, for example with heavy packet loss."""
 
 _RESTLESS_PARTS = (Part.TOKEN, Part.KNET, Part.CLIENT, Part.FSYNC)
-"""The parts that keep changing for as long as the network or a disk is slow, even if nothing comes of it."""
+"""The parts that keep changing state while the network or a disk is slow, even if this has no further effect."""
 
 _STATES_BEFORE_LOCK_EXPIRY = (State.GUEST_DOWN, State.LOCK_LOST, State.WATCHDOG_BROKEN, State.CLOCK_WRONG)
 """The states in which an HA lock might be running out unnoticed."""
@@ -65,7 +65,7 @@ def is_settled(session: Simulation) -> bool:
 
 
 def _get_unreported_wait_ns(session: Simulation, problems: list[Span]) -> int:
-    """Return how long the next consequence can take without a part reporting a timer for it."""
+    """Return the maximum time to wait for an effect for which no part reports a timer."""
     state = session.cursor.state
     states = {span.state for span in problems}
     waits_ns = [

@@ -63,7 +63,7 @@ CONSTANT_KEYS = (
     "quorum.device.sync_timeout",
     "quorum.device.timeout",
 )
-"""The keys with which a run is correct only as long as all nodes keep the value that the run started with."""
+"""The keys that are simulated correctly only if their initial values don't change on any node."""
 
 HARMLESS_KEYS = (
     "logging.*",
@@ -92,7 +92,7 @@ ASSUMED_VALUES = {
     "totem.link_mode": "passive",
     "totem.send_join": "0",
 }
-"""The only value that is modeled, for some of the remaining keys."""
+"""The value that the simulator assumes for each of these keys. Other values aren't modeled."""
 
 IGNORED_FILES = {
     "ceph.conf": "Ceph",

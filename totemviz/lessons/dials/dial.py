@@ -118,7 +118,7 @@ class Dial:
 
     @cached_property
     def chains(self) -> dict[HostModel, tuple[State, ...]]:
-        """The states that are each host model's dominoes."""
+        """The states that serve as dominoes, by host model."""
         return {model: tuple(map(State, names)) for model, names in self.file.dominoes.items()}
 
     @cached_property
@@ -160,7 +160,10 @@ class Dial:
 
 
 def find_first_fault(scenario: Scenario) -> AnyIntervention:
-    """Return the intervention from which a dial counts the time. Those at time 0 only describe the cluster."""
+    """Return the first intervention after time 0, from which a dial measures time.
+
+    Interventions at time 0 only set up the cluster.
+    """
     return min((action for action in scenario.interventions if action.at), key=lambda action: action.at)
 
 
@@ -298,7 +301,7 @@ def _set_field(scenario: Scenario, field: str, value: Value) -> Scenario:
 
 
 def _move_to_cluster(scenario: Scenario, old: CorosyncConf, new: CorosyncConf) -> Scenario:
-    """Return a scenario for another cluster. Nodes are matched in order, and the last one stands in for any others."""
+    """Adapt a scenario to another cluster. Nodes are mapped in order, and any extra nodes map to the last node."""
     new_ids = sorted(node.nodeid for node in new.nodes)
     old_ids = sorted(node.nodeid for node in old.nodes)
     matches = {nodeid: new_ids[min(index, len(new_ids) - 1)] for index, nodeid in enumerate(old_ids)}

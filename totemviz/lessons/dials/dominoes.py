@@ -22,7 +22,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.units import SECOND
 
 AFTERMATH_NS = 3 * SECOND
-"""The least time for which a run continues after the last fault has ended, and after the last domino has fallen."""
+"""The minimum time that a run continues after the last fault ends and the last domino falls."""
 
 
 class Domino(NamedTuple):
@@ -122,7 +122,7 @@ def _list_consequences(session: Simulation) -> list[Span]:
 
 
 def _measure_margin_ns(state: State, session: Simulation, outcome: Outcome) -> int:
-    """Return the least time that was left on the timer that leads to a state. It isn't positive if there was none."""
+    """Return the minimum time left on the timer that triggers `state`, or a value <= 0 if there was no margin."""
     match state:
         case State.TOKEN_TIMEOUT:
             return round((outcome.token_timeout_s - outcome.longest_token_wait_s) * SECOND)

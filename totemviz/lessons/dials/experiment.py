@@ -170,7 +170,7 @@ class Experiment:
         return None
 
     def _iter_goals(self) -> Iterator[tuple[int, int]]:
-        """Yield (index of a position, number of runs), with what the user is likely to need next coming first."""
+        """Yield (position index, run count) pairs in the order in which the user is likely to need them."""
         nearest = sorted(range(len(self.results)), key=lambda index: (abs(index - self.index), -index))
         if self.dial.file.disk_verdicts:  # The table shows all positions together.
             yield from ((index, 1) for index in nearest)

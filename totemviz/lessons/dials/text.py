@@ -12,7 +12,7 @@ from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.units import SECOND
 
 _GENERAL_WORDS = {"name": "guest", "peers": "a node"}
-"""A domino has its words before it falls, so it can't name what only a run knows."""
+"""Generic values for the placeholders in a domino's label, which is shown before the actual names are known."""
 
 
 def name_domino(domino: Domino, target: str) -> list[str]:
@@ -43,7 +43,10 @@ def format_domino(domino: Domino, target: str) -> str:
 
 
 def format_fall(chain: Chain, run: DialRun, domino: Domino) -> str:
-    """Return when a domino fell, as in `+3.1 s`, or in how many runs if they differ, or "" if it fell in none."""
+    """Return when a domino fell, such as `+3.1 s`, or "" if it never fell.
+
+    If it fell in only some runs, return a count such as `in 1 of 3` instead.
+    """
     if chain.depends_on_timing(domino.state):
         return f"in {chain.count_falls(domino.state)} of {len(chain.runs)}"
     return "" if domino.span is None else f"+{(domino.span.start_ns - run.start_ns) / SECOND:.1f} s"

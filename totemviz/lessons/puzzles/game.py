@@ -114,7 +114,7 @@ class Game:
 
     @property
     def damage(self) -> Moment | None:
-        """The moment at which the missing rule let a winning attack do its damage, or None if there is none."""
+        """The moment at which a winning attack exploited the missing rule, or None if there is no such moment."""
         moments = self.attack.story.moments if self.attack.is_won else []
         kind = DAMAGE_BY_RULE[self.level.rule].kind
         return next((moment for moment in reversed(moments) if moment.kind is kind), None)

@@ -33,7 +33,7 @@ SPREAD_NS = 15 * SECOND
 """Nodes that reach a state within this time share a card. The rounds of their HA daemons can be 10 s apart."""
 
 _OUTCOME_PARTS = (Part.MEMBERSHIP, Part.CLIENT)
-"""The parts whose problems belong to the outcome even if something worse has happened."""
+"""The parts whose problems are included in the outcome even if a more severe problem has occurred."""
 
 _MAX_WORST_OUTCOMES = 3
 _NODE_PLACEHOLDERS = re.compile(r"\$node\d+(?: \$node\d+)*")
@@ -105,7 +105,10 @@ class Card:
 
     @cached_property
     def count(self) -> int:
-        """How often the step happened to the part that it affected most. Repeated moments are added up."""
+        """The highest number of occurrences on any one node or guest.
+
+        For an instantaneous state that recurs, this is the total number of occurrences instead.
+        """
         continuations = {span.end_id for span in self.spans}
         counts = Counter(_get_subject(span) for span in self.spans if span.id not in continuations)
         most = max(counts.values())
@@ -171,13 +174,13 @@ class Incident:
         return [other for other in self.cards if self._closure.has_edge(other, card)]
 
     def list_arrows(self, cards: Iterable[Card]) -> list[tuple[Card, Card]]:
-        """Return the (cause, effect) pairs among some cards. An arrow bridges the cards that are left out."""
+        """Return the (cause, effect) pairs among `cards`, including those that are linked through omitted cards."""
         reduced = import_networkx().transitive_reduction(self._closure.subgraph(cards))
         return sorted(reduced.edges, key=lambda arrow: (arrow[1].number, -arrow[0].number))
 
     @cached_property
     def ranking(self) -> list[Card]:
-        """All cards, starting with those that the story needs most: the outcomes, their roots, and the path between."""
+        """All cards in order of importance, starting with the outcomes, their root causes, and the steps in between."""
         outcomes = list_outcomes(self.cards)
         ancestors = [card for outcome in outcomes for card in self.list_ancestors(outcome)]
         roots = [card for card in ancestors if not card.causes]
@@ -205,7 +208,7 @@ class Incident:
         return [card for card in self.cards if card.edge is Edge.END and card.span in spans]
 
     def _list_motives(self, actions: list[Card]) -> list[Card]:
-        """Return the problems that some actions have ended, such as the missing quorum before `pvecm expected`."""
+        """Return the problems that `actions` resolved, such as a loss of quorum that `pvecm expected` ended."""
         action_ids = {action.span.id for action in actions}
         return [card for card in self.cards if card.is_problem and action_ids.intersection(card.span.ended_by)]
 
@@ -246,7 +249,10 @@ def locate(span: Span, edge: Edge) -> tuple[int, EventId]:
 
 
 def skip_transition(spans: SpanLog, span: Span) -> Span:
-    """If a span was only a brief stage of another problem, as `separated` can be of `removed`, return that problem."""
+    """Return the span that follows `span` if `span` was only a brief transition to another problem.
+
+    For example, `separated` can be a transition to `removed`. Any other span is returned unchanged.
+    """
     if span.end_id is None or span.is_notable(span.end_ns or 0):
         return span
     successor = spans[span.end_id]
@@ -264,12 +270,15 @@ def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[tuple[int, Even
 
 
 def _is_ordinary_use(span: Span) -> bool:
-    """Return whether a span, such as a successful write, is worth a card only if nothing else has happened."""
+    """Return whether a span is routine client activity, such as a successful write.
+
+    Such a span gets a card only if nothing else has happened.
+    """
     return span.status.part is Part.CLIENT and span.row.severity is Severity.INFO and not span.causes
 
 
 class _CardBuilder:
-    """Puts each span on a new card, on an existing card, or behind the cards of its causes."""
+    """Assigns each span to a new card, an existing card, or the cards of its causes."""
 
     def __init__(self, spans: SpanLog, timeline: Timeline) -> None:
         self.incidents: list[Incident] = []
@@ -278,9 +287,9 @@ class _CardBuilder:
         self._now_ns = 0
         self._incident_of: dict[Card, Incident] = {}
         self._starts: dict[EventId, list[Card]] = {}
-        """For each span, its own card, or else the cards of its nearest causes."""
+        """The cards for the start of each span. A span without its own card maps to the cards of its nearest causes."""
         self._ends: dict[EventId, list[Card]] = {}
-        """The same for the end of each span."""
+        """The cards for the end of each span."""
 
     def add(self, span: Span, edge: Edge, now_ns: int) -> None:
         self._now_ns = now_ns
@@ -290,7 +299,7 @@ class _CardBuilder:
             self._find_cards([span.id])
 
     def _find_cards(self, span_ids: Iterable[EventId]) -> list[Card]:
-        """Return the cards that stand for some spans. A cause gets its card before its effect does."""
+        """Return the cards that represent the given spans, creating them if necessary. Causes are created first."""
         cards = []
         for span_id in span_ids:
             if span_id not in self._starts:

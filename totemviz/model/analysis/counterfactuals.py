@@ -32,7 +32,7 @@ class ActionEffect(NamedTuple):
 
 @dataclass(frozen=True)
 class Problem:
-    """A `span` of a run's `history`, as far as it has lasted by the virtual time `now_ns`. Its state has a card."""
+    """A `span` from a run's `history`, as of the virtual time `now_ns`. The span's state must have a card."""
 
     history: History
     span: Span
@@ -67,7 +67,7 @@ class Problem:
         return [span for span in same if self._has_same_subject(span) and span.is_notable(history.end_ns)]
 
     def _has_same_subject(self, other: Span) -> bool:
-        """Return whether a span is about the node or the guest that the problem's card names, if it names one."""
+        """Return whether `other` matches any node or guest that is named on the problem's card."""
         is_other_node = "{who}" in self._wording and other.node != self.span.node
         is_other_name = "{name}" in self._wording and other.status.name != self.span.status.name
         return not is_other_node and not is_other_name

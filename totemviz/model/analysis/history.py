@@ -109,7 +109,10 @@ class History(IncrementalIndex):
         return any(card.is_problem for card in self.cards)
 
     def find_incident(self, time_ns: int) -> Incident:
-        """Return the last incident that had begun by a virtual time, or else the first one, or one without cards."""
+        """Return the last incident that had begun by `time_ns`.
+
+        Fall back to the first incident, or to an empty incident if there are none.
+        """
         incidents = self.incidents or [Incident()]
         begun = [incident for incident in incidents[1:] if incident.start_ns <= time_ns]
         return begun[-1] if begun else incidents[0]

@@ -342,7 +342,10 @@ def _format_chain(outcome: Outcome) -> Iterator[str]:
 
 
 def describe_closest_watchdog(outcome: Outcome, limit_s: float) -> str:
-    """Return a clause about the surviving node whose watchdog had the least time left, or "" if it had `limit_s`."""
+    """Return a clause about the surviving node whose watchdog came closest to expiring.
+
+    Return "" unless that watchdog had less than `limit_s` seconds left.
+    """
     margin_s = outcome.watchdog_margin_s
     if margin_s is None or margin_s >= limit_s:
         return ""

@@ -93,7 +93,7 @@ def _iter_earlier_stages(timeline: Timeline, event: ev.Event) -> Iterator[ev.Eve
 
 
 def _search(timeline: Timeline, before: ev.Event, kind: type, node: int, **fields: object) -> Iterator[ev.Event]:
-    """Yield a node's earlier events whose bodies have a type and some field values, starting with the latest."""
+    """Yield a node's earlier events that match `kind` and `fields`, newest first."""
     for event in islice(timeline.iter_before(before.id), MAX_SEARCHED_EVENTS):
         if type(event.body) is not kind or event.node != node:
             continue
@@ -102,7 +102,10 @@ def _search(timeline: Timeline, before: ev.Event, kind: type, node: int, **field
 
 
 def _follows_shared_packet(timeline: Timeline, event: ev.Event) -> bool:
-    """Return whether an event results from a packet with several messages, whose last one can be another client's."""
+    """Return whether an event was caused by a packet that contains several messages.
+
+    The last message in such a packet might belong to another client.
+    """
     delivery = timeline[max(0, event.cause)].body
     if not isinstance(delivery, CpgDelivered):
         return False
@@ -124,7 +127,7 @@ def _iter_losses(timeline: Timeline, before: ev.Event, seqs: set[int]) -> Iterat
 
 
 def _read_seq(sent: ev.Body) -> int | None:
-    """Return the sequence number of a multicast, or None if a file that was edited has something else in its place."""
+    """Return the sequence number of a multicast, or None if its data is invalid, as it might be in an edited file."""
     try:
         return getattr(wire.decode(getattr(sent, "data", b"")), "seq", None)
     except wire.WireError:

@@ -27,7 +27,7 @@ from totemviz.model.state.spans import Span
 from totemviz.units import MS, SECOND
 
 DIRECT_EFFECT_NS = SECOND
-"""For this long after an intervention, even a routine event that it caused is of interest."""
+"""The time after an intervention during which even its routine effects are worth explaining."""
 
 SAME_MOMENT_NS = 10 * MS
 """A new membership is reported by the first node that installs it, and the other nodes follow within this time."""
@@ -112,7 +112,7 @@ def _is_symptom_of(change: Change, event: ev.Event) -> bool:
 
 
 def _is_report_of(change: Change, event: ev.Event) -> bool:
-    """Return whether a change that happened at the time of an event is about the same thing."""
+    """Return whether an event and a simultaneous change concern the same node or guest."""
     span = change.span
     if isinstance(event.body, ev.GuestStarted | ev.GuestStopped):
         return span.status.name == event.body.guest
@@ -123,7 +123,7 @@ def _is_report_of(change: Change, event: ev.Event) -> bool:
 
 
 def _measure_distance(change: Change, event: ev.Event) -> tuple[bool, int]:
-    """Return a key that prefers the worst of the changes that were reported after an event."""
+    """Return a sort key that puts the changes reported before `event` last, and otherwise sorts by severity."""
     return locate(*change)[1] < event.id, change.span.rank
 
 
@@ -155,7 +155,10 @@ def _find_result(history: History, cards: list[Card], current: ev.Event) -> Topi
 
 
 def _choose_outcome(cards: list[Card]) -> Card:
-    """Return the worst outcome, or its effect on the user's writes, whose explanation includes that outcome."""
+    """Return the worst outcome or, if it affected the user's writes, the card for that effect.
+
+    The effect is preferred because its explanation includes the outcome.
+    """
     worst, *others = list_outcomes(cards) or cards[-1:]
     for card in others:
         if card.span.status.part is Part.CLIENT and worst in card.causes:
@@ -221,7 +224,7 @@ def find_card(history: History, change: Change) -> Card | None:
 
 
 def _list_causes(history: History, topic: Change) -> list[Span]:
-    """Return the topic's span, whatever ended it if that is asked, and their causes."""
+    """Return the topic's span and its causes. For the end of a span, include the repairs and their causes."""
     targets = [topic.span]
     graph = CauseGraph(history.spans)
     if topic.edge is Edge.END:

@@ -285,7 +285,7 @@ class Cursor:
         return ends_step
 
     def _make_past_write_predicate(self) -> Callable[[Event], bool]:
-        """Return a function that finds the stops of writes among the events before the cursor, in reverse order."""
+        """Return a predicate for stepping backward through the stages of writes. Pass it events in reverse order."""
         step = self.state.write_tracker.last_step
 
         def is_stop(event: Event) -> bool:
@@ -340,7 +340,7 @@ def _is_fault_or_command(event: Event) -> bool:
 
 
 def _is_sending_visit(event: Event, write: WriteProgress) -> bool:
-    """Return whether an event is a stage of the token visit for which the content of the write has waited."""
+    """Return whether an event ends a token visit stage on the writer's node while the write's content is queued."""
     if event.node != write.node or not isinstance(event.body, STAGE_END_TYPES):
         return False
     return any(

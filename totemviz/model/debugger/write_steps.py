@@ -15,7 +15,7 @@ _PREPARATIONS = ("create", "truncate")
 
 
 def is_followed_in_detail(write: WriteProgress, change: FileOperationProgress) -> bool:
-    """Return whether an operation carries the content of a write, or is all that the write does."""
+    """Return whether `change` is the write's main operation, which carries the content if there is any."""
     return change.operation == write.operation
 
 
@@ -40,5 +40,5 @@ def is_at_write_stop(state: ClusterState) -> bool:
 
 
 def _has_all_members(state: ClusterState, nodeid: int, done: Collection[int]) -> bool:
-    """Return whether `done` has every member of a node's ring on which pmxcfs is running."""
+    """Return whether `done` contains every member of the node's ring that is running pmxcfs."""
     return all(member in done for member in state.nodes[nodeid].members if state.nodes[member].pmxcfs_alive)

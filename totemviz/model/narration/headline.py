@@ -28,7 +28,7 @@ from totemviz.protocols.totem import effects as totem
 from totemviz.units import SECOND
 
 REPLY_NS = 3 * SECOND
-"""For how long the headline shows that a write or a command has failed."""
+"""How long the headline reports a failed write or command."""
 
 RING_PARTS = frozenset({Part.HOST, Part.PMXCFS, Part.COROSYNC, Part.NETWORK, Part.TOKEN, Part.MEMBERSHIP, Part.CLIENT})
 """The parts that the headline can mention in every lesson."""
@@ -149,7 +149,7 @@ class _Narrator:
     # After an incident
 
     def _describe_worse_past(self, problems: list[Span]) -> list[str]:
-        """Describe the worst effect of a lasting fault if that effect is over, and no timer is running."""
+        """Describe an earlier, more severe effect of an ongoing fault, unless a timer is running."""
         if not problems or any(span.status.deadline_ns for span in problems):
             return []
         roots = collect_roots(problems)

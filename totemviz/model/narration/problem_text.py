@@ -49,7 +49,7 @@ def _find_origin(log: SpanLog, span: Span, now_ns: int) -> Span:
 
 
 def _list_details(worst: list[Span], others: list[list[Span]], phraser: Phraser) -> list[str]:
-    """Return the sentences after the first one. They have at most one timer, or else say what the worst state means."""
+    """Return the sentences that follow the first one. They describe one running timer or explain a state."""
     roots = collect_roots(worst)
     writes = [group for group in others if group[0].status.part is Part.CLIENT]
     unrelated = [group for group in others if collect_roots(group) - roots]

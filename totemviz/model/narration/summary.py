@@ -18,7 +18,7 @@ MAX_ORIGINS = 2
 """How many kinds of faults a sentence names as causes."""
 
 _OBVIOUS_STEPS = (State.WATCHDOG_EXPIRED, State.SEPARATED, State.KNET_DOWN)
-"""The states that explain nothing between a fault and its effect, because they only restate one of the two."""
+"""The intermediate states that explanations omit because they only restate the fault or its effect."""
 
 _INTERNAL_PARTS = (Part.FSYNC, Part.TOKEN, Part.LOCK, Part.WATCHDOG)
 """The parts whose states can explain an effect, but aren't worth naming as a second effect."""
@@ -56,7 +56,10 @@ def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[s
 
 
 def _find_causes(graph: CauseGraph, effects: Sequence[Span], periods: Sequence[Span]) -> list[Span]:
-    """Return the periods that led to `effects`. If a part has several, the open one counts, or else the first one."""
+    """Return the periods that led to `effects`.
+
+    If a part has several effects, only the open effect is used, or the first effect if none is open.
+    """
     chosen = {effect.key: effect for effect in reversed(effects)}
     chosen |= {effect.key: effect for effect in effects if effect.end_ns is None}
     ancestors = {ancestor.id: ancestor for effect in chosen.values() for ancestor in graph.list_ancestors(effect)}
@@ -65,7 +68,7 @@ def _find_causes(graph: CauseGraph, effects: Sequence[Span], periods: Sequence[S
 
 
 def _find_origins(log: SpanLog, causes: Sequence[Span]) -> list[Span]:
-    """Return the faults at which `causes` begin, with the first one of each state on each part."""
+    """Return the root faults among `causes`, keeping only the first one for each part and state."""
     origins = {(cause.key, cause.state): cause for cause in reversed(causes) if _is_origin(log, cause)}
     return list(origins.values() or causes[:1])
 
@@ -82,7 +85,7 @@ def _list_other_effects(periods: Sequence[Span], worst: Sequence[Span], causes: 
 
 
 def _select_effects_of(graph: CauseGraph, causes: Sequence[Span], periods: Sequence[Span]) -> list[Span]:
-    """Return the faults among `periods` that `causes` have led to, so that the same explanation is true of them."""
+    """Return the faults in `periods` that resulted from `causes`, directly or indirectly."""
     explained = {effect.id for cause in causes for effect in graph.list_effects(cause)}
     return [period for period in periods if period.id in explained and period.row.severity is Severity.FAULT]
 

@@ -222,7 +222,7 @@ def check_replicas(state: ClusterData, membership: Membership) -> None:
 
 
 def _compare_groups(state: ClusterData, membership: Membership, idle: list[int]) -> None:
-    """Record which of the `idle` nodes have other files than the rest of their CPG group."""
+    """Record which of the `idle` nodes have files that differ from the rest of their CPG group."""
     files = state.files
     for group in dict.fromkeys(files.groups.get(nodeid) for nodeid in idle):
         peers = [nodeid for nodeid in idle if files.groups.get(nodeid) == group]

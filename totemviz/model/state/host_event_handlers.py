@@ -60,7 +60,10 @@ def on_timeouts_changed(state: ClusterData, event: ev.Event, body: ev.TimeoutsCh
 
 
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
-    """Record an action of the user or the scenario. A step ends at this event, so a power loss takes effect here."""
+    """Record an action by the user or the scenario.
+
+    A power loss is applied immediately, because stepping stops at this event.
+    """
     state.spans.apply(event)
     previous = state.last_intervention and state.last_intervention.body
     if isinstance(previous, ev.Intervened) and previous.is_scripted != body.is_scripted:
@@ -93,7 +96,7 @@ def on_status(state: ClusterData, event: ev.Event, body: Status) -> None:
 
 
 def _forget_part(state: ClusterData, event: ev.Event, part: Part) -> None:
-    """Clear what a recording has shown about a part, because it wouldn't show the part's next change."""
+    """Clear the stored state of a part that the recording no longer covers."""
     node = state.nodes[event.node]
     match part:
         case Part.COROSYNC:

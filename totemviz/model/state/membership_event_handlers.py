@@ -139,7 +139,10 @@ def record_join_read(state: ClusterData, event: ev.Event, body: ev.DatagramRecei
 
 
 def record_socket_flush(node: NodeSnapshot, drop: ev.Event) -> None:
-    """Take back a join message that has caused a drop, because corosync ignores it (`totemsrp.c: pause_flush`)."""
+    """Undo the effect of the join message that caused `drop`.
+
+    Corosync ignores that message (`totemsrp.c: pause_flush`).
+    """
     if node.answered_before_join is None:
         return
     join_id, answered = node.answered_before_join

@@ -109,7 +109,7 @@ class NodeSnapshot(msgspec.Struct):
     version: int = UNKNOWN
     """The version of /etc/pve in memory."""
     committed_version: int = UNKNOWN
-    """The version that pmxcfs has written to config.db, if only in the page cache."""
+    """The version that pmxcfs has written to config.db. It might not have been flushed to disk yet."""
     durable_version: int = UNKNOWN
     """The version that is safely on disk."""
     disk: str = ""

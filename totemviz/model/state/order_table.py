@@ -191,7 +191,7 @@ class OrderTable:
         self.columns = sorted((item for item in self._places if item in columns), key=self._places.__getitem__)
 
     def _select_remembered(self, logs: Mapping[int, Sequence[Delivery]]) -> set[Item]:
-        """Return the items for which every node still remembers whether it has delivered them."""
+        """Return the items that are recent enough to be covered by every node's delivery log."""
         # Before these places, a node might have delivered an item that it no longer remembers.
         full = [log for log in logs.values() if log and log[-1].number > MAX_RECENT_DELIVERIES]
         recent = max((self._places[log[-MAX_RECENT_DELIVERIES].item] for log in full), default=None)
@@ -281,7 +281,7 @@ class OrderTable:
         return self._locate_message(nodeid, column)
 
     def _locate_message(self, nodeid: int, column: Message) -> Item | Absence:
-        """Return how far a message has come on its way to a member of a simulated ring."""
+        """Return the delivery status of a message on a member of a simulated ring."""
         state = self._state
         progress = state.multicasts.messages.get((column.membership.ring_id, column.seq))
         if progress is not None and nodeid in progress.delivered:

@@ -92,7 +92,7 @@ def _excludes(peer: NodeSnapshot, nodeid: int) -> bool:
 
 
 def _find_companions(state: ClusterState, nodeids: set[int]) -> set[int]:
-    """Return the nodes that share a ring with one of `nodeids`, and have yet to follow it into the gather state."""
+    """Return the nodes that share a ring with one of `nodeids` but haven't entered the gather state yet."""
     forming = (state.nodes[nodeid] for nodeid in nodeids)
     ring_ids = {node.ring_id for node in forming if node.state in ("GATHER", "COMMIT")}
     return {

@@ -99,7 +99,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
         return self.get_duration_ns(now_ns) >= self.row.after
 
     def shares_root_with(self, other: Span) -> bool:
-        """Return whether one fault has led to both spans."""
+        """Return whether the two spans have a root cause in common."""
         return not set(self.roots).isdisjoint(other.roots)
 
 
@@ -163,7 +163,7 @@ class SpanLog:
         return sorted(notable, key=lambda span: (span.rank, span.id))
 
     def find_matches(self, span: Span, patterns: StatePatterns, since_ns: int) -> list[Span]:
-        """Return the spans that match `patterns` as seen from `span`, and that hadn't ended before `since_ns`."""
+        """Return the spans that match `patterns` and didn't end before `since_ns`. Scopes are relative to `span`."""
         matches = {}
         for scope, state in patterns:
             for other in self._list_latest(state):

@@ -105,7 +105,10 @@ def on_disk_changed(state: ClusterData, event: ev.Event, body: ev.DiskChanged) -
 
 
 def on_disk_faulted(state: ClusterData, event: ev.Event, body: ev.DiskFaulted) -> None:
-    """Record that the disk only pretends to sync. Its span would show only its worst fault."""
+    """Record that the disk ignores fsync, if that is the fault.
+
+    This is stored separately because the disk's span shows only its worst fault.
+    """
     if body.fault == "lies":
         state.get_or_add_node(event).ignores_fsync = True
 

@@ -12,7 +12,7 @@ from totemviz.recording.logs.logged_event import LoggedEvent
 from totemviz.units import SECOND
 
 _RECOVERY_NS = 300 * SECOND
-"""How long a recovery can follow a reset, and a start can follow a recovery, for the two to belong together."""
+"""The maximum time from a node's reset to the resulting recovery, and from that recovery to the guest's start."""
 
 
 def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Iterator[LoggedEvent]:
@@ -50,7 +50,11 @@ def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Ite
 def _begin_outage(
     guest: str, node: int, recovery: LoggedEvent, reset: LoggedEvent | None, missed: LoggedEvent | None
 ) -> Iterator[LoggedEvent]:
-    """Report a guest as down since its node's reset. A node that was only unreachable might have kept it running."""
+    """Yield the event that starts a guest's outage.
+
+    The guest counts as down if its node was reset. If the node was only unreachable, the guest counts as stranded,
+    because it might still be running.
+    """
     for start, state in ((reset, State.GUEST_DOWN), (missed, State.GUEST_STRANDED)):
         if start is not None and recovery.time_ns - start.time_ns <= _RECOVERY_NS:
             yield LoggedEvent(start.time_ns, WORLD, Status(Part.GUEST, state, guest, (node,)), rule=start.rule)
@@ -58,6 +62,6 @@ def _begin_outage(
 
 
 def _lose_track(guest: str, recovery: LoggedEvent) -> Iterator[LoggedEvent]:
-    """End a guest's wait for HA at its recovery. How much longer the guest was down is unknown."""
+    """Yield the events that mark a guest as unknown after its recovery, because no log shows when it started."""
     yield LoggedEvent(recovery.time_ns, WORLD, Status(Part.GUEST, State.INACTIVE, guest), ends=(State.GUEST_STRANDED,))
     yield LoggedEvent(recovery.time_ns, WORLD, Status(Part.GUEST, State.UNKNOWN, guest))

@@ -23,9 +23,9 @@ from totemviz.recording.rules import Rule
 from totemviz.units import MS, SECOND
 
 _SAME_BOOT_NS = 10 * SECOND
-"""The signs of one boot, such as the journal's marker and the kernel's first line, lie within this time."""
+"""The maximum time between indicators of the same boot, such as the journal's marker and the first kernel line."""
 _LAST_LINE_VALIDITY_NS = 2 * SECOND
-"""How long the states at the end of a log still count. Without this, the last state would have no duration at all."""
+"""How long states remain valid after the last line of a log, so that the final state has a nonzero duration."""
 _SAME_PROBLEM_NS = 60 * SECOND
 _MAX_KNET_LINES = 64
 
@@ -224,7 +224,10 @@ class _HostReader:
         self._leader = _parse_nodes(self._line)
 
     def _on_pmxcfs_updated(self) -> None:
-        """Report that the node has copied the leader's files, which is alarming if a newcomer overrules a majority."""
+        """Report that the node has copied the leader's files.
+
+        If the leader has just joined and the existing nodes form a majority, report that their files were replaced.
+        """
         was_majority = 2 * len(self._earlier_replicas) > len(self._replicas)
         if was_majority and self._leader - self._earlier_replicas:
             self._add(Status(Part.REPLICATION, State.TREE_REPLACED), Rule.MEMBERSHIP_LINES)

@@ -110,7 +110,7 @@ def _is_newest_first(lines: list[LogLine]) -> bool:
 
 
 def _might_be_clock_change(before: LogLine, after: LogLine) -> bool:
-    """Return whether local time skips an hour or runs backward during a night in which clocks can change."""
+    """Return whether the time jump between two lines might be a daylight saving time change."""
     step_minutes = (after.time_ns - before.time_ns) / (60 * SECOND)
     is_jump = 60 < step_minutes < 65 or -60 < step_minutes < -5
     if not is_jump or before.utc_offset_ns is not None:

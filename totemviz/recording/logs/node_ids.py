@@ -67,7 +67,7 @@ def _list_members(line: LogLine) -> tuple[int, ...]:
 
 
 def _list_other_nodes(line: LogLine) -> tuple[int, ...]:
-    """Return the IDs in a line that can't be those of its own host."""
+    """Return the node IDs in a line that can't belong to the host that logged it."""
     if line.event is LogEvent.NEW_MEMBERSHIP:
         return parse_changes(line)[1]
     return parse_node_ids(line.values["peer"]) if line.event is LogEvent.LINK_DOWN else ()
@@ -86,7 +86,7 @@ def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
 
 
 def _find_own_ids(line: LogLine) -> set[int]:
-    """Return the IDs in a line among which its own host must be."""
+    """Return the possible node IDs of the host that logged a line, or an empty set if the line doesn't show them."""
     if line.event in (LogEvent.MEMBERS_SYNCING, LogEvent.MEMBERS_LISTED):
         return set(parse_members(line))
     if line.event is LogEvent.PMXCFS_MEMBERS:
@@ -95,7 +95,10 @@ def _find_own_ids(line: LogLine) -> set[int]:
 
 
 def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
-    """Yield each host that HA names. If HA has just missed it, also yield the IDs of the nodes that have just left."""
+    """Yield (host name, candidate node IDs) for each host that HA mentions.
+
+    If HA reports the host as missing, the candidates are the nodes that just left. Otherwise, the set is empty.
+    """
     left_ns: dict[int, int] = {}
     for line in lines:
         if line.event is LogEvent.NEW_MEMBERSHIP:
@@ -119,7 +122,7 @@ def _eliminate(candidates: dict[str, set[int]], ids: dict[str, int]) -> None:
 
 
 def _iter_groups(logs: Logs) -> Iterator[set[int]]:
-    """Yield each set of IDs to which something happened together, such as leaving or losing their links to a host."""
+    """Yield each set of node IDs that were affected by the same event, such as a membership change or link failure."""
     for lines in logs.by_host.values():
         link_failures: dict[int, set[int]] = {}
         since_ns = 0
@@ -136,7 +139,7 @@ def _iter_groups(logs: Logs) -> Iterator[set[int]]:
 
 
 def _are_interchangeable(possible: set[int], singled_out: set[int], groups: list[set[int]]) -> bool:
-    """Return whether it makes no difference which of some IDs a host has, because they fail only together or never."""
+    """Return whether the nodes in `possible` are interchangeable because they fail together or not at all."""
     if not possible:
         return False
     stay_together = all(possible <= group or possible.isdisjoint(group) for group in groups)
@@ -150,6 +153,6 @@ def _assume_id(host: str, possible: set[int]) -> NodeInfo:
 
 
 def _invent_id(host: str, possible: set[int], mentioned: set[int], taken: set[int]) -> NodeInfo:
-    """Give a host an ID that no node has."""
+    """Assign an unused node ID to a host."""
     unused = next(nodeid for nodeid in count(1) if nodeid not in mentioned and nodeid not in taken)
     return NodeInfo(unused, host, is_id_assumed=True, might_be=tuple(sorted(possible or mentioned - taken)))

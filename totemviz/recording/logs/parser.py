@@ -81,12 +81,12 @@ class LogLine(msgspec.Struct, gc=False):
 
     @property
     def event(self) -> LogEvent | None:
-        """What the line states, if anything."""
+        """The event that the line reports, or None."""
         return None if self.message is None or self.is_cut else self.message.event
 
     @property
     def is_informative(self) -> bool:
-        """Whether the line shows more than that its host was running."""
+        """Whether the line is a known message or an unrecognized error."""
         return self.message is not None or self.is_unknown_error
 
     @property
@@ -167,7 +167,7 @@ class _LogParser:
                 unknown_shapes.add(shape)
 
     def _was_skipped(self, number: int, header: SplitLogLine) -> bool:
-        """Return whether the latest line was skipped, and would be with any other numbers in it."""
+        """Return whether the latest line was skipped and lines that differ only in their digits can be skipped too."""
         is_latest = bool(self._skipped) and self._skipped[-1][0] == number
         return is_latest and header.process != COROSYNC and len(header.text) < _MAX_SHAPE_LENGTH
 

@@ -40,7 +40,7 @@ def _get_due_ns(alarm: LogLine) -> int:
 
 
 def _update_alarm(alarm: LogLine | None, line: LogLine) -> LogLine | None:
-    """Return the line that announces the next reset, after `line` has been read."""
+    """Return the line that warns of a pending reset, or None, given the previous `alarm` and the next `line`."""
     if line.event in (LogEvent.RESET, LogEvent.POWERED_OFF, LogEvent.BOOTED):
         return None
     if alarm is not None and alarm.event is LogEvent.WATCHDOG_ABANDONED:

@@ -18,7 +18,7 @@ MIN_GAP_NS = 2 * SECOND
 """A shorter time without packets is never a gap."""
 
 MAX_UNSENT_PACKETS = 3
-"""The number of token retransmissions that knet counts, and fails to send, before it gives up a link."""
+"""The maximum number of unsent token retransmissions that use up knet sequence numbers before a link goes down."""
 
 _MAX_SCANNED_PACKETS = 200
 
@@ -108,7 +108,7 @@ class Coverage:
         return [index for index in indexes[:_MAX_SCANNED_PACKETS] if routes[index].capture_point == capture_point]
 
     def _has_skipped_tokens(self, before: list[int], after: list[int]) -> bool:
-        """Return whether the token made more than a lap, or a whole ring formed, between two series of rows."""
+        """Return whether the capture missed a full token rotation or a ring's formation between two lists of rows."""
         old = self._find_token(before)
         new = self._find_token(after)
         if old is None or new is None:

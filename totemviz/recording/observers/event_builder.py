@@ -131,7 +131,7 @@ class EventBuilder:
         self._extend_to_last_ping()
 
     def _extend_to_last_ping(self) -> None:
-        """Mark the end of a capture that ends with nothing but pings. Otherwise, the failure would seem brief."""
+        """Extend the timeline to the end of a capture that ends with only pings, to show the failure's full length."""
         end_ns = self._traffic.end_ns
         last_event_ns = self._pending.epoch_ns + self._pending.timeline[-1].time_ns
         if end_ns - last_event_ns <= self._traffic.token_ns // 2:
@@ -268,7 +268,7 @@ class EventBuilder:
         self._observers[node].handle_received(message, event)
 
     def _is_arrival_evident(self, time_ns: int, message: wire.TotemMessage, node: int) -> bool:
-        """Return whether a message that was seen only on the wire has arrived, because its ring keeps working."""
+        """Return whether later traffic shows that `node` received a message that was seen only in transit."""
         if isinstance(message, wire.Join | wire.HoldCancel):
             return False
         ring = self._traffic.rings.by_id[message.ring_id]

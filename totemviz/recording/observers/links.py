@@ -22,7 +22,10 @@ PONGS_TO_LINK_UP = 3
 """The number of pongs that bring a link up, which is `pong_count` plus one."""
 
 MIN_MISSING_PONGS = 2
-"""One lost pong can take a link down, but tcpdump might have dropped that frame, so it proves nothing."""
+"""The number of missing pongs required to infer that a link went down.
+
+One lost pong can take a link down, but it isn't enough evidence, because tcpdump might have dropped the frame.
+"""
 
 INITIAL_TIMEOUT_FACTOR = 10
 """The multiple of the ping timeout that applies to a new link. It decreases by one every second."""

@@ -85,7 +85,10 @@ class NodeObserver:
         self._switch_ring(None)
 
     def doubt_state(self) -> None:
-        """Report the node's state again at its next message, because it has been shown as silent or unknown."""
+        """Clear the node's state so that its next message reports the state again.
+
+        Call this after the node has been shown as silent or unknown.
+        """
         self._state = None
 
     def handle_start(self) -> None:
@@ -152,7 +155,10 @@ class NodeObserver:
             self._pending.add_after(event, TokenIgnored(token.ring_id, token.token_seq, "other ring"), event)
 
     def _adopt_ring(self, ring: RingId) -> bool:
-        """Return whether a token belongs to the node's ring. If that ring is unknown, it is the token's."""
+        """Adopt `ring` if the node's ring is unknown, and return whether the node is in `ring`.
+
+        A newly started process doesn't adopt a ring.
+        """
         if self._ring is None and not self._is_new_process:
             self._switch_ring(ring)
         return self._ring == ring
@@ -215,7 +221,10 @@ class NodeObserver:
         event.set_cause(self._gathered)
 
     def _might_have_restarted(self, join: wire.Join) -> bool:
-        """Return whether a join message without peers is the first sign of a process, which adds 1 to its ring."""
+        """Return whether a join message without peers might come from a new corosync process.
+
+        A new process increments its ring sequence number by 1.
+        """
         if self._ring is None:
             return not self._is_new_process
         return (join.ring_seq - self._ring.seq) % RING_SEQ_STEP != 0
@@ -320,7 +329,7 @@ class NodeObserver:
         return MembershipInstalled(ring, members, joined, left, unannounced)
 
     def _find_origin(self, ring_id: RingId) -> tuple[tuple[int, ...], list[int]]:
-        """Return the known members of the node's previous ring, and those that came along into `ring_id`."""
+        """Return the known members of the node's previous ring, and the members that moved from it to `ring_id`."""
         ring = self._rings.by_id.get(ring_id)
         installed = () if self._installed is None else self._installed.members
         if ring is None or self._node not in ring.entries:

@@ -83,7 +83,7 @@ class QuorumObserver:
         self._by_node[announcement.node].append(announcement)
 
     def iter_qdevice_votes(self) -> Iterator[Inference]:
-        """Yield an event whenever a node announces that it has got or lost the QDevice's vote."""
+        """Yield an event whenever a node announces that it has gained or lost the QDevice's vote."""
         for node, announcements in self._by_node.items():
             had_vote = None
             for time_ns, _, _, _, flags in announcements:
@@ -125,7 +125,10 @@ class QuorumObserver:
         return list(counts.items())
 
     def _recall_lone_votes(self, time_ns: int, membership: MembershipInstalled) -> list[_Announcement]:
-        """Return an isolated node's nearest vote announcement, because a node without links can't send a new one."""
+        """Return a list with an isolated node's vote announcement that is closest to `time_ns`, or an empty list.
+
+        The announcement is reused because a node without links can't send a new one.
+        """
         node, *peers = membership.members
         if peers or self._qdevice_votes or not self._by_node[node]:
             return []

@@ -27,7 +27,7 @@ MAX_LOSS_INTERVAL_NS = 10 * SECOND
 """The longest time between two losses of a series."""
 
 _LATE_FRACTION = 0.75
-"""The part of the token timeout after which corosync warns by default (`token_warning`)."""
+"""The fraction of the token timeout after which corosync warns by default (`token_warning`)."""
 
 
 class _Loss(NamedTuple):

@@ -158,7 +158,7 @@ class RingFacts:
         return self.by_id[ring_id].members if ring_id in self.by_id else ()
 
     def find_ring(self, node: int, seq: int) -> RingId | None:
-        """Return the ID of a node's ring, of which a join message has only the sequence number, or None."""
+        """Return the ID of the node's ring with the sequence number `seq`, or None if there is no such ring."""
         return self._by_member.get((node, seq))
 
     def has_token(self, ring_id: RingId | None) -> bool:

@@ -23,7 +23,10 @@ from totemviz.recording.rules import Rule
 from totemviz.units import MS
 
 MIN_SILENCE_NS = 1200 * MS
-"""How long the requests must go on. On a network that loses other pings too, they must go on for a token timeout."""
+"""How long requests must go unanswered before a node counts as silent.
+
+If the network also loses other pings, the token timeout applies instead.
+"""
 
 _MAX_TRANSIT_NS = 500 * MS
 

@@ -120,7 +120,10 @@ class _WriteObserver:
             yield write.report(time_ns, State.WRITE_RECOVERED, (wrapper.system_from,))
 
     def settle(self, ring_id: RingId, ring: ObservedRing) -> Iterator[Inference]:
-        """Yield what a new ring means for the earlier writes. Call this for the rings in order, after `read`."""
+        """Yield the statuses that a new ring implies for earlier writes.
+
+        Call this for each ring in order, after `read`.
+        """
         for old_ring, survivors in ring.origins.items():
             write = self._find_unreplicated_write(ring, old_ring, survivors)
             if write is not None and self._unreplicated.get(write.node) != write:

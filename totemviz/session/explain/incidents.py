@@ -104,7 +104,7 @@ class RecordedIncidents:
         return [line for card in cards for line in self._find_lines(card)]
 
     def build_hints_section(self, incident: Incident) -> ReportSection:
-        """Say what to check about the first steps of the chain that ends in the worst step."""
+        """Return the "What to check next" section, with hints about the likely root causes of the worst step."""
         worst = _find_worst_card(incident)
         firsts = [*_list_earlier_host_problems(incident), *(worst.roots or [worst])]
         hints: dict[str, str] = {}
@@ -136,7 +136,7 @@ class RecordedIncidents:
         return [period for period in self._periods if period.id in span_ids]
 
     def _is_brief_aftermath(self, period: Span, worst: Card) -> bool:
-        """Return whether a part only passed through a state after the worst step, as nodes do that rejoin in turn."""
+        """Return whether `period` is a brief state after the worst step, such as when nodes rejoin one at a time."""
         is_brief = not period.row.is_moment and period.get_duration_ns(self.end_ns) < SECOND
         return is_brief and period.start_ns > worst.time_ns
 
@@ -162,7 +162,10 @@ def _find_worst_card(incident: Incident) -> Card:
 
 
 def _rank_incident(incident: Incident) -> tuple[int, int]:
-    """Return a sort key. A node that leaves the membership on request counts only as much as that request."""
+    """Return a sort key that puts the worst incident first.
+
+    If a node left the membership on request, the incident ranks the same as a stopped corosync.
+    """
     worst = _find_worst_card(incident)
     is_requested = worst.span.state in _RESULTS_OF_STOPPING and any(
         root.span.state in _REQUESTS for root in worst.roots
@@ -182,7 +185,7 @@ def _list_earlier_host_problems(incident: Incident) -> list[Card]:
 
 
 def _list_unrelated_problems(incident: Incident) -> list[Card]:
-    """Return the problems other than the worst step that neither have a cause nor have led to that step."""
+    """Return the problems that have no known cause and are unrelated to the worst step."""
     worst = _find_worst_card(incident)
     uncaused = (card for card in incident.cards if card.is_problem and not card.causes)
     return [card for card in uncaused if card.span.state is not worst.span.state and card not in worst.roots]

@@ -60,7 +60,7 @@ class HaDaemons:
 
     @property
     def oldest_update_ns(self) -> int | None:
-        """When the daemon that has been silent the longest last updated the watchdog, or None if none is watched."""
+        """The time of the least recent watchdog update among the watched daemons, or None if none is watched."""
         return min((daemon.fed_at_ns for daemon in self._daemons.values() if daemon.is_watched), default=None)
 
     @property

@@ -13,10 +13,13 @@ from totemviz.sim.status.board import Reporter, StatusBoard
 from totemviz.units import SECOND
 
 LATE_NS = (ROUND_S + 2) * SECOND
-"""How long after an update of the watchdog the next one is overdue, if pmxcfs isn't working."""
+"""The time after which a watchdog update is overdue if pmxcfs isn't working."""
 
 OVERDUE_NS = 2 * ROUND_S * SECOND
-"""The same if pmxcfs is working. Any membership change delays an update by a few seconds."""
+"""The time after which a watchdog update is overdue if pmxcfs is working.
+
+This is longer because any membership change delays an update by a few seconds.
+"""
 
 _LOCK_STATES = {"held": State.OK, "lost": State.LOCK_LOST, "released": State.INACTIVE}
 _NODE_STATES = {
@@ -130,7 +133,7 @@ class MasterReporter(Reporter):
             self._board.report(host.nodeid, status)
 
     def _rank_master(self, host: Host) -> tuple[bool, bool]:
-        """Prefer a master on the larger side of a partition, and then the newer one."""
+        """Return a sort key that favors a master on the larger side of a partition, and then the most recent master."""
         is_member = self._board.get_state(host.nodeid, Part.MEMBERSHIP) is State.OK
         return is_member, host.nodeid == self._last_master
 
@@ -141,7 +144,7 @@ class MasterReporter(Reporter):
         return Status(Part.HA, state, deadline_ns=_get_lock_deadline_ns(master, f"ha_agent_{host.info.name}_lock"))
 
     def _read_vacancy(self, old_master: Host) -> Status:
-        """Return whether the other nodes have to wait for the manager lock that the last master has left behind."""
+        """Return an HA status that shows whether the other nodes must wait for the old master's lock to expire."""
         for host in self._world.hosts.values():
             if host is not old_master and (deadline_ns := _get_lock_deadline_ns(host, "ha_manager_lock")):
                 return Status(Part.HA, State.MASTER_MISSING, deadline_ns=deadline_ns)

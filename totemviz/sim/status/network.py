@@ -15,7 +15,7 @@ from totemviz.units import MS
 _Peers: TypeAlias = dict[int, tuple[int, ...]]
 
 SLOW_LINK_NS = MS
-"""The one-way delay from which a link is reported as slow."""
+"""The minimum one-way delay at which a link is reported as slow."""
 
 
 class NetworkReporter(Reporter):
@@ -45,7 +45,10 @@ class NetworkReporter(Reporter):
         return tuple(peer for peer in peers if is_faulty(links[node, peer], links[peer, node]))
 
     def _blame(self, is_faulty: Callable[[Link, Link], bool]) -> _Peers:
-        """Return the peers to which each node has a faulty link. A link counts for the end that has more of them."""
+        """Return the peers to which each node has a faulty link.
+
+        Each link is attributed to the node that has more faulty links, or to both nodes in a tie.
+        """
         faulty = {node: self._find_peers(node, is_faulty) for node in self._world.hosts}
         blamed = {}
         for node, peers in faulty.items():

@@ -151,7 +151,10 @@ class RingReporter(Reporter):
             self._board.refresh(self._report_token, member)
 
     def _is_cut_off_minority(self, members: tuple[int, ...], others: list[int]) -> bool:
-        """Return whether a cut has split `members` from a larger side, which might install its membership later."""
+        """Return whether a partition separates `members` from a larger group of nodes.
+
+        The larger group might not have installed its membership yet.
+        """
         is_cut_off = self._board.get_state(members[0], Part.NETWORK) in (State.ISOLATED, State.CUT)
         are_others_connected = all(self._board.get_state(peer, Part.NETWORK) is State.OK for peer in others)
         return is_cut_off and are_others_connected and len(others) > len(members)

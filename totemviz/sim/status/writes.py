@@ -47,9 +47,9 @@ class WriteReporter(Reporter):
         self._slow_returned_ns: dict[int, int] = {}
         """When a slow write last returned on each node. This ends its span, even if younger writes still wait."""
         self._successful: dict[TreeEntry, _Write] = {}
-        """The user's writes that haven't been changed since, by the entry that they produced."""
+        """The user's successful writes that haven't been overwritten, by the entry that each one produced."""
         self._trees: dict[int, dict[int, TreeEntry]] = {}
-        """The entries of each node, by inode. What a node has lost in a crash shows only when it starts again."""
+        """The entries of each node, by inode. Entries lost in a crash are detected only when the node restarts."""
         board.watch_nodes(self._report_replication, DfsmModeChanged, *LIFECYCLE_EVENTS)
         board.watch_nodes(self._report_client)
         board.listen(self._on_write_started, ev.WriteStarted)

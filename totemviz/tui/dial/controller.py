@@ -44,7 +44,7 @@ class DialController:
         self.show(self._experiments[name])
 
     def open_for_lesson(self, lesson: LessonRun) -> None:
-        """Show the dial of a lesson's current step. It has only that step's host model, so it gives nothing away."""
+        """Show the dial for a lesson's current step. To avoid spoilers, it includes only that step's host model."""
         assert lesson.step is not None
         model = lesson.lesson.get_host_model(lesson.index)
         key = f"{lesson.step.dial}/{model}"

@@ -30,7 +30,10 @@ from totemviz.views.drawing.theme import DARK
 SLICE_S = 0.015
 SLICE_GAP_S = 0.002
 INPUT_PAUSE_S = 0.06
-"""How long the runs wait after an input. Drawing takes many turns of the event loop, and each would follow a slice."""
+"""How long the simulations pause after user input.
+
+Drawing takes many iterations of the event loop, and without the pause, a simulation slice would delay each one.
+"""
 
 PROGRESS_INTERVAL_S = 0.3
 
@@ -174,7 +177,7 @@ class DialScreen(Screen[Chain | None]):
         self.action_turn(direction * len(self.experiment.results))
 
     def action_move(self, rows: int) -> None:
-        """Select another host model. If there is only one, turn the dial, whose positions might be rows."""
+        """Move the selection by `rows` host models, or turn the dial if there is only one host model."""
         experiment = self.experiment
         if len(experiment.chains) == 1:
             self.action_turn(rows)

@@ -162,7 +162,7 @@ class FaultMenuEntry(NamedTuple):
             raise UserError(f"{problem} Example: {self.default}") from None
 
     def _read_answer(self, kind: type[Intervention], text: str, nodes: list[NodeInfo]) -> dict[str, object]:
-        """Return the fields in the answer to the prompt, in which the fields in `asks` don't need their names."""
+        """Parse the user's answer into a dict of fields. The user can omit the names of the fields in `asks`."""
         text = text.strip().removeprefix(self.command).strip()
         words = split_words(self._add_default_unit(text))
         if not words:
@@ -193,7 +193,7 @@ class FaultMenuEntry(NamedTuple):
         return fields
 
     def _add_default_unit(self, text: str) -> str:
-        """If the prompt asks for a duration, join a number to its unit, or to the unit of the default value."""
+        """If the prompt asks for a duration, normalize `text` and add the default value's unit if it has none."""
         number = re.fullmatch(r"([-+.\d]+)\s*(\w*)", text)
         default = re.fullmatch(r"\d+([a-z]+)", self.default)
         if number is None or default is None:

@@ -145,7 +145,7 @@ class TimelineView(CanvasWidget, Navigable):
         self.request_redraw()
 
     def _explain(self, context: RenderContext) -> Explanation:
-        """Return the explanation for the cursor. It stays while the user moves through its steps."""
+        """Return the explanation for the cursor position. It is reused while the user moves through its steps."""
         session = context.session
         history = session.history
         known = None

@@ -51,7 +51,7 @@ MAX_MOMENT_S = 1.0
 MIN_WIDTH_FOR_TRACK_TITLE = 110
 
 _MECHANISMS = {"second_aru_reading": "copies", "state_transfer": "sync"}
-"""The layers of the Cluster view that show a rule at work better than the table of the order does."""
+"""The Cluster view layer to show for each rule that the order table doesn't illustrate well."""
 
 _PAST_TENSE = {Verb.DROP: "dropped", Verb.DELAY: "delayed", Verb.DUPLICATE: "duplicated"}
 

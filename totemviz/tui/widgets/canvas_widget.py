@@ -69,7 +69,10 @@ class CanvasWidget(Widget):
         self._is_canvas_current = False
         self._strips: dict[int, Strip] = {}
         self._changed_rows: set[int] = set()
-        """The rows to repaint. A row can have a new strip before that, because Textual renders more than it paints."""
+        """The rows to repaint.
+
+        Their strips might already be up to date, because Textual renders more than it paints.
+        """
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         """Return the widget's picture, which must have `width` × `height` cells. Subclasses must implement this."""

@@ -15,7 +15,7 @@ from totemviz.tui.widgets.messages import CommandRequested
 
 MAX_KEYS = 12
 _PINNED_KEYS = {"palette": 100, "help": 0, "quit": 70}
-"""The commands at the right end, each with the width from which it is shown."""
+"""The commands at the right end of the footer, each with the minimum width at which it appears."""
 _PAIRS = (("step.back", "step.next"), ("up", "down"), ("slower", "faster"), ("page.up", "page.down"))
 """The commands that share one caption."""
 

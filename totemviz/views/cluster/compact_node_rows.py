@@ -115,7 +115,7 @@ def _draw_focus_card(
 
 
 def _choose_columns(labels: dict[Column, dict[int, Label]], width: int) -> list[Column]:
-    """Return the columns that fit into `width` cells. After the first one, those that show a problem go first."""
+    """Return the columns that fit in `width` cells. The first column has priority, followed by those with problems."""
 
     def rank(column: Column) -> tuple[bool, bool, int]:
         is_calm = all(label.tone is not Tone.PROBLEM for label in labels[column].values())

@@ -59,7 +59,7 @@ def _draw_route(canvas: Canvas, packet: PacketScene, layout: CardLayout) -> None
 
 
 def _draw_copies(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:
-    """Draw each copy of a multicast on the last stretch before its recipient. Several copies share a stretch."""
+    """Draw each copy of a multicast in the gap next to its recipient. Copies in the same gap share its width."""
     columns = layout.columns
     for left, right in pairwise(columns):
         rightward = [each for each in scene.packets if right in each.targets and columns[each.source] < columns[right]]

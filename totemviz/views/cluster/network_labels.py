@@ -30,7 +30,7 @@ def measure_progress(state: ClusterState, source: int, target: int, age_ns: int)
 
 
 def list_packets(state: ClusterState, now_ns: int, layers: Collection[Layer]) -> tuple[PacketScene, ...]:
-    """Return the latest packets in flight that the visible layers are about, with the oldest first."""
+    """Return the latest in-flight packets that belong to the visible layers, oldest first."""
     packets = [*_list_multicasts(state, now_ns, layers)] if Layer.MESSAGES in layers else []
     if Layer.MEMBERSHIP in layers:
         packets += _list_latest_join(state, now_ns)
@@ -75,7 +75,7 @@ def _list_latest_join(state: ClusterState, now_ns: int) -> Iterator[PacketScene]
 
 
 def find_splits(problems: Sequence[Span], node_order: Sequence[int]) -> tuple[tuple[int, int], ...]:
-    """Return the neighbors in `node_order` between which the network is cut in two."""
+    """Return the pairs of adjacent nodes in `node_order` that a network partition separates."""
     cuts = (span for span in problems if span.state in (State.CUT, State.ISOLATED))
     pairs = {frozenset((span.node, peer)) for span in cuts for peer in span.status.peers}
     splits = []

@@ -83,7 +83,7 @@ SUBJECT_LAYERS = {
 ALL_LAYERS = frozenset(Layer)
 HA_LAYERS = _parse("guests watchdog lock")
 ROUND_RING_LAYERS = SUBJECT_LAYERS[Subject.TOKEN] | _parse("order configurations quorum guarantees")
-"""The layers that small nodes around a loop can show. Any other layer needs cards."""
+"""The layers that the round ring can show. All other layers require cards."""
 VALUE_ONLY = _parse("pmxcfs file messages")
 """The layers for `show = ["value"]`: the watched line and the messages, without corosync, the ring, or the token."""
 

@@ -127,7 +127,7 @@ class RoundRing:
         return region.right <= self._circle.center.x
 
     def _claim(self, width: int, middles: Iterable[Offset]) -> Region | None:
-        """Take the first free stretch of `width` cells that is centered on one of `middles`, if there is one."""
+        """Reserve and return the first free region of `width` cells that is centered on one of `middles`, or None."""
         for x, y in middles:
             region = Region(x - width // 2, y, width, 1)
             if self._area.contains_region(region) and not any(map(region.overlaps, self._taken)):
@@ -136,7 +136,7 @@ class RoundRing:
         return None
 
     def _claim_beside(self, anchor: Region, width: int) -> Region | None:
-        """Take a free stretch next to `anchor`, preferably outside the circle."""
+        """Reserve and return a free region next to `anchor`, preferably outside the circle, or None."""
         left = anchor.x - 1 - (width + 1) // 2
         right = anchor.right + 1 + width // 2
         outside = left if self._is_on_left(anchor) else right
@@ -147,7 +147,7 @@ class RoundRing:
         return self._claim(width, (Offset(*middle) for middle in middles))
 
     def _claim_along(self, curve: Curve, share: float, width: int) -> Region | None:
-        """Take the free stretch on a curve that is closest to the fraction `share` of its length."""
+        """Reserve and return the free region nearest to the fraction `share` along `curve`, or None."""
         wanted = find_point(curve, share).cell
         return self._claim(width, sorted(plot(curve), key=wanted.get_distance_to))
 
@@ -227,7 +227,7 @@ class RoundRing:
     # The token
 
     def _has_open_stages(self, node: NodeScene) -> bool:
-        """Return whether a node's stages are drawn. With several rings, only the token that moved last has them."""
+        """Return whether a node's stages are drawn. They appear only for the token that moved last."""
         return self._opens_stages and node.has_turn and node.nodeid == self._scene.state.token.node
 
     def _draw_token(self, ring: RingScene, token: TokenScene) -> None:
@@ -260,7 +260,7 @@ class RoundRing:
         return region
 
     def _place_stages(self, box: Region) -> Region:
-        """Return the region outside the circle in which the stages of the node in `box` open."""
+        """Return the region outside the circle in which to draw the stages of the node in `box`."""
         area = self._area
         reach = round(self._circle.radius_x) + (self._node_width + 1) // 2
         room = area.width // 2 - reach
@@ -316,6 +316,6 @@ class RoundRing:
 
 
 def _add_symbol(token: TokenScene) -> tuple[Label, ...]:
-    """Return the labels of a token that is at a node, where the first label also stands for the token itself."""
+    """Return a token's labels, with the token symbol prepended to the first label."""
     first, *others = token.tags
     return first.add_prefix(f"{token.symbol} "), *others

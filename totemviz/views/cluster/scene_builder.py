@@ -42,7 +42,7 @@ CIRCLING_SPEED = 0.1
 CIRCLING_LAP_S = 2.5
 """The wall-clock time of one lap of a circling token."""
 MAX_UNSEEN_HOP_NS = 5 * MS
-"""How long a token is drawn on its way if no packet is known to carry it. After that, it has probably moved on."""
+"""How long a token is drawn in flight if no known packet carries it. After that, it has probably moved on."""
 
 _WRITE_PATH = (*PMXCFS_PARTS, Part.QUORUM, Part.COROSYNC, Part.TOKEN)
 """The parts that a write to /etc/pve can wait for. Renewing the HA lock is such a write."""

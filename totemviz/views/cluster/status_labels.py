@@ -19,14 +19,14 @@ TITLE_PARTS = (Part.HOST, Part.QUORUM, Part.MEMBERSHIP, Part.CLOCK, Part.HA)
 PMXCFS_PARTS = (Part.PMXCFS, Part.REPLICATION)
 DISK_PARTS = (Part.DISK, Part.FSYNC)
 LINK_PARTS = (Part.NETWORK, Part.KNET)
-"""Each of these groups shares one place on a card. The first part that has something to report gets it."""
+"""The parts in each of these groups share one position on a card, which shows the first notable status."""
 
 _NAMED_PARTS = (Part.DISK, Part.PMXCFS, Part.COROSYNC, Part.WATCHDOG)
 """The parts whose labels, such as "blocked", need the part's name if they stand alone."""
 
 
 def label_span(state: ClusterState, span: Span, now_ns: int) -> Label:
-    """Return the label of an open span, with its timer. It is solid if it is a fault that waits for nothing else."""
+    """Return the label of an open span, including its timer. The label is solid for a root cause or a host problem."""
     wordings = list_labels(span, partial(format_nodes, state), now_ns)
     if not wordings:
         return NO_LABEL
@@ -44,7 +44,7 @@ def label_span(state: ClusterState, span: Span, now_ns: int) -> Label:
 
 
 def _add_countdown(span: Span, wordings: list[str], left: str) -> list[str]:
-    """Return the wordings with the time that is left. For the watchdog, even the shortest one has that time."""
+    """Return the wordings with the remaining time added. For the watchdog, every wording includes the time."""
     if span.status.part is not Part.WATCHDOG:
         return [*(f"{wording}, {left} left" for wording in wordings), *wordings]
     is_final = span.row.severity is Severity.FAULT
@@ -83,7 +83,7 @@ class StatusLabels:
         return create_label("unknown", Tone.FAINT, "?") if is_unknown else NO_LABEL
 
     def summarize(self) -> Label:
-        """Return one label for the whole node. It is about the part at which the node's problems begin."""
+        """Return one label for the whole node, which describes the part where its problems originate."""
         span = self.find(*(part for part in Part if part is not Part.KNET))  # A link is down at its healthy end too.
         if span is None:
             return NO_LABEL
@@ -91,7 +91,7 @@ class StatusLabels:
         return label.add_prefix(f"{_get_title(span)} ") if span.status.part in _NAMED_PARTS else label
 
     def label_wait(self, arrow: str, waiting: Sequence[Part], awaited: Sequence[Part]) -> Label:
-        """Return a link of the red chain if one of the parts `waiting` waits for one of the parts `awaited`."""
+        """Return a "waits for" label if a part in `waiting` is waiting for a part in `awaited`, or else `NO_LABEL`."""
         for span in filter(None, map(self.find, waiting)):
             for cause in trace_wait(self._state.spans, span, self._now_ns):
                 if cause.node == self._nodeid and cause.status.part in awaited:

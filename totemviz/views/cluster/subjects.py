@@ -57,7 +57,7 @@ def _find_user_action(state: ClusterState) -> Event | None:
 
 
 def _has_damaged_files(state: ClusterState) -> bool:
-    """Return whether a write has been lost and the user hasn't moved on, or the nodes have come to disagree."""
+    """Return whether a write was lost since the user's last action, or a missing rule made the replicas diverge."""
     action = _find_user_action(state)
     if any(action is None or lost.lost_ns >= action.time_ns for lost in state.files.lost_writes):
         return True

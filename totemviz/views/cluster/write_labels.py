@@ -18,12 +18,12 @@ from totemviz.views.cluster.value_labels import find_displayed_loss, list_line_w
 from totemviz.views.drawing.palette import Tone
 
 RESULT_VISIBLE_NS = 3 * SECOND
-"""How long a card shows that a change has been applied, and the result of a write other than the latest."""
+"""How long a card shows an applied change or the result of an earlier write."""
 MAX_CONCURRENT_WRITES = 4
 
 
 def find_current_write(state: ClusterState) -> WriteProgress | None:
-    """Return the write that the view follows, which is the one that has advanced last, or None if there is none."""
+    """Return the write that the view follows, which is the most recently active one, or None if there is none."""
     if state.write_step is not None:
         return state.writes[state.write_step.write]
     latest = islice(reversed(state.writes.values()), MAX_CONCURRENT_WRITES)
@@ -83,7 +83,10 @@ class WriteLabels:
         return self._nodeid in change.applied and change.get_version(self._nodeid) <= self._node.committed_version
 
     def _find_own_write(self) -> WriteProgress | None:
-        """Return the latest write of this node's client, while it is of interest."""
+        """Return the write that the view follows, or this node's latest write if the view follows another node.
+
+        In the latter case, return None unless the write is pending, recent, or lost.
+        """
         if self._write is None or self._write.node == self._nodeid:
             return self._write
         write = next((write for write in reversed(self._state.writes.values()) if write.node == self._nodeid), None)

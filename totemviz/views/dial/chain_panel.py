@@ -77,7 +77,7 @@ class ChainPanel:
         self._draw_plot(inner.shrink((_BOX_HEIGHT + 1, 0, 0, 0)))
 
     def draw_as_list(self, area: Region) -> None:
-        """Draw the dominoes below each other, for a small screen."""
+        """Draw the dominoes as a vertical list, for a small screen."""
         self._draw_title(area)
         inner = area.shrink((1, 1, 0, 1))
         for y, domino in enumerate(self._dominoes, inner.y):
@@ -109,7 +109,7 @@ class ChainPanel:
             canvas.put_right(area.right - 1, area.y, self._describe_write(), Tone.DATA)
 
     def _describe_write(self) -> str:
-        """Return how long the scenario's slowest write took, or "" if there is none or the table of disks has it."""
+        """Describe the duration of the slowest write. Return "" if there is none or the disk table already shows it."""
         write_ns = None if self._run is None else self._run.slowest_write_ns
         writer = self._chain.position.writer
         if write_ns is None or not writer or self._chain.dial.file.disk_verdicts:

@@ -62,7 +62,7 @@ def draw_slider(canvas: Canvas, area: Region, experiment: Experiment) -> list[Re
 
 
 def draw_disk_table(canvas: Canvas, area: Region, experiment: Experiment) -> list[Region]:
-    """Draw a row for each disk. Until the user adds a disk, one more row offers that, and has a region too."""
+    """Draw a row for each disk, and an "Add your own disk" row until the user adds one. Return the rows' regions."""
     is_wide = area.width >= _MIN_WIDTH_WITH_RATES
     write_x = area.x + _NAME_WIDTH + (_FIGURE_WIDTH + 2 if is_wide else 0)
     verdict_x = area.right - _VERDICT_WIDTH

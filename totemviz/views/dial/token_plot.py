@@ -77,7 +77,7 @@ class TokenWaitPlot:
         return judge_token_wait(wait_ns, self._run.timeouts.token_ns, self._run.timeouts.hold_ns)
 
     def _label_timeout(self, y: int) -> None:
-        """Name the timeout at the right end of the longest part of its line that no bar covers."""
+        """Label the timeout line at the right end of its longest visible segment."""
         cells = (self._canvas.get_cell(x, y)[0] for x in self._bars.column_range)
         line = "".join("╌" if cell == "╌" else " " for cell in cells)
         room = max(line.split(), key=len, default="")

@@ -186,7 +186,7 @@ class RowBuilder:
                 self._add_event(event, _STATEFUL_LABELS[type(body)](self._state, event))
 
     def _update_rows(self, event: Event, body: Any) -> None:
-        """Handle an event that adds something to the rows of other events."""
+        """Update the rows of other events with the information in `event`."""
         if type(body) in _OUTCOME_TYPES:
             self._add_outcome(event, body)
         elif type(body) is totem.TokenReceived:

@@ -15,7 +15,7 @@ from totemviz.views.drawing.text import truncate
 from totemviz.views.timeline.run_canvas import FADED_SHARE, RunCanvas, choose_tone, tint
 
 FULL_HEIGHT = 3
-"""The rows of a card that has a time. A card with one row less has only its words and its number."""
+"""The height of a card that shows its time. A shorter card shows only its text and number."""
 
 MAX_TEXT_WIDTH = 28
 _SPACINGS = ((2, 3), (2, 2), (2, 1), (1, 1), (0, 1))
@@ -121,7 +121,7 @@ class CardRow:
         return CardBox(card, lines)
 
     def _arrange(self) -> None:
-        """Place the cards side by side, with as much space as there is, and start as near the first time as fits."""
+        """Place the cards side by side with the widest spacing that fits, starting near the first card's time."""
         surface = self._surface
         if not self.boxes:
             return

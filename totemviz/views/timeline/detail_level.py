@@ -55,10 +55,10 @@ _UPGRADES = (
     ("token_height", 8),
     ("plot_height", 3),
 )
-"""The improvements of the smallest picture, from the most to the least useful. Each is made as far as it fits."""
+"""The increases in detail, from most to least useful. Each one is applied as far as space allows."""
 
 _FILLERS = (("connector_height", 3), ("token_height", 12), ("plot_height", 6), ("token_height", 44))
-"""The changes that only use up the rows of a tall terminal."""
+"""The size increases that fill the remaining rows of a tall terminal."""
 
 
 def choose_detail(measure: Callable[[DetailLevel], int], height: int | None) -> DetailLevel:

@@ -22,7 +22,7 @@ _GRAY_STYLE = (0.16, "░")
 """The strength of a bar's color, and the character that replaces it if the terminal can't show shades."""
 
 _MIN_TIMER_COLUMNS = 16
-"""If the line to a deadline is shorter than this, the time that is left is written on the bar."""
+"""The minimum length of a labeled deadline line. For a shorter line, the remaining time appears on the bar."""
 
 _MAX_POINTER_GAP = 3
 """The number of columns between a bar and a label that points to it, which leaves room for a card's number."""

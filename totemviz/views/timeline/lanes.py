@@ -15,7 +15,7 @@ MAX_COLUMN_SHIFT = 2
 """Lanes share a row if their problems begin and end within this many columns of each other."""
 
 _CONTEXT = {Part.PMXCFS: (Part.COROSYNC,), Part.DISK: (Part.COROSYNC, Part.PMXCFS)}
-"""The lanes that show whether a part's problem has spread, which matters even if it hasn't."""
+"""The related lanes to include for each part. They show whether its problem has spread."""
 
 _CALM_PARTS = (Part.COROSYNC, Part.QUORUM)
 """The lanes of a run without problems."""
@@ -71,7 +71,7 @@ def get_lane_key(span: Span) -> LaneKey:
 
 
 def list_marked_spans(card: Card) -> list[Span]:
-    """Return the spans in whose lanes a card belongs. For an action, these are the states that it set."""
+    """Return the spans whose lanes show a card's number. For an action, these are the states that it set."""
     return card.restated if card.is_action else card.spans
 
 

@@ -63,7 +63,7 @@ def _put_if_free(surface: RunCanvas, column: int, y: int, label: str) -> None:
 
 
 def _iter_ticks(surface: RunCanvas) -> Iterator[tuple[int, str]]:
-    """Yield the column and the label of each round time outside the compressed waits."""
+    """Yield the column and label of each tick mark outside the compressed periods."""
     axis = surface.axis
     scene = surface.scene
     spacing_ns = axis.column_ns * (12 if scene.has_date else 8)

@@ -19,7 +19,7 @@ from totemviz.views.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.views.timeline.time_axis import TimeAxis
 
 FADED_SHARE = 0.55
-"""The share of its color that something keeps after the cursor."""
+"""The relative color intensity of everything after the cursor."""
 
 _MAX_DELAY_IN_SECONDS_NS = 1000 * SECOND
 
@@ -117,12 +117,15 @@ class RunCanvas:
         return {get_cell(x - 1, y)[0], get_cell(x, y)[0], get_cell(x + 1, y)[0]} <= _NON_TEXT
 
     def list_rooms(self, y: int, columns: range, characters: Iterable[str] = _NON_TEXT) -> list[range]:
-        """Return the stretches among some columns that have only the given characters, by default lines and bars."""
+        """Return the ranges of `columns` in row `y` that contain only `characters`, by default lines and bars."""
         is_free = (self.canvas.get_cell(self.left + column, y)[0] in characters for column in columns)
         return [room for free, room in group_columns(is_free, columns.start) if free]
 
     def annotate(self, y: int, columns: range, labels: Iterable[str], color: Paint, over: str = " ─╌┄") -> None:
-        """Center the first label that fits in the longest stretch of some columns with only characters in `over`."""
+        """Draw the first label that fits, centered in the longest free range of `columns`.
+
+        A column is free if its character is in `over`.
+        """
         room = max(self.list_rooms(y, columns, over), key=len, default=range(0))
         text = choose_label((f" {label} " for label in labels), len(room))
         self.put(room.start + (len(room) - len(text)) // 2, y, text, color)

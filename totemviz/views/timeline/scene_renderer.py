@@ -19,7 +19,7 @@ TALL_ROWS = 26
 """From this height on, the ruler has two rows and stacked runs have a gap."""
 
 _DETAIL_ABOVE_TEXT = DetailLevel(card_height=3, arc_height=1)
-"""What remains of the picture above a long explanation."""
+"""The minimum level of detail for the picture above a long explanation."""
 
 
 class RenderedTimeline(NamedTuple):
@@ -39,7 +39,7 @@ class RenderedTimeline(NamedTuple):
 
 
 def _measure_margin(scene: TimelineScene, width: int) -> int:
-    """Return the columns to the left of the axis, which have the names of the nodes and of the lanes."""
+    """Return the width of the left margin, which contains the node and lane names."""
     names = max((run.history.names.values() for run in scene.runs), key=lambda names: cell_len(" ".join(names)))
     longest = max(map(cell_len, names), default=0)
     group_width = min(cell_len(" ".join(names)), len("pve1 pve2"))

@@ -16,14 +16,14 @@ from totemviz.units import SECOND
 from totemviz.views.timeline.scene import TimelineScene
 
 MAX_LINEAR_COLUMN_NS = 2 * SECOND
-"""If a column would be longer than this, long waits are compressed."""
+"""The maximum duration of a column on a linear axis. Above this limit, long waits are compressed."""
 
 MIN_WAIT_NS = 40 * SECOND
 """The shortest time without any change that is compressed."""
 
 WAIT_MARGIN_NS = 2 * SECOND
 COMPRESSED_NS = 20 * SECOND
-"""A compressed period gets as many columns as this duration."""
+"""The duration that a compressed period occupies on the axis."""
 
 OUTLOOK_NS = 40 * SECOND
 HA_OUTLOOK_NS = 96 * SECOND

@@ -45,7 +45,7 @@ def draw_title(surface: RunCanvas, y: int, shown: list[Card]) -> None:
 
 
 def _list_required_notes(surface: RunCanvas) -> list[str]:
-    """Return the notes without which the cards would mislead."""
+    """Return the notes that the user needs to interpret the cards correctly."""
     run = surface.run
     notes = [run.label] if run.label else []
     if run.fault is not None:

@@ -41,7 +41,7 @@ def _conclude(scene: ClusterScene, table: CommitTable) -> tuple[str, Tone]:
 
 
 def _name_old_ring(table: CommitTable, ring_id: RingId) -> str:
-    """Return a number for an old ring, because all that matters about the IDs is which of them are equal."""
+    """Return a short label such as `#1` for an old ring. Equal ring IDs get the same label."""
     ring_ids = list(dict.fromkeys(row.old_ring_id for row in table.rows))
     return f"#{ring_ids.index(ring_id) + 1}"
 

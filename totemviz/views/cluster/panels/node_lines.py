@@ -25,7 +25,7 @@ class NodeLine(NamedTuple):
 
 
 def measure_table(node_count: int) -> list[Space]:
-    """Return the lines that a table with a heading wants."""
+    """Return the space requirements of a table with a heading and one line per node."""
     return [Space(1, 1 + min(node_count, _MIN_LINES)), Space(5, max(0, node_count - _MIN_LINES))]
 
 

@@ -19,7 +19,7 @@ DEFAULT_DISK = "nvme"
 
 
 def _name_stop(card: Card, name: str) -> Label:
-    """Return the name of an idle stop on the path of a write. By default, only the client's node has names."""
+    """Return the label for an idle component on the write path. By default, only the client's node shows it."""
     write = card.scene.write
     is_writer = write is None or write.node == card.node.nodeid
     is_named = Layer.NAMES in card.scene.layers or (is_writer and {Layer.CLIENT, Layer.FUSE} <= card.scene.layers)
