@@ -94,7 +94,7 @@ def test_an_exit_of_corosync_is_the_main_outcome():
 
 
 @pytest.mark.parametrize("reboot", [True, False])
-def test_a_reboot_is_told_apart_from_a_shutdown(reboot):
+def test_a_reboot_is_distinguished_from_a_shutdown(reboot):
     history = simulate(30, do.ShutDownNode(at=seconds(3), node=3, reboot=reboot))
     assert (history.spans.get_current(3, Part.HOST).status.detail == "rebooting") == reboot
 

@@ -85,7 +85,7 @@ def test_hosts_get_their_ids_from_process_ids_and_by_elimination() -> None:
     assert [(node.nodeid, node.name) for node in nodes] == [(1, "yew"), (2, "oak"), (3, "ash")]
 
 
-def test_two_link_failures_among_five_nodes_are_told_apart_and_in_order() -> None:
+def test_two_link_failures_among_five_nodes_are_separate_and_in_order() -> None:
     inputs = open_logs((CASES / "log-one-late-then-one-cut-off.txt").read_text())
     assert len(inputs.timeline[0].body.nodes) == 5
     report = build_explain_report(inputs)
