@@ -66,7 +66,7 @@ class HarnessProcess:
     def report_ignored_command(self, command: str, reason: str) -> None:
         pass
 
-    def report_state_change(self, kind: str, name: str, old: str, new: str, absent_s: int = -1) -> None:
+    def report_state_change(self, kind: str, name: str, old: str, new: str) -> None:
         if kind == "daemon":
             self._dropped.clear()
 

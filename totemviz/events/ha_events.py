@@ -50,15 +50,10 @@ class WatchdogChanged(Observation, frozen=True, gc=False, tag="watchdog_changed"
     Attributes:
         state: `idle`, `armed`, `paused` (watchdog-mux is paused), `expired` (updates no longer count), or `broken`.
         reset_ns: The virtual time of the reset if no more updates come, or -1 if there is none or it isn't known.
-        lrm_reset_ns: What `reset_ns` would be if the CRM disarmed its watchdog, or -1 if there would be no reset.
-        timeout_ns: When the device times out while watchdog-mux is paused. It is -1 if watchdog-mux isn't paused, or
-            if one of its clients would expire first.
     """
 
     state: str
     reset_ns: int = -1
-    lrm_reset_ns: int = -1
-    timeout_ns: int = -1
 
 
 class HaLockChanged(Observation, frozen=True, gc=False, tag="ha_lock_changed"):
@@ -81,15 +76,13 @@ class HaStateChanged(Observation, frozen=True, gc=False, omit_defaults=True, tag
     """The CRM on this node changed its own state or, as the master, that of a node, a service, or all of HA.
 
     `subject` is `crm`, `node`, `service`, or `stack`. `name` is the node name or the service ID, such as `vm:100`.
-    `old` and `new` are the names of the two states. The stack is `armed`, `disarming`, or `disarmed`. For a node
-    that becomes `unknown`, `absent_s` is the time since the master last saw it online, or -1 if that isn't known.
+    `old` and `new` are the names of the two states. The stack is `armed`, `disarming`, or `disarmed`.
     """
 
     subject: str = msgspec.field(name="what")
     name: str
     old: str
     new: str
-    absent_s: int = -1
 
 
 class HaCommandIgnored(Observation, frozen=True, gc=False, tag="ha_command_ignored"):

@@ -72,9 +72,7 @@ class NodeStatusTracker:
         if state is not old:
             self.states[node] = state
             self._host.log("info", f"node '{node}': state changed from '{old}' => '{state}'")
-            is_absent = state is HaNodeState.UNKNOWN and node in self._last_online_s
-            absent_s = self._host.now_s - self._last_online_s[node] if is_absent else -1
-            self._host.report_state_change("node", node, old, state, absent_s)
+            self._host.report_state_change("node", node, old, state)
 
     def is_offline_delayed(self, node: str, delay_s: int = FENCE_DELAY_S) -> bool:
         """Return whether the node with the name `node` has been offline for at least `delay_s` seconds.

@@ -42,7 +42,6 @@ class DaemonProcessApi(Protocol):
         name: str,
         old: str,
         new: str,
-        absent_s: int = -1,
     ) -> None:
         """Tell the simulator that a state has changed, so that it can record an event in the timeline.
 
@@ -54,7 +53,6 @@ class DaemonProcessApi(Protocol):
             new: The new state. A daemon's state is a key of its `STATES`, a node's is an `HaNodeState`, a service's is
                 a `ServiceState`, a client's is "heard", "silent", "expired", or "gone", and a lock's is "held",
                 "lost", or "released". The stack's is "armed", "disarming", or "disarmed".
-            absent_s: For a node that becomes `unknown`, how long ago this master last saw it online, or else -1.
         """
 
     def report_ignored_command(self, command: str, reason: str) -> None:

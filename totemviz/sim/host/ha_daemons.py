@@ -340,9 +340,7 @@ class HaDaemons:
 
     # State changes
 
-    def record_state_change(
-        self, process: HaProcess, subject: str, name: str, old: str, new: str, absent_s: int
-    ) -> None:
+    def record_state_change(self, process: HaProcess, subject: str, name: str, old: str, new: str) -> None:
         """Record an event for an HA state change, and store its ID in `process.last_event`.
 
         Args:
@@ -352,7 +350,6 @@ class HaDaemons:
             name: The name of the thing that changed. For a client, this is its process ID.
             old: The previous state.
             new: The new state.
-            absent_s: How long a node has been missing, or -1.
         """
         record = self.processes.record
         if subject == "lock":
@@ -364,7 +361,7 @@ class HaDaemons:
         elif subject == "daemon" and process.daemon == PVE_HA_LRM:
             process.last_event = record(self._find_lrm_change_cause(process), ev.LrmStateChanged(old, new))
         else:
-            body = ev.HaStateChanged(subject.replace("daemon", "crm"), name, str(old), str(new), absent_s)
+            body = ev.HaStateChanged(subject.replace("daemon", "crm"), name, str(old), str(new))
             process.last_event = record(process.last_event, body)
 
     def _record_client_change(self, mux: HaProcess, pid: int, new: str) -> EventId:

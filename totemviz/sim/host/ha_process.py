@@ -18,7 +18,7 @@ _LOG_LEVELS = {"err": LogLevel.ERROR, "warning": LogLevel.WARNING, "notice": Log
 ExitCallback: TypeAlias = Callable[[EventId], None]
 """Called with the ID of the event at which a process exited."""
 
-StateChangeCallback: TypeAlias = Callable[["HaProcess", str, str, str, str, int], None]
+StateChangeCallback: TypeAlias = Callable[["HaProcess", str, str, str, str], None]
 """Called with a process, and the arguments of its `report_state_change` call."""
 
 
@@ -89,13 +89,12 @@ class HaProcess:
         name: str,
         old: str,
         new: str,
-        absent_s: int = -1,
     ) -> None:
         """Record that the daemon, or a node, service, watchdog client, or lock, went from the state `old` to `new`.
 
         `name` is the node name, service ID, client PID, or lock name. It is empty for the daemon itself.
         """
-        self._on_state_change(self, kind, name, old, new, absent_s)
+        self._on_state_change(self, kind, name, old, new)
 
     def report_ignored_command(self, command: str, reason: str) -> None:
         """Record that the HA master has ignored a command. For the arguments, see `HaCommandIgnored`."""

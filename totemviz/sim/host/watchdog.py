@@ -10,7 +10,7 @@ from totemviz.events.events import EventId
 from totemviz.protocols.ha.watchdog_mux import DEVICE_TIMEOUT_S, RESET_AFTER_EXPIRY_S, RESET_AFTER_UPDATE_S
 from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.sim.host.processes import HostProcesses
-from totemviz.sim.host.threads import COROSYNC, PVE_HA_CRM, WATCHDOG_MUX, ThreadTask
+from totemviz.sim.host.threads import COROSYNC, WATCHDOG_MUX, ThreadTask
 from totemviz.units import SECOND
 
 TIMEOUT_NS = DEVICE_TIMEOUT_S * SECOND
@@ -125,14 +125,10 @@ class WatchdogDevice:
         offset_ns = RESET_AFTER_UPDATE_S * SECOND - self._processes.clock.read_ns(0)
         resets_ns = {daemon: max(time_ns + offset_ns, earliest_ns) for daemon, time_ns in self._updates_ns.items()}
         if is_paused and self._pinged_ns >= 0:
-            timeout_ns = self._pinged_ns + TIMEOUT_NS
-            reset_ns = max(timeout_ns, thaw_ns)
-            is_first = all(timeout_ns + (1 + RESET_AFTER_EXPIRY_S) * SECOND < each for each in resets_ns.values())
-            return ev.WatchdogChanged("paused", reset_ns, reset_ns, timeout_ns if is_first else -1)
+            return ev.WatchdogChanged("paused", max(self.timeout_ns, thaw_ns))
         if not resets_ns:
             return ev.WatchdogChanged("idle")
-        lrm_reset_ns = min((reset_ns for daemon, reset_ns in resets_ns.items() if daemon != PVE_HA_CRM), default=-1)
-        return ev.WatchdogChanged("armed", min(resets_ns.values()), lrm_reset_ns)
+        return ev.WatchdogChanged("armed", min(resets_ns.values()))
 
     def _check_timeout(self) -> None:
         """Expire if the timeout has passed since the last ping, or schedule the next check."""
