@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
 from itertools import chain, filterfalse
+from operator import attrgetter
 from typing import Any
 
 from totemviz.events.events import EventId
@@ -233,7 +234,7 @@ def list_outcomes(cards: Iterable[Card]) -> list[Card]:
 
 def list_incidents(spans: SpanLog, timeline: Timeline, now_ns: int) -> list[Incident]:
     """Return the incidents that a timeline's spans show by the virtual time `now_ns`, oldest first."""
-    builder = _CardBuilder(spans, timeline)
+    builder = CardBuilder(spans, timeline)
     for time_ns, _, edge, span_id in sorted(_iter_notable_edges(spans, now_ns)):
         builder.add(spans[span_id], edge, time_ns)
     return builder.incidents
@@ -262,14 +263,14 @@ def skip_transition(spans: SpanLog, span: Span) -> Span:
 def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[tuple[int, EventId, Edge, EventId]]:
     """Yield (time, event ID, edge, span ID) for the moments at which a span became notable or its part recovered."""
     notable = [span for span in spans if span.is_notable(now_ns)]
-    for span in list(filterfalse(_is_ordinary_use, notable)) or notable:
+    for span in list(filterfalse(is_ordinary_use, notable)) or notable:
         remaining_ns = max(0, span.row.after - span.get_duration_ns(span.start_ns))
         yield span.start_ns + remaining_ns, span.id, Edge.START, span.id
         if span.has_recovered:
             yield *locate(span, Edge.END), Edge.END, span.id
 
 
-def _is_ordinary_use(span: Span) -> bool:
+def is_ordinary_use(span: Span) -> bool:
     """Return whether a span is routine client activity, such as a successful write.
 
     Such a span gets a card only if nothing else has happened.
@@ -277,7 +278,7 @@ def _is_ordinary_use(span: Span) -> bool:
     return span.status.part is Part.CLIENT and span.row.severity is Severity.INFO and not span.causes
 
 
-class _CardBuilder:
+class CardBuilder:
     """Assigns each span to a new card, an existing card, or the cards of its causes."""
 
     def __init__(self, spans: SpanLog, timeline: Timeline) -> None:
@@ -291,12 +292,16 @@ class _CardBuilder:
         self._ends: dict[EventId, list[Card]] = {}
         """The cards for the end of each span."""
 
-    def add(self, span: Span, edge: Edge, now_ns: int) -> None:
+    def add(self, span: Span, edge: Edge, now_ns: int) -> Card | None:
+        """Add the start or the end of a span at the time `now_ns`, and return its own card if it has one."""
         self._now_ns = now_ns
         if edge is Edge.END:
             self._ends[span.id] = self._add_end(span)
         elif span.state is not State.ACTION or self._timeline[span.id].body.card:
             self._find_cards([span.id])
+        cards = (self._ends if edge is Edge.END else self._starts).get(span.id, ())
+        own = (card for card in cards if card.edge is edge and span.id in map(attrgetter("id"), card.spans))
+        return next(own, None)
 
     def _find_cards(self, span_ids: Iterable[EventId]) -> list[Card]:
         """Return the cards that represent the given spans, creating them if necessary. Causes are created first."""
