@@ -23,6 +23,7 @@ from totemviz.events.ha_events import *  # noqa: F403 - callers write `ev.NodeFe
 from totemviz.events.recording_events import *  # noqa: F403
 from totemviz.events.status import Status as Status  # noqa: PLC0414
 from totemviz.protocols.pmxcfs.process_context import EPOCH_S
+from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.effects import Observation
 from totemviz.units import SECOND, US
 
@@ -114,7 +115,7 @@ class RulesSwitchedOff(Observation, frozen=True, tag="rules_switched_off"):
     `rules` has their names in a scenario's `[rules]` table. If every rule is on, this event doesn't occur.
     """
 
-    rules: tuple[str, ...]
+    rules: tuple[ProtocolRule, ...]
 
 
 class LineWatched(Observation, frozen=True, tag="line_watched"):

@@ -11,9 +11,10 @@ from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.schema import AnticipatedMistake, LessonStep, TaskCheck
 from totemviz.model.debugger.conditions import Condition, compile_condition
 from totemviz.model.state.cluster import ClusterState
+from totemviz.protocols.totem.states import COMMIT, RECOVERY
 from totemviz.session.session import Session
 
-FORMING_STATES = ("COMMIT", "RECOVERY")
+FORMING_STATES = (COMMIT, RECOVERY)
 
 
 def is_membership_forming(state: ClusterState) -> bool:

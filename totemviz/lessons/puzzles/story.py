@@ -15,6 +15,7 @@ from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted
 from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.states import GatherReason
 from totemviz.protocols.totem.wire import Mcast
 
@@ -33,24 +34,27 @@ class MomentKind(Enum):
     UNANSWERED = "The write of memory: {value} was still waiting on {nodes}.", ""
     LATE = "The delayed packet still reached {nodes}.", ""
     DUPLICATE = "{nodes} ignored the duplicate, because its sequence number wasn't new.", ""
-    HELD = "{nodes} held back memory: {value}, because an earlier message was missing.", "total_order"
+    HELD = "{nodes} held back memory: {value}, because an earlier message was missing.", ProtocolRule.TOTAL_ORDER
     HELD_UNTIL_SAFE = "{nodes} held back memory: {value}, because not every node had it yet.", "safe_delivery"
-    REQUESTED = "{nodes} put the missing memory: {value} on the retransmit list.", "retransmit_list"
+    REQUESTED = "{nodes} put the missing memory: {value} on the retransmit list.", ProtocolRule.RETRANSMIT_LIST
     RESENT = "{nodes} resent memory: {value}.", ""
     ARU_LOWERED = "{nodes} lowered aru to {detail}, because memory: {value} was missing.", ""
     WARNED = "{nodes} read the lowered aru {detail} in time, so it kept a copy that could be resent.", ""
-    KEPT = "{nodes} read aru {detail} for the first time, but kept its copy of the message.", "second_aru_reading"
+    KEPT = (
+        "{nodes} read aru {detail} for the first time, but kept its copy of the message.",
+        ProtocolRule.SECOND_ARU_READING,
+    )
     DISCARDED = "{nodes} read aru {detail} for the first time, and discarded its copy of the message.", ""
-    TOKEN_RESENT = "The token didn't come back in time, so {nodes} resent it.", "token_resend"
-    TIMED_OUT = "The token timeout expired, so {nodes} began to form a new membership.", "token_timeout"
-    RECOVERED = "{nodes} resent memory: {value} before the new membership began.", "recovery"
+    TOKEN_RESENT = "The token didn't come back in time, so {nodes} resent it.", ProtocolRule.TOKEN_RESEND
+    TIMED_OUT = "The token timeout expired, so {nodes} began to form a new membership.", ProtocolRule.TOKEN_TIMEOUT
+    RECOVERED = "{nodes} resent memory: {value} before the new membership began.", ProtocolRule.RECOVERY
     MEMBERSHIP = "{nodes} formed a new membership.", ""
     NO_QUORUM = "{nodes} had no quorum.", ""
     FAILED = "The write on {nodes} failed.", ""
-    REFUSED = "{nodes} refused to write memory: {value}, because it had no quorum.", "quorum"
-    TRANSFERRED = "{nodes} received the leader's files, with memory: {value}.", "state_transfer"
+    REFUSED = "{nodes} refused to write memory: {value}, because it had no quorum.", ProtocolRule.QUORUM
+    TRANSFERRED = "{nodes} received the leader's files, with memory: {value}.", ProtocolRule.STATE_TRANSFER
     WATCHDOG_IGNORED = "The watchdog expired on {nodes}, but didn't reset the node.", ""
-    FENCED = "The watchdog reset {nodes}, which stopped everything on that node.", "fencing"
+    FENCED = "The watchdog reset {nodes}, which stopped everything on that node.", ProtocolRule.FENCING
     GUEST_STARTED = "HA started VM 100 on {nodes}.", ""
     GUEST_STARTED_TWICE = "HA started VM 100 on {nodes}, although it was still running elsewhere.", ""
 
@@ -67,15 +71,15 @@ class Damage(NamedTuple):
 
 
 DAMAGE_BY_RULE = {
-    "total_order": Damage(MomentKind.OVERWRITTEN, "It overwrote the later write."),
-    "retransmit_list": Damage(MomentKind.NOT_REQUESTED, "No node will resend the message."),
-    "second_aru_reading": Damage(MomentKind.DISCARDED, "Another node still needed that copy."),
-    "token_resend": Damage(MomentKind.TIMED_OUT, "No node resent the lost token."),
-    "token_timeout": Damage(MomentKind.UNANSWERED, "No node will replace the lost token."),
-    "recovery": Damage(MomentKind.MEMBERSHIP, "They didn't exchange their old messages."),
-    "state_transfer": Damage(MomentKind.MEMBERSHIP, "They don't compare their files."),
-    "quorum": Damage(MomentKind.OK_WHILE_ISOLATED, "The other side accepts writes too."),
-    "fencing": Damage(MomentKind.GUEST_STARTED_TWICE, "Both instances use the same disk."),
+    ProtocolRule.TOTAL_ORDER: Damage(MomentKind.OVERWRITTEN, "It overwrote the later write."),
+    ProtocolRule.RETRANSMIT_LIST: Damage(MomentKind.NOT_REQUESTED, "No node will resend the message."),
+    ProtocolRule.SECOND_ARU_READING: Damage(MomentKind.DISCARDED, "Another node still needed that copy."),
+    ProtocolRule.TOKEN_RESEND: Damage(MomentKind.TIMED_OUT, "No node resent the lost token."),
+    ProtocolRule.TOKEN_TIMEOUT: Damage(MomentKind.UNANSWERED, "No node will replace the lost token."),
+    ProtocolRule.RECOVERY: Damage(MomentKind.MEMBERSHIP, "They didn't exchange their old messages."),
+    ProtocolRule.STATE_TRANSFER: Damage(MomentKind.MEMBERSHIP, "They don't compare their files."),
+    ProtocolRule.QUORUM: Damage(MomentKind.OK_WHILE_ISOLATED, "The other side accepts writes too."),
+    ProtocolRule.FENCING: Damage(MomentKind.GUEST_STARTED_TWICE, "Both instances use the same disk."),
     "safe_delivery": Damage(MomentKind.MEMBERSHIP, "No member had a copy of the write."),
 }
 

@@ -18,8 +18,9 @@ from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.narration.formatting import format_guest, format_node_state, format_nodes
 from totemviz.model.narration.status_text import fill_wording
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.node import STARTUP_NS, NodeSnapshot
+from totemviz.model.state.node import STARTUP_NS, DaemonState, NodeSnapshot
 from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.states import GATHER
 from totemviz.units import SECOND
 
 MAX_NODE_PROBLEMS = 2
@@ -208,9 +209,9 @@ _RUN_ROWS: dict[str, Callable[[ClusterState, Timeline, int], str]] = {
 def _format_members(state: ClusterState, node: NodeSnapshot) -> str:
     if node.ring_members:
         return format_nodes(state, node.ring_members)
-    if not state.is_simulated and node.state not in ("GATHER", "DOWN"):
+    if not state.is_simulated and node.state not in (GATHER, DaemonState.DOWN):
         return UNKNOWN_VALUE
-    return "not agreed yet" if node.state == "GATHER" else "–"
+    return "not agreed yet" if node.state == GATHER else "–"
 
 
 def _format_worst_problem(state: ClusterState, nodeid: int) -> str:

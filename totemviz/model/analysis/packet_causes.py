@@ -15,6 +15,7 @@ from totemviz.protocols.corosync.effects import CpgDelivered
 from totemviz.protocols.pmxcfs import effects as pmxcfs
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.states import MembershipState
 from totemviz.units import SECOND
 
 MAX_CAUSES = 4_000
@@ -119,7 +120,7 @@ def _iter_losses(timeline: Timeline, before: ev.Event, seqs: set[int]) -> Iterat
     """Yield the drops of the messages with some sequence numbers, starting with the latest."""
     for event in islice(timeline.iter_before(before.id), MAX_SEARCHED_EVENTS):
         match event.body:
-            case totem.StateEntered(state="RECOVERY") if event.node == before.node:
+            case totem.StateEntered(state=MembershipState.RECOVERY) if event.node == before.node:
                 return  # Each membership numbers its messages from 1.
             case ev.DatagramDropped(kind="mcast", sent=sent) if sent >= 0:
                 if _read_seq(timeline[sent].body) in seqs:

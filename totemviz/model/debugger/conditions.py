@@ -35,10 +35,11 @@ from totemviz.events.labels import PACKET_LABELS
 from totemviz.events.status import Part
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import NO_ARU
-from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.node import DaemonState, NodeSnapshot
 from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.watchdog_timer import measure_time_to_reset_ns
 from totemviz.model.state.writes import WriteProgress
+from totemviz.protocols.totem.states import OPERATIONAL, MembershipState
 from totemviz.units import TIME_OF_DAY_PATTERN, UNITS_NS, parse_time_of_day
 
 
@@ -105,7 +106,7 @@ TEXT = "text"
 NODEID = "node"
 
 ENUM_VALUES = {
-    "state": ("OPERATIONAL", "GATHER", "COMMIT", "RECOVERY", "DOWN", "STARTING"),
+    "state": (*MembershipState, DaemonState.DOWN, DaemonState.STARTING),
     "mode": ("START", "START_SYNC", "SYNCED", "UPDATE", "LEAVE", "DISCONNECTED", "ERROR"),
     "how": ("none", "at", "held", "flying", "waiting", "lost"),
 }
@@ -212,7 +213,7 @@ CLUSTER_ATTRIBUTES = {
     "rings": ConditionAttribute(
         NUMBER,
         "The number of operational memberships.",
-        lambda state, context: len({node.ring_id for node in state.nodes.values() if node.state == "OPERATIONAL"}),
+        lambda state, context: len({node.ring_id for node in state.nodes.values() if node.state == OPERATIONAL}),
     ),
     "unsent": ConditionAttribute(
         NUMBER,

@@ -43,6 +43,8 @@ from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.protocols.pmxcfs.wire import DcdbMessageType
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.config import ProtocolRule
+from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.sanitize import escape_controls
 
 MILESTONE_TIMERS = ("token loss", "consensus", "token warning", "token retransmit")
@@ -268,13 +270,13 @@ def _describe_retransmit_checked(body: totem.RetransmitChecked, node: str, state
         seqs = formatting.format_seqs(seq for seq, _ in body.missing)
         visits = max(count for _, count in body.missing)
         progress = f" (visit {visits} of {formatting.get_miss_count(state)} before it requests a retransmit)"
-        will_request = visits != ev.UNKNOWN and "retransmit_list" not in state.missing_rules
+        will_request = visits != ev.UNKNOWN and ProtocolRule.RETRANSMIT_LIST not in state.missing_rules
         parts.append(f"is missing {seqs}{progress if will_request else ''}")
     return f"{node} {' and '.join(parts) or 'finds no retransmit request to answer'}"
 
 
 def _get_state_entered_style(body: totem.StateEntered) -> EventStyle:
-    return EventStyle("text" if body.state == "OPERATIONAL" else "membership")
+    return EventStyle("text" if body.state == OPERATIONAL else "membership")
 
 
 def _describe_membership_installed(body: totem.MembershipInstalled, node: str, state: ClusterState) -> str:

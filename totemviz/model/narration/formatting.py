@@ -19,7 +19,7 @@ from totemviz.model.state.multicasts import NO_ARU
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.pmxcfs.linux_errno import get_errno_name, strerror
-from totemviz.protocols.totem.config import TOTEM_KEYS
+from totemviz.protocols.totem.config import TOTEM_KEYS, ProtocolRule
 
 DEFAULT_MISS_COUNT = TOTEM_KEYS["miss_count_const"].default or 5
 DEFAULT_WINDOW_SIZE = TOTEM_KEYS["window_size"].default or 50
@@ -31,18 +31,18 @@ MAX_NAMED_GUESTS = 2
 """The maximum number of guests that are listed by name. Larger groups are counted."""
 
 
-RULE_NAMES = {
-    "total_order": "total order",
-    "retransmit_list": "the retransmit list",
-    "second_aru_reading": "the second aru reading",
-    "token_resend": "token retransmission",
-    "token_timeout": "the token timeout",
-    "recovery": "recovery",
-    "state_transfer": "state transfer",
-    "quorum": "quorum",
-    "fencing": "fencing",
+RULE_NAMES: dict[str, str] = {
+    ProtocolRule.TOTAL_ORDER: "total order",
+    ProtocolRule.RETRANSMIT_LIST: "the retransmit list",
+    ProtocolRule.SECOND_ARU_READING: "the second aru reading",
+    ProtocolRule.TOKEN_RESEND: "token retransmission",
+    ProtocolRule.TOKEN_TIMEOUT: "the token timeout",
+    ProtocolRule.RECOVERY: "recovery",
+    ProtocolRule.STATE_TRANSFER: "state transfer",
+    ProtocolRule.QUORUM: "quorum",
+    ProtocolRule.FENCING: "fencing",
 }
-"""The name of each field of `totem.config.Rules`, in the form that follows the word "without"."""
+"""The name of each rule, in the form that follows the word "without"."""
 
 
 def format_wall_time(state: ClusterState, time_ns: int) -> str:

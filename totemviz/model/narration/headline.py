@@ -25,6 +25,7 @@ from totemviz.model.state.spans import Span, SpanLog
 from totemviz.model.state.token import is_duplicate_token
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.states import RECOVERY
 from totemviz.units import SECOND
 
 REPLY_NS = 3 * SECOND
@@ -128,7 +129,7 @@ class _Narrator:
     def _describe_token_visit(self) -> list[str]:
         state = self._state
         node = state.nodes.get(self._event.node)
-        if node is not None and node.state == "RECOVERY":
+        if node is not None and node.state == RECOVERY:
             return membership_text.describe_membership_step(state, self._event.node)
         has_read_aru = self._topics.copies and isinstance(self._event.body, totem.TokenReceived)
         if has_read_aru and (decision := token_text.describe_copy_decision(state, self._event.node)):

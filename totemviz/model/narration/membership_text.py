@@ -6,7 +6,8 @@ from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.token_text import name_messages
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
-from totemviz.protocols.totem.states import GatherReason
+from totemviz.protocols.totem.config import ProtocolRule
+from totemviz.protocols.totem.states import GatherReason, MembershipState
 
 _ANSWERS_JOIN = "{node} received a join message and answers with its own"
 _FINDS_OTHER_MEMBERSHIP = "{node} heard from a node in another membership"
@@ -30,13 +31,13 @@ def describe_membership_step(state: ClusterState, nodeid: int) -> list[str]:
     """Describe the phase of a membership change that a node has just entered, with the main sentence first."""
     node = state.nodes[nodeid]
     match node.state:
-        case "GATHER":
+        case MembershipState.GATHER:
             clause = _explain_gather(state, node)
             return [f"Gather: {clause}.", "The nodes exchange join messages until they agree on who is online."]
-        case "COMMIT":
+        case MembershipState.COMMIT:
             clause = f"{format_node(state, nodeid)} accepts {_name_membership(state, node.ring_members)}"
             return [f"Commit: {clause}.", "The commit token makes two laps to find out which messages each node has."]
-        case "RECOVERY":
+        case MembershipState.RECOVERY:
             return _describe_recovery(state, node)
     return describe_new_membership(state, nodeid)
 
@@ -53,7 +54,7 @@ def _explain_gather(state: ClusterState, node: NodeSnapshot) -> str:
 
 def _describe_recovery(state: ClusterState, node: NodeSnapshot) -> list[str]:
     name = format_node(state, node.info.nodeid)
-    if "recovery" in state.missing_rules:
+    if ProtocolRule.RECOVERY in state.missing_rules:
         return [f"Recovery: {name} doesn't resend old messages, because that rule is disabled."]
     purpose = "The new membership takes effect when no member is missing a message."
     if resent := state.multicasts.list_recovery_resends(node.info.nodeid, node.ring_id):
@@ -86,7 +87,7 @@ def describe_file_sync(state: ClusterState, now_ns: int) -> list[str]:
     if not sync.leader:
         return ["The nodes compare their versions of /etc/pve."]
     leader = f"pmxcfs on {format_node(state, sync.leader)} is the leader"
-    if "state_transfer" in state.missing_rules:
+    if ProtocolRule.STATE_TRANSFER in state.missing_rules:
         return [f"{leader}, but it sends nothing, because state transfer is off."]
     best = sync.versions.get(sync.leader)
     outdated = [nodeid for nodeid, version in sorted(sync.versions.items()) if version != best]

@@ -15,6 +15,7 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
 from totemviz.model.state.token import TokenVisit
 from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.config import ProtocolRule
 
 
 def describe_token_stage(state: ClusterState) -> list[str]:
@@ -53,7 +54,7 @@ def _describe_retransmit_check(state: ClusterState, nodeid: int, check: totem.Re
     if not check.missing:
         return [f"{node} has nothing to retransmit."]
     seq, visits = check.missing[0]
-    if "retransmit_list" in state.missing_rules:
+    if ProtocolRule.RETRANSMIT_LIST in state.missing_rules:
         return [f"{node} is missing message {seq} but doesn't request it."]
     progress = "" if visits == UNKNOWN else f" ({visits} so far)"
     return [

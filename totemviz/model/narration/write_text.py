@@ -17,6 +17,8 @@ from totemviz.model.state.durability import is_only_cached, is_safe_everywhere
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.protocols.pmxcfs.linux_errno import Errno
+from totemviz.protocols.totem.config import ProtocolRule
+from totemviz.protocols.totem.states import OPERATIONAL
 
 _WRITE_NAMES = {
     "write": "The write to",
@@ -80,7 +82,7 @@ def _describe_queueing(step: _Step) -> list[str]:
     queued = f"pmxcfs on {step.place} hands the change to corosync through CPG."
     if step.change is step.write.changes[0]:  # A new write is first shown at this stage.
         queued = _describe_call(step)[0]
-    if step.node.state != "OPERATIONAL":
+    if step.node.state != OPERATIONAL:
         return [queued, "The change waits in the send queue for a new membership."]
     if step.state.token.node == step.write.node and step.state.token.status in ("at", "held"):
         return [queued, f"{step.place}'s turn is over, so the change waits in the send queue for the next lap."]
@@ -97,7 +99,7 @@ def _describe_sending(step: _Step) -> list[str]:
 
 def _describe_delivery(step: _Step) -> list[str]:
     delivered = f"corosync on {step.place} delivers message {step.change.seq} to pmxcfs."
-    if "total_order" in step.state.missing_rules:
+    if ProtocolRule.TOTAL_ORDER in step.state.missing_rules:
         return [delivered, "The rule of total order is off, so each node delivers messages as they arrive."]
     if step.is_at_origin:
         return [delivered, "Even the sender waits for its own message, which preserves the order."]

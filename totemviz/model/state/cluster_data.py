@@ -16,6 +16,8 @@ from totemviz.model.state.token import InFlightPacket, TokenPosition, TokenVisit
 from totemviz.model.state.writes import WriteProgress, WriteStageRecord, WriteTracker
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.config import ProtocolRule
+from totemviz.protocols.totem.states import OPERATIONAL
 
 
 @dataclass(eq=False, repr=False)
@@ -40,7 +42,7 @@ class ClusterData:
     """Whether the recording doesn't state the timeouts in `run`."""
     not_modeled: tuple[str, ...] = ()
     """The settings and changes that the simulation has ignored so far."""
-    missing_rules: tuple[str, ...] = ()
+    missing_rules: tuple[ProtocolRule, ...] = ()
     """The rules that the simulation runs without, by their names in `totem.config.Rules`."""
     last_intervention: ev.Event | None = None
     is_script_modified: bool = False
@@ -154,7 +156,7 @@ class ClusterData:
         A synchronization also counts for a moment after its end, because it is often over within a millisecond.
         """
         node = self.nodes[nodeid]
-        sync = self.file_syncs.get(node.ring_id) if node.ring_id and node.state == "OPERATIONAL" else None
+        sync = self.file_syncs.get(node.ring_id) if node.ring_id and node.state == OPERATIONAL else None
         if sync is None or nodeid not in sync.participants or 0 <= sync.finished_ns < now_ns - RECENT_SYNC_NS:
             return None
         if self.is_simulated and not all(self.nodes[each].pmxcfs_alive for each in sync.participants):

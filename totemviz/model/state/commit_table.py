@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.protocols.totem.effects import RingId
+from totemviz.protocols.totem.states import GATHER
 from totemviz.protocols.totem.wire import CommitToken
 
 
@@ -62,7 +63,7 @@ def _read_token(state: ClusterData, token: CommitToken) -> CommitTable | None:
     if any(ring_id != newest and ring_id.seq >= newest.seq for ring_id in filter(None, others)):
         return None
     entries = {nodeid: entry for nodeid, entry in zip(token.addr, token.entries, strict=True) if entry.ring_id.rep}
-    if state.is_simulated and any(state.nodes[nodeid].state == "GATHER" for nodeid in entries):
+    if state.is_simulated and any(state.nodes[nodeid].state == GATHER for nodeid in entries):
         return None
     rows = []
     for nodeid in token.addr:

@@ -15,6 +15,7 @@ from totemviz.protocols.corosync import effects as corosync
 from totemviz.protocols.pmxcfs import effects as pmxcfs
 from totemviz.protocols.pmxcfs import wire
 from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.states import OPERATIONAL
 
 # Deliveries
 
@@ -73,7 +74,7 @@ def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed
     """Compare the replicas once per lap if they have changed. In a capture, infer what the nodes have delivered."""
     if state.files.unchecked:
         membership = state.deliveries.get_membership(event.node)
-        if membership and membership.ring_id.rep == event.node and state.nodes[event.node].state == "OPERATIONAL":
+        if membership and membership.ring_id.rep == event.node and state.nodes[event.node].state == OPERATIONAL:
             check_replicas(state, membership)
     elif state.has_uninferred_deliveries:
         _infer_deliveries(state)

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from totemviz.events.status import Part, State
 from totemviz.model.state.files import StoredWrite
 from totemviz.protocols.totem.config import TOTEM_KEYS
+from totemviz.protocols.totem.states import OPERATIONAL
 
 if TYPE_CHECKING:
     from totemviz.model.state.cluster_data import ClusterData
@@ -147,7 +148,7 @@ def _differs_from_group(state: ClusterData, nodeid: int) -> bool:
 
 def _has_current_quorum(state: ClusterData, nodeid: int) -> bool:
     node = state.nodes[nodeid]
-    return node.state == "OPERATIONAL" and bool(node.quorate) and node.quorum_ring_id == node.ring_id
+    return node.state == OPERATIONAL and bool(node.quorate) and node.quorum_ring_id == node.ring_id
 
 
 def _check_writes(state: ClusterData) -> Verdict:

@@ -9,7 +9,7 @@ from totemviz.events.status import Part, State, Status
 from totemviz.model.state import ha_event_handlers
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.multicasts import MulticastTracker
-from totemviz.model.state.node import JOINED_MODES
+from totemviz.model.state.node import JOINED_MODES, DaemonState
 from totemviz.model.state.token import TokenPosition
 from totemviz.protocols.corosync.effects import DaemonExited
 
@@ -101,14 +101,14 @@ def _forget_part(state: ClusterData, event: ev.Event, part: Part) -> None:
     match part:
         case Part.COROSYNC:
             if state.spans.get_state(event.node, Part.TOKEN) is not State.OK:  # A log might still show the ring.
-                node.enter("", "", event.time_ns)
+                node.enter(DaemonState.UNKNOWN, "", event.time_ns)
                 node.forget_membership()
             node.forget_token()
             node.dcdb_mode = ""
             state.multicasts.remove_node(event.node)
             _forget_links(state, event.node)
-        case Part.TOKEN if node.state != "STARTING":
-            node.enter("", "", event.time_ns)
+        case Part.TOKEN if node.state != DaemonState.STARTING:
+            node.enter(DaemonState.UNKNOWN, "", event.time_ns)
             node.forget_membership()
         case Part.KNET:
             _forget_links(state, event.node)
@@ -168,7 +168,7 @@ def on_process_started(state: ClusterData, event: ev.Event, body: ev.ProcessStar
     elif body.process == "corosync":
         _stop_corosync(state, event, "")  # A recording might not show the end of the previous process.
         node.corosync_alive = True
-        node.enter("STARTING", "links are coming up", event.time_ns)
+        node.enter(DaemonState.STARTING, "links are coming up", event.time_ns)
 
 
 def on_process_killed(state: ClusterData, event: ev.Event, body: ev.ProcessKilled) -> None:
@@ -196,13 +196,13 @@ def on_daemon_exited(state: ClusterData, event: ev.Event, body: DaemonExited) ->
 
 def _stop_corosync(state: ClusterData, event: ev.Event, reason: str) -> None:
     node = state.get_or_add_node(event)
-    if node.state == "DOWN":
+    if node.state == DaemonState.DOWN:
         return
     if state.token.node == event.node and state.token.status in ("at", "held", "waiting"):
         # A capture might not show that the node has passed the token on.
         state.move_token(TokenPosition("lost" if state.is_simulated else "none", event.node, 0, event.time_ns))
     node.corosync_alive = False
-    node.enter("DOWN", reason, event.time_ns)
+    node.enter(DaemonState.DOWN, reason, event.time_ns)
     node.forget_membership()
     node.ring_id = None
     node.queue = ev.UNKNOWN

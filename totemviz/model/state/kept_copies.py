@@ -15,6 +15,7 @@ from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.multicasts import NO_ARU, MulticastProgress
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.token import AruReadings
+from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.effects import TokenIgnored, TokenReceived
 
 
@@ -35,7 +36,7 @@ def record_reading(state: ClusterData, node: NodeSnapshot, token: TokenReceived)
     aru = 0 if token.aru == NO_ARU else token.aru
     discarded = old.discarded
     if token.freed > 0:
-        limit = aru if "second_aru_reading" in state.missing_rules else min(aru, old.latest)
+        limit = aru if ProtocolRule.SECOND_ARU_READING in state.missing_rules else min(aru, old.latest)
         # The first value is an estimate, which is too high if safe delivery holds messages back. The limit corrects it.
         limit = min(limit, token.my_aru)
         discarded = min(discarded + token.freed, limit) if discarded >= 0 else limit

@@ -11,6 +11,7 @@ from totemviz.model.state.token import AruReadings
 from totemviz.protocols.corosync import effects as corosync
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL
 from totemviz.units import MS
 
 MAX_PENDING_JOINS = 1000
@@ -20,11 +21,11 @@ MAX_PENDING_JOINS = 1000
 def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEntered) -> None:
     """Record that corosync has entered the gather, commit, recovery, or operational state."""
     node = state.get_or_add_node(event)
-    if body.state == "GATHER":
+    if body.state == GATHER:
         _enter_gather(state, node, body)
     elif state.is_simulated or node.seq != ev.UNKNOWN:  # A recording shows the token only where it was captured.
         node.arm_token_timer(event.time_ns)
-    if body.state == "OPERATIONAL":
+    if body.state == OPERATIONAL:
         _enter_operational(state, node, body)
     elif state.token.node in (0, event.node):
         state.clear_token()
@@ -74,7 +75,7 @@ def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.Mem
         state.clear_token()
     for peer in state.nodes.values():
         if peer is not node and peer.info.nodeid in body.members and not _shows_membership(peer, body.ring_id):
-            peer.enter("OPERATIONAL", "", event.time_ns)
+            peer.enter(OPERATIONAL, "", event.time_ns)
             peer.is_inferred = True
             peer.commit_token = None
             peer.forget_token()
@@ -94,7 +95,7 @@ def _shows_membership(node: NodeSnapshot, ring_id: totem.RingId) -> bool:
     if node.ring_id is None or node.is_inferred or not node.state:
         return False
     if node.ring_id == ring_id:
-        return node.state == "OPERATIONAL" or node.last_token is not None
+        return node.state == OPERATIONAL or node.last_token is not None
     return node.ring_id.seq > ring_id.seq
 
 

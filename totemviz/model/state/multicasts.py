@@ -14,6 +14,7 @@ import msgspec
 from totemviz.events import events as ev
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL, RECOVERY
 
 NodeSet = frozenset[int]
 MessageKey = tuple[RingId, int]
@@ -358,7 +359,7 @@ class MulticastTracker:
         if message is None:
             return
         recovery_ring, _ = self._recovery_resends.get(send_event_id, (None, 0))
-        accepting_states = ("RECOVERY",) if recovery_ring is not None else ("OPERATIONAL", "GATHER")
+        accepting_states = (RECOVERY,) if recovery_ring is not None else (OPERATIONAL, GATHER)
         if self.simulated and (ring_id != (recovery_ring or message.ring_id) or state not in accepting_states):
             self.record_lost(event.node, send_event_id)
             return

@@ -2,22 +2,33 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
+
 import msgspec
 
 from totemviz.events.events import UNKNOWN, NodeInfo
 from totemviz.model.state.token import AruReadings
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY, MembershipState
 from totemviz.units import MS, SECOND
 
 STARTUP_NS = 5 * SECOND
 """The time within which the nodes of a new simulation find each other."""
 
-FORMING_STATES = ("GATHER", "COMMIT", "RECOVERY")
+FORMING_STATES = (GATHER, COMMIT, RECOVERY)
 """The states that a node goes through while a membership forms, in order."""
 
 JOINED_MODES = ("START_SYNC", "UPDATE", "SYNCED")
 """The values of `dcdb_mode` while pmxcfs is in its CPG group."""
+
+
+class DaemonState(StrEnum):
+    """The state of corosync when it isn't in a known state of the membership protocol."""
+
+    UNKNOWN = ""
+    STARTING = "STARTING"
+    DOWN = "DOWN"
 
 
 class NodeSnapshot(msgspec.Struct):
@@ -44,8 +55,7 @@ class NodeSnapshot(msgspec.Struct):
 
     # The membership
 
-    state: str = ""
-    """A Totem state such as `OPERATIONAL`, or `STARTING` or `DOWN`."""
+    state: MembershipState | DaemonState = DaemonState.UNKNOWN
     state_text: str = ""
     """The reason why the node entered its state."""
     state_since_ns: int = 0
@@ -136,16 +146,16 @@ class NodeSnapshot(msgspec.Struct):
 
         The result is empty in the gather state, and if corosync isn't running or its state is unknown.
         """
-        if self.state in ("COMMIT", "RECOVERY"):
+        if self.state in (COMMIT, RECOVERY):
             return tuple(nodeid for nodeid in self.proc if nodeid not in self.failed)
-        return self.members if self.state == "OPERATIONAL" else ()
+        return self.members if self.state == OPERATIONAL else ()
 
     @property
     def replicates_files(self) -> bool:
         """Whether pmxcfs is in its CPG group, so that it gets the changes to /etc/pve."""
         return self.corosync_alive and self.dcdb_mode in JOINED_MODES
 
-    def enter(self, state: str, reason: str, time_ns: int) -> None:
+    def enter(self, state: MembershipState | DaemonState, reason: str, time_ns: int) -> None:
         """Set the state of corosync."""
         self.state = state
         self.state_text = reason

@@ -10,7 +10,9 @@ from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.token import InFlightPacket, TokenPosition, TokenVisit
 from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.seq import seq_lt
+from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
 
 # Token and messages
 
@@ -65,7 +67,7 @@ def on_message_ordered(state: ClusterData, event: ev.Event, body: totem.MessageO
     node = state.get_or_add_node(event)
     state.write_tracker.record_ordered(event, body, node.ring_id)
     # In recovery, a new message only wraps a message of the old ring.
-    if node.ring_id is not None and node.state != "RECOVERY":
+    if node.ring_id is not None and node.state != RECOVERY:
         is_user_write = bool(state.write_tracker.find_changes_in_packet(node.ring_id, body.seq))
         state.multicasts.add_message(event, (node.ring_id, body.seq), node.members, is_user_write)
 
@@ -79,7 +81,7 @@ def on_packet_delivered(state: ClusterData, event: ev.Event, body: totem.PacketD
     node = state.get_or_add_node(event)
     # A node that left recovery too early delivers new messages although it still lacks older ones.
     has_gap = node.aru + 1 < body.seq and state.is_simulated and node.aru >= 0 and body.ring_id == node.ring_id
-    is_ordered = not has_gap and "total_order" not in state.missing_rules
+    is_ordered = not has_gap and ProtocolRule.TOTAL_ORDER not in state.missing_rules
     state.multicasts.record_delivered(event.node, body.ring_id, body.seq, is_ordered=is_ordered)
     if state.writes:
         state.write_tracker.record_delivered(event, body, has_receiver=node.replicates_files)
@@ -200,7 +202,7 @@ def _has_copy(state: ClusterData, drop: ev.DatagramDropped) -> bool:
 def _find_token(state: ClusterData, nodeid: int) -> TokenPosition:
     """Return the position of the token of a node's membership, or else of the token that moved last."""
     node = state.nodes.get(nodeid)
-    if state.token.node == nodeid or node is None or node.ring_id is None or node.state != "OPERATIONAL":
+    if state.token.node == nodeid or node is None or node.ring_id is None or node.state != OPERATIONAL:
         return state.token
     return state.tokens.get(node.ring_id, state.token)
 

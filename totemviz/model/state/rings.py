@@ -13,6 +13,7 @@ from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
 from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.token import TokenPosition
 from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 
 
 class RingStatus(StrEnum):
@@ -50,7 +51,7 @@ def group_rings(state: ClusterState) -> list[RingGroup]:
     the view of a stalled corosync counts only if no other view includes any of its members. The nodes without a ring
     form one group with the status `NONE`.
     """
-    running = [node for node in state.nodes.values() if node.state in ("OPERATIONAL", *FORMING_STATES)]
+    running = [node for node in state.nodes.values() if node.state in (OPERATIONAL, *FORMING_STATES)]
     stalled = {nodeid for nodeid in state.nodes if find_stall(state.spans, nodeid, Part.COROSYNC)}
     running.sort(key=lambda node: (node.info.nodeid in stalled, -node.state_since_ns, node.is_inferred))
     unassigned = set(state.nodes)
@@ -79,7 +80,7 @@ def _find_members(state: ClusterState, node: NodeSnapshot) -> set[int]:
     members = listed & state.nodes.keys()
     if is_forming:  # A proposal also names nodes that don't hear it, or that reject it.
         members = {peer for peer in members if not _excludes(state.nodes[peer], nodeid)}
-    if node.state == "GATHER":
+    if node.state == GATHER:
         members |= _find_companions(state, members).difference(node.failed)
     return members | {nodeid}
 
@@ -94,11 +95,11 @@ def _excludes(peer: NodeSnapshot, nodeid: int) -> bool:
 def _find_companions(state: ClusterState, nodeids: set[int]) -> set[int]:
     """Return the nodes that share a ring with one of `nodeids` but haven't entered the gather state yet."""
     forming = (state.nodes[nodeid] for nodeid in nodeids)
-    ring_ids = {node.ring_id for node in forming if node.state in ("GATHER", "COMMIT")}
+    ring_ids = {node.ring_id for node in forming if node.state in (GATHER, COMMIT)}
     return {
         nodeid
         for nodeid, node in state.nodes.items()
-        if node.state in ("OPERATIONAL", "COMMIT") and node.ring_id in ring_ids
+        if node.state in (OPERATIONAL, COMMIT) and node.ring_id in ring_ids
     }
 
 
@@ -108,9 +109,9 @@ def _create_group(state: ClusterState, witness: NodeSnapshot, nodeids: set[int])
         nodeids=tuple(sorted(nodeids)),
         status=RingStatus.FORMING if is_forming else RingStatus.OPERATIONAL,
         witness=witness.info.nodeid,
-        might_have_more_nodes=witness.state == "OPERATIONAL" and not witness.members,
+        might_have_more_nodes=witness.state == OPERATIONAL and not witness.members,
     )
-    if witness.state not in ("OPERATIONAL", "RECOVERY") or witness.ring_id is None:
+    if witness.state not in (OPERATIONAL, RECOVERY) or witness.ring_id is None:
         return group
     position = state.token if state.token.node in nodeids else state.tokens.get(witness.ring_id)
     if position is None or position.node not in nodeids or position.status == "none":

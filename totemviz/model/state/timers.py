@@ -13,9 +13,10 @@ from typing import NamedTuple
 from totemviz.events import events as ev
 from totemviz.events.timeline import Timeline
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.node import DaemonState, NodeSnapshot
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.config import STARTUP_DELAY_MS
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL, RECOVERY
 from totemviz.units import MS
 
 MAX_LOOKBACK_EVENTS = 4_000
@@ -42,9 +43,9 @@ def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timel
     The result is empty if the node is down or its state is unknown.
     """
     run = state.run
-    if run is None or not node.corosync_alive or node.state in ("", "DOWN"):
+    if run is None or not node.corosync_alive or node.state in (DaemonState.UNKNOWN, DaemonState.DOWN):
         return ()
-    if node.state == "STARTING":
+    if node.state == DaemonState.STARTING:
         delay_ns = STARTUP_DELAY_MS * MS
         startup_timer = RunningTimer(totem.TotemTimer.STARTUP.value, delay_ns, node.state_since_ns + delay_ns)
         return (startup_timer,) if run.world == "simulated" else ()
@@ -67,12 +68,12 @@ def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timel
             "token_warning",
             _find_warning_timer_start(node, state, timeline, since_ns),
         )
-    if node.state == "GATHER":
+    if node.state == GATHER:
         join_ns, gather_ns = _find_gather_timer_starts(node, state, timeline)
         add(totem.TotemTimer.JOIN.value, "join", join_ns)
         if gather_ns >= 0 and (length_ns := node.consensus_deadline_ns - gather_ns) > 0:  # A reload doesn't change it.
             timers.append(RunningTimer(totem.TotemTimer.CONSENSUS.value, length_ns, node.consensus_deadline_ns))
-    elif node.state in ("OPERATIONAL", "RECOVERY"):
+    elif node.state in (OPERATIONAL, RECOVERY):
         sent_ns, held_ns = _find_token_timer_starts(node, state, timeline)
         sent_ns = max(sent_ns, first_token_ns)
         add(totem.TotemTimer.TOKEN_RETRANSMIT.value, "token_retransmit", sent_ns)
@@ -82,7 +83,7 @@ def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timel
 
 def _find_first_token_ns(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> int:
     """Return when a node in recovery last created a ring's first token, which restarts the token timers, or -1."""
-    for event in _iter_events_backward(node, state, timeline) if node.state == "RECOVERY" else ():
+    for event in _iter_events_backward(node, state, timeline) if node.state == RECOVERY else ():
         if event.time_ns < node.token_armed_ns:
             break
         if isinstance(event.body, ev.DatagramSent) and event.body.kind == "orf_token" and event.cause >= 0:

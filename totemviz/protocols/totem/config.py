@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Mapping
-from enum import StrEnum
+from enum import StrEnum, auto
 from pathlib import Path
 from typing import Any
 
@@ -170,6 +170,20 @@ class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
 
 
+class ProtocolRule(StrEnum):
+    """A rule that can be switched off. Each value is the name of a field of `Rules`."""
+
+    TOTAL_ORDER = auto()
+    RETRANSMIT_LIST = auto()
+    SECOND_ARU_READING = auto()
+    TOKEN_RESEND = auto()
+    TOKEN_TIMEOUT = auto()
+    RECOVERY = auto()
+    STATE_TRANSFER = auto()
+    QUORUM = auto()
+    FENCING = auto()
+
+
 class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """Switches for the rules that keep the cluster correct. Turn one off to see why it is needed.
 
@@ -204,9 +218,9 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     """When the watchdog of a node expires, it resets the node. If this is off, the node and its guests keep running."""
 
     @property
-    def missing(self) -> tuple[str, ...]:
-        """The names of the rules that are off."""
-        return tuple(name for name in self.__struct_fields__ if not getattr(self, name))
+    def missing(self) -> tuple[ProtocolRule, ...]:
+        """The rules that are off."""
+        return tuple(ProtocolRule(name) for name in self.__struct_fields__ if not getattr(self, name))
 
 
 def get_default_consensus_ms(token_ms: int) -> int:

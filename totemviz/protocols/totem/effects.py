@@ -14,6 +14,8 @@ from typing import TypeAlias
 
 import msgspec
 
+from totemviz.protocols.totem.states import MembershipState
+
 
 class LogLevel(StrEnum):
     """The severity of a log message, spelled as in corosync's log file."""
@@ -315,14 +317,14 @@ class StateEntered(Observation, frozen=True, gc=False, tag="state_entered"):
     """A node entered a state of the Totem membership protocol.
 
     Attributes:
-        state: "OPERATIONAL", "GATHER", "COMMIT", or "RECOVERY".
+        state: OPERATIONAL, GATHER, COMMIT, or RECOVERY.
         reason: For GATHER, the `GatherReason` code that corosync logs. For the other states, -1.
         text: A short description of the reason or the state.
         proc: The IDs of the nodes that this node knows of.
         failed: The IDs of the nodes that this node considers failed.
     """
 
-    state: str
+    state: MembershipState
     reason: int
     text: str
     ring_id: RingId

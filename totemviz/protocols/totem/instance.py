@@ -230,9 +230,7 @@ class TotemInstance:
 
         `reason` is the `GatherReason` code for GATHER, and otherwise -1. `text` is a short description for users.
         """
-        self.out.append(
-            totem.StateEntered(state.value, reason, text, self.ring_id, tuple(self.proc), tuple(self.failed))
-        )
+        self.out.append(totem.StateEntered(state, reason, text, self.ring_id, tuple(self.proc), tuple(self.failed)))
 
 
 _TOKEN_TIMERS = (TotemTimer.TOKEN_LOSS, TotemTimer.TOKEN_WARNING, TotemTimer.TOKEN_RETRANSMIT)

@@ -216,7 +216,7 @@ class NodeObserver:
         self._state = GATHER
         self._last_join = join
         self.visits.abandon()
-        entered = StateEntered(GATHER.name, number, text, ring, join.proc, join.failed)
+        entered = StateEntered(GATHER, number, text, ring, join.proc, join.failed)
         self._gathered = self._pending.add_before(event, entered, cause)
         event.set_cause(self._gathered)
 
@@ -268,7 +268,7 @@ class NodeObserver:
         self._switch_ring(commit.ring_id)
         self._state = state
         reason = COMMIT_REASON if is_first_round else RECOVERY_REASON
-        entered = StateEntered(state.name, UNKNOWN, reason, commit.ring_id, commit.addr, ())
+        entered = StateEntered(state, UNKNOWN, reason, commit.ring_id, commit.addr, ())
         event.set_cause(self._pending.add_before(event, entered, cause))
 
     # Memberships
@@ -284,7 +284,7 @@ class NodeObserver:
         """Adopt a single-node membership that `find_isolations` has inferred. `event` is the one that installs it."""
         self._switch_ring(membership.ring_id)
         self._state = OPERATIONAL
-        entered = StateEntered(OPERATIONAL.name, UNKNOWN, ISOLATION_REASON, membership.ring_id, membership.members, ())
+        entered = StateEntered(OPERATIONAL, UNKNOWN, ISOLATION_REASON, membership.ring_id, membership.members, ())
         event.set_cause(self._pending.add_before(event, entered))
         self._install(membership, event.time_ns)
 
@@ -299,7 +299,7 @@ class NodeObserver:
         members = self._rings.get_members(ring)
         if self.is_captured and ring.rep == self._node and self._rings.is_single_node_ring(ring):
             members = (self._node,)
-        body = StateEntered(OPERATIONAL.name, UNKNOWN, reason, ring, members, ())
+        body = StateEntered(OPERATIONAL, UNKNOWN, reason, ring, members, ())
         entered = self._pending.add_before(event, body, cause)
         if not (members and self.is_captured):
             self._installed = None

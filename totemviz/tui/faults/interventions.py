@@ -16,6 +16,7 @@ from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.headline import find_refusal
 from totemviz.model.narration.message_text import describe_message
 from totemviz.model.narration.status_commands import describe_missing_response, render_ha_manager_status
+from totemviz.model.state.node import DaemonState
 from totemviz.model.state.token import InFlightPacket
 from totemviz.model.state.watched_values import find_watched_path
 from totemviz.protocols.corosync.vote_table import compute_majority
@@ -197,7 +198,7 @@ class InterventionController:
         nodes = self.workspace.nodes if self.workspace.guiding_lesson is None else []
         for node in nodes:
             disk = self.workspace.session.cursor.state.spans.get_current(node.info.nodeid, Part.DISK)
-            if node.state == "DOWN" or (disk is not None and not disk.is_neutral):
+            if node.state == DaemonState.DOWN or (disk is not None and not disk.is_neutral):
                 return node.info.nodeid
         return 0
 

@@ -10,9 +10,11 @@ from totemviz.formatting import format_count
 from totemviz.model.narration.formatting import format_node, format_seqs, get_miss_count, get_window_size
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import NO_ARU
-from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
+from totemviz.model.state.node import FORMING_STATES, DaemonState, NodeSnapshot
 from totemviz.model.state.rings import RingGroup, RingStatus
 from totemviz.model.state.token import TokenPosition, TokenVisit
+from totemviz.protocols.totem.config import ProtocolRule
+from totemviz.protocols.totem.states import COMMIT, OPERATIONAL, RECOVERY
 from totemviz.units import MS
 from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, create_label, format_countdown
@@ -81,11 +83,11 @@ class CorosyncLabels:
 
     def _label_token_timer(self) -> Label:
         node = self._node
-        position = self._state.tokens.get(node.ring_id) if node.ring_id and node.state == "OPERATIONAL" else None
+        position = self._state.tokens.get(node.ring_id) if node.ring_id and node.state == OPERATIONAL else None
         if position is None or position.status not in ("lost", "waiting"):
             return NO_LABEL
         left_ns = node.token_deadline_ns - self._now_ns
-        is_running = left_ns > 0 and "token_timeout" not in self._state.missing_rules
+        is_running = left_ns > 0 and ProtocolRule.TOKEN_TIMEOUT not in self._state.missing_rules
         if not is_running or self._state.are_timeouts_assumed or self._now_ns - node.token_armed_ns < MIN_STOP_NS:
             return NO_LABEL
         left = format_countdown(left_ns)
@@ -113,9 +115,9 @@ class CorosyncLabels:
     def _label_forming(self) -> Label:
         node = self._node
         tone = Tone.MEMBERSHIP
-        if node.state == "COMMIT":
+        if node.state == COMMIT:
             return create_label("commits", tone, "accepts the new membership", "accepts")
-        if node.state == "RECOVERY":
+        if node.state == RECOVERY:
             resent = self._state.multicasts.list_recovery_resends(self._nodeid, node.ring_id)
             if not resent:
                 return NO_LABEL
@@ -181,7 +183,7 @@ class CorosyncLabels:
             seq, visits = check.missing[0]
             laps = format_count(max(1, get_miss_count(self._state) - visits), "lap")
             short = f"missing {seq}"
-            will_request = visits != UNKNOWN and "retransmit_list" not in self._state.missing_rules
+            will_request = visits != UNKNOWN and ProtocolRule.RETRANSMIT_LIST not in self._state.missing_rules
             wordings = [f"{short}, requests in {laps}", short] if will_request else [short]
             return create_label("missing", Tone.PROBLEM, *wordings)
         return create_label("resends", Tone.DIM, "nothing to resend")
@@ -242,7 +244,7 @@ def _label_votes(state: ClusterState, ring: RingGroup) -> Label:
     """Return the votes of a ring, or `NO_LABEL` if they are unknown, or if its members haven't all counted them."""
     members = [state.nodes[nodeid] for nodeid in ring.nodeids]
     known = [node for node in members if node.quorate is not None]
-    if len({node.quorate for node in known}) != 1 or any(node.state == "DOWN" for node in members):
+    if len({node.quorate for node in known}) != 1 or any(node.state == DaemonState.DOWN for node in members):
         return NO_LABEL
     node = known[0]
     word = "quorate" if node.quorate else "no quorum"

@@ -12,6 +12,7 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import MulticastProgress
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.spans import Span
+from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.units import MS
 from totemviz.views.cluster.revealable_layers import VALUE_ONLY, Layer
 from totemviz.views.cluster.scene import NO_LABEL, Label, PacketScene, create_label
@@ -95,7 +96,7 @@ def label_link(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels) 
         link = (nodeid, span.status.peers[0]) if span.status.peers else None
         return statuses.label(*LINK_PARTS).add_prefix("✕ ")._replace(link=link)
     for message in state.multicasts.messages.values():
-        if nodeid in message.lost and message.ring_id == node.ring_id and node.state == "OPERATIONAL":
+        if nodeid in message.lost and message.ring_id == node.ring_id and node.state == OPERATIONAL:
             return create_label("packet_lost", Tone.PROBLEM, f"✕ message {message.seq} lost", f"✕ {message.seq} lost")
     return NO_LABEL
 

@@ -15,6 +15,7 @@ from totemviz.model.state.rings import RingGroup, RingStatus, group_rings
 from totemviz.model.state.watched_line import WatchedLine
 from totemviz.model.state.watched_values import choose_lost_line, find_watched_line
 from totemviz.model.state.writes import WriteProgress
+from totemviz.protocols.totem.states import COMMIT, RECOVERY
 from totemviz.units import MS
 from totemviz.views.cluster import ha_labels, network_labels
 from totemviz.views.cluster.corosync_labels import CorosyncLabels, label_ring, label_token_fields
@@ -232,7 +233,7 @@ class _SceneBuilder:
     def _build_commit_token(self, ring: RingGroup) -> TokenScene | None:
         # A node enters commit and recovery when the commit token reaches it, so the latest one has that token.
         witness = self._state.nodes[ring.witness]
-        if witness.state not in ("COMMIT", "RECOVERY") or self._now_ns - witness.state_since_ns > MAX_UNSEEN_HOP_NS:
+        if witness.state not in (COMMIT, RECOVERY) or self._now_ns - witness.state_since_ns > MAX_UNSEEN_HOP_NS:
             return None
         tag = create_label("commit_token", Tone.MEMBERSHIP, "commit token", "commit", term="commit token")
         return TokenScene(TokenMotion.VISITING, ring.witness, (tag,), tone=Tone.MEMBERSHIP)

@@ -11,6 +11,8 @@ from rich.cells import cell_len
 from totemviz.events.events import WORLD
 from totemviz.formatting import format_duration, format_virtual_time
 from totemviz.model.narration.formatting import format_wall_time
+from totemviz.model.state.node import DaemonState
+from totemviz.protocols.totem.states import COMMIT, GATHER, RECOVERY
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.geometry import Region
@@ -29,7 +31,7 @@ GOOD_SPACING = 27
 MAX_SPACING = 44
 
 LINE_GLYPHS = {RowKind.MESSAGE: "━", RowKind.COMMIT_TOKEN: "═", RowKind.JOIN: "╌", RowKind.CONTROL: "┄"}
-FORMING_GLYPHS = {"GATHER": "┊", "COMMIT": "║", "RECOVERY": "║"}
+FORMING_GLYPHS = {GATHER: "┊", COMMIT: "║", RECOVERY: "║"}
 MUTED_SHARE = 0.78
 """The share of its color that a token field keeps if it hasn't changed."""
 
@@ -109,7 +111,7 @@ class SequencePainter:
     def _draw_lifelines(self, row: Row, y: int) -> None:
         for nodeid, x in self._columns.items():
             lifeline = row.lifelines.get(nodeid)
-            if lifeline is None or lifeline.state == "DOWN":
+            if lifeline is None or lifeline.state == DaemonState.DOWN:
                 continue
             if lifeline.is_blocked or lifeline.lacks_message:
                 glyph = "▒" if lifeline.is_blocked else "┃"

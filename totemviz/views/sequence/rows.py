@@ -23,6 +23,7 @@ from totemviz.model.narration.watched_value_text import format_value
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.kept_copies import find_message_at_stake
 from totemviz.model.state.multicasts import NO_ARU
+from totemviz.model.state.node import DaemonState
 from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.token import is_duplicate_token
 from totemviz.model.state.watched_values import read_watched_value
@@ -32,6 +33,7 @@ from totemviz.protocols.pmxcfs.linux_errno import strerror
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RETRANSMIT_TIMEOUT
+from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.units import MS
 from totemviz.views.drawing.node_glyphs import format_node_set, replace_node_ids
 from totemviz.views.drawing.palette import Tone
@@ -281,11 +283,11 @@ class RowBuilder:
         """Return the running nodes that a multicast addresses. A message goes only to the members."""
         nodes = self._state.nodes
         node = nodes.get(sender)
-        members = node.members if node is not None and node.state == "OPERATIONAL" and kind is RowKind.MESSAGE else ()
+        members = node.members if node is not None and node.state == OPERATIONAL and kind is RowKind.MESSAGE else ()
         return tuple(
             nodeid
             for nodeid in members or nodes
-            if nodeid != sender and nodeid in nodes and nodes[nodeid].state != "DOWN"
+            if nodeid != sender and nodeid in nodes and nodes[nodeid].state != DaemonState.DOWN
         )
 
     def _add_token(self, event: Event, token: wire.Token) -> Row:
@@ -567,7 +569,7 @@ _LABELS: dict[type, Callable[[Any], Span | None]] = {
         else None
     ),
     ev.WriteFinished: _label_finished_write,
-    totem.StateEntered: lambda body: None if body.state == "OPERATIONAL" else (body.state.lower(), Tone.MEMBERSHIP),
+    totem.StateEntered: lambda body: None if body.state == OPERATIONAL else (body.state.lower(), Tone.MEMBERSHIP),
     corosync.DaemonExited: lambda body: ("corosync exits", Tone.PROBLEM),
 }
 """The label of each type of event that can get a row. A function returns None for an event that gets none."""

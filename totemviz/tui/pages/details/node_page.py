@@ -15,10 +15,11 @@ from totemviz.model.analysis.packet_causes import find_last_event
 from totemviz.model.narration.formatting import format_node, format_nodes, format_pmxcfs_mode, format_votes
 from totemviz.model.narration.status_text import format_time_left, list_labels
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
+from totemviz.model.state.node import FORMING_STATES, DaemonState, NodeSnapshot
 from totemviz.model.state.stalls import find_stall
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.totem.effects import TotemTimer
+from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 from totemviz.tui.pages.details.events_page import FilteredEventIndex
 from totemviz.tui.pages.details.scrolling_page import TextPage
 from totemviz.tui.widgets.canvas_widget import INDEXING_DELAY_S
@@ -181,21 +182,21 @@ def _draw_messages(node: NodeSnapshot, context: RenderContext) -> list[Line]:
 
 
 def _draw_membership(node: NodeSnapshot, state: ClusterState) -> Line:
-    name = "new membership" if node.state in ("COMMIT", "RECOVERY") else "membership"
+    name = "new membership" if node.state in (COMMIT, RECOVERY) else "membership"
     nodeids = node.ring_members
     ring_id = node.ring_id
-    if node.state == "GATHER":  # Until it commits, a node stays in its old membership, whose quorum still applies.
+    if node.state == GATHER:  # Until it commits, a node stays in its old membership, whose quorum still applies.
         name = "old membership"
         nodeids = node.members
         ring_id = node.members_ring_id
     if not nodeids:
-        return _draw_field("membership", "none" if node.state in ("DOWN", "STARTING") else "?")
+        return _draw_field("membership", "none" if node.state in (DaemonState.DOWN, DaemonState.STARTING) else "?")
     return _draw_field(name, f"{ring_id if ring_id and ring_id.seq else '?'} with {format_nodes(state, nodeids)}")
 
 
 def _draw_state(node: NodeSnapshot, context: RenderContext) -> Line:
     text, tone = node_glyphs.draw_state_name(node)
-    if node.state_text and node.state != "OPERATIONAL":
+    if node.state_text and node.state != OPERATIONAL:
         text += f": {GATHER_REASONS.get(node.state_text, node.state_text)}"
     if node.is_inferred:
         text += " (inferred)"
@@ -215,7 +216,7 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
         lines.append(_draw_field("fail set", format_nodes(state, node.failed), Tone.PROBLEM))
     if find_stall(state.spans, node.info.nodeid, Part.COROSYNC):
         lines.append(_draw_field("", "This node's membership and quorum status might be out of date.", Tone.DIM))
-    if node.state == "DOWN" or state.is_from_logs:
+    if node.state == DaemonState.DOWN or state.is_from_logs:
         return lines
     lines += _draw_timers(node, context)
     lines.append(_draw_field("send queue", f"{_format_if_known(node.queue)} waiting"))
@@ -224,10 +225,10 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
 
 def _draw_quorum(node: NodeSnapshot, state: ClusterState) -> list[Line]:
     if node.quorate is None:
-        return [_draw_field("votes", "none without corosync" if node.state == "DOWN" else "?", Tone.DIM)]
+        return [_draw_field("votes", "none without corosync" if node.state == DaemonState.DOWN else "?", Tone.DIM)]
     mark = (" ✓", Tone.SUCCESS) if node.quorate else (" ✖", Tone.PROBLEM)
     lines = [[*_draw_field("votes", _format_vote_sum(node, state) + format_votes(node) or "?"), mark]]
-    is_outdated = node.state == "GATHER" or node.quorum_ring_id != node.ring_id
+    is_outdated = node.state == GATHER or node.quorum_ring_id != node.ring_id
     if is_outdated and node.votes != ev.UNKNOWN:
         lines.append(_draw_field("", "counted in the previous membership", Tone.DIM))
     return lines

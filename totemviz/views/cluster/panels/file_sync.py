@@ -6,6 +6,7 @@ from totemviz.formatting import format_count
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.file_sync import FileSync
+from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
@@ -48,7 +49,7 @@ def _describe_leader(state: ClusterState, sync: FileSync) -> list[str]:
 
 
 def _describe_updates(state: ClusterState, sync: FileSync) -> list[str]:
-    if "state_transfer" in state.missing_rules:
+    if ProtocolRule.STATE_TRANSFER in state.missing_rules:
         return ["Nothing is sent, because this rule is off.", "This rule is off."]
     if not sync.update_count:
         return ["No entry had to be sent." if sync.finished_ns >= 0 else ""]

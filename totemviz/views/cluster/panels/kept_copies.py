@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from totemviz.model.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
 from totemviz.model.state.multicasts import MulticastProgress
+from totemviz.protocols.totem.config import ProtocolRule
+from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.views.cluster.parts import Card, Panel, Space
 from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import ClusterScene
@@ -33,10 +35,10 @@ def _find_subject(scene: ClusterScene) -> MulticastProgress | None:
     """Return the message whose copies to show. A lesson about the copies shows the latest one if none is at stake."""
     state = scene.state
     is_forming = any(node.is_forming for node in scene.nodes.values())
-    running = [nodeid for nodeid, node in state.nodes.items() if node.state == "OPERATIONAL"]
+    running = [nodeid for nodeid, node in state.nodes.items() if node.state == OPERATIONAL]
     message = find_message_at_stake(state, state.nodes if scene.is_lesson else () if is_forming else running)
     is_taught = scene.is_lesson and Layer.STAGES not in scene.layers
-    if message is None and (is_taught or "second_aru_reading" in state.missing_rules):
+    if message is None and (is_taught or ProtocolRule.SECOND_ARU_READING in state.missing_rules):
         return next(reversed(state.multicasts.messages.values()), None)
     return message
 
@@ -85,7 +87,7 @@ def _draw_readings(card: Card, message: MulticastProgress, status: CopyStatus | 
         canvas.explain(card.x, y, card.width, "kept copy")
     is_acting = card.node.corosync.state.kind == "has_token"
     for y, aru in (card.y, readings.previous), (card.y + 1, readings.latest):
-        if y == card.y and "second_aru_reading" in scene.state.missing_rules:
+        if y == card.y and ProtocolRule.SECOND_ARU_READING in scene.state.missing_rules:
             canvas.put_line(left, y, [("ignored", Tone.PROBLEM)], card.right)
         elif aru >= 0:
             covered = max(0, min(2, aru - message.seq + 2))

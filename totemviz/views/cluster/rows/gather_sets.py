@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from totemviz.model.state.node import NodeSnapshot
+from totemviz.protocols.totem.states import GATHER
 from totemviz.views.cluster.parts import Card, CardRow, Column, Space
 from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
@@ -23,7 +24,7 @@ _MEMBER_BACKGROUND = Blend(Tone.PAGE, Tone.MEMBERSHIP, 0.32)
 
 def _find_gathering(scene: ClusterScene, nodeid: int) -> NodeSnapshot | None:
     node = scene.state.nodes[nodeid]
-    return node if node.state == "GATHER" and node.proc else None
+    return node if node.state == GATHER and node.proc else None
 
 
 def _draw(card: Card) -> None:

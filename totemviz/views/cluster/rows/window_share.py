@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.views.cluster.parts import Card, CardRow, Space
 from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.drawing.palette import Tone
@@ -14,7 +15,7 @@ def _draw(card: Card) -> None:
     state = card.scene.state
     canvas = card.canvas
     nodeid = card.node.nodeid
-    if state.nodes[nodeid].state != "OPERATIONAL":
+    if state.nodes[nodeid].state != OPERATIONAL:
         return
     visit = state.visit
     previous = state.nodes[nodeid].sent_last_visit
