@@ -21,6 +21,9 @@ from totemviz.protocols.totem.totempg import PacketError, decode_packet
 MAX_KEPT_BYTES = 4096
 """How much is kept of the start of a large message."""
 
+TEST_MESSAGE_KEY = "totemviz-test"
+"""The key of the pmxcfs status update that the simulator sends as a test message."""
+
 _MAX_MESSAGE_BYTES = 2 << 20
 
 _HA_LOCK_PATH = re.compile(r"priv/lock/(ha_|domain-ha$)")
@@ -36,6 +39,7 @@ class Purpose(StrEnum):
     HA_LOCK = auto()
     HA_STATUS = auto()
     NODE_STATUS = auto()
+    TEST_MESSAGE = auto()
     CLUSTER_LOG = auto()
     SYNC_START = auto()
     SYNC_STATE = auto()
@@ -188,11 +192,16 @@ def read_cpg_content(group: str, payload: bytes) -> MessageContent:
         if isinstance(message, pmxcfs.StateMessage):
             return _read_sync_message(message) if group == pmxcfs.DCDB_GROUP else MessageContent(Purpose.STATUS_SYNC)
         if group == pmxcfs.STATUS_GROUP:
-            is_log = message.subtype == pmxcfs.StatusMessageType.LOG
-            return MessageContent(Purpose.CLUSTER_LOG if is_log else Purpose.NODE_STATUS)
+            return MessageContent(_classify_status_message(message))
         return _read_operation(pmxcfs.DcdbMessageType(message.subtype), message.payload)
     except ValueError:  # The message is malformed, or its operation is unknown.
         return _UNREADABLE
+
+
+def _classify_status_message(message: pmxcfs.NormalMessage) -> Purpose:
+    if message.subtype == pmxcfs.StatusMessageType.LOG:
+        return Purpose.CLUSTER_LOG
+    return Purpose.TEST_MESSAGE if message.payload.startswith(TEST_MESSAGE_KEY.encode()) else Purpose.NODE_STATUS
 
 
 def _read_sync_message(message: pmxcfs.StateMessage) -> MessageContent:

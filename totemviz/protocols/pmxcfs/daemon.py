@@ -7,7 +7,7 @@ loop.
 In the real program, the inputs arrive on these threads:
 
 - FUSE worker threads: `fuse`.
-- The IPC thread: `add_log`.
+- The IPC thread: `add_log` and `set_status`.
 - The thread that made the call: `cpg_result`.
 - The `cfs_loop` thread: `cpg_event`, `set_quorum`, `corosync_lost`, `corosync_available`, `expire`, and `stop`.
 """
@@ -317,6 +317,12 @@ class Pmxcfs:
         """
         if self._running and message:
             self.status_data.add_log(ident, tag, pid, priority, message)
+
+    @_input_method
+    def set_status(self, key: str, value: bytes) -> None:
+        """Multicast a status value of this node (`status.c: cfs_status_set`). Call it like `add_log`."""
+        if self._running:
+            self.status_data.send_update(key, value)
 
     # Events from corosync and the host
 

@@ -3,7 +3,7 @@
 This data isn't persistent, and is replicated even without quorum. A sync merges the members' logs, so no member is ever
 outdated, and the mode changes directly from START_SYNC to SYNCED.
 
-The only per-node value that the simulation sends is the node's IP address, and nothing reads it.
+The only per-node values that the simulation sends are the node's IP address and test messages. Nothing reads them.
 """
 
 from __future__ import annotations
@@ -190,7 +190,11 @@ class ClusterStatusData(DfsmCallbacks):
 
     def handle_synced(self) -> None:
         """Multicast this node's IP address, now that the status state machine has synchronized."""
-        self._post(StatusMessageType.UPDATE, encode_status_update(ADDRESS_KEY, self._process.address.encode() + b"\0"))
+        self.send_update(ADDRESS_KEY, self._process.address.encode() + b"\0")
+
+    def send_update(self, key: str, value: bytes) -> None:
+        """Multicast one of this node's status values (`status.c: kvstore_send_update_message`)."""
+        self._post(StatusMessageType.UPDATE, encode_status_update(key, value))
 
     def _insert(self, data: bytes) -> None:
         if not self.log.insert(data):

@@ -22,6 +22,7 @@ from totemviz.sim.interventions.files import *
 from totemviz.sim.interventions.guests import *
 from totemviz.sim.interventions.ha import *
 from totemviz.sim.interventions.hosts import *
+from totemviz.sim.interventions.messages import *
 from totemviz.sim.interventions.network import *
 
 

@@ -34,7 +34,7 @@ def _is_fault(span: Span, now_ns: int) -> bool:
 
 
 def _suggest_for_action(intervention: Intervened, *, has_problem: bool) -> Subject:
-    if intervention.action in _PACKET_ACTIONS:
+    if intervention.action in ("send", *_PACKET_ACTIONS):
         return Subject.TOKEN
     is_repeated = intervention.arguments.get("count", 1) > 1
     is_background = is_repeated or (intervention.is_scripted and has_problem)

@@ -24,12 +24,13 @@ class Hotspot(NamedTuple):
     Attributes:
         region: The cells that the area covers.
         term: The glossary entry that explains the area, or "".
-        nodeid: The node that a click selects, or 0.
+        nodeid: The node that a click selects, or 0. For a copy of a packet, this is its recipient.
         link: The (source, target) node IDs of the faulty link that a click opens, or None.
         event_id: The ID of the event that a click goes to, or -1. For a packet, this is the event that sent it.
         time_ns: The time on a time axis that a click goes to, or None.
         command: The ID of the command that a click runs, or "".
         tooltip: The text to show instead of a glossary entry, or "". Its first line is the heading.
+        token_node: If the area is a token, the ID of the node that has it or has sent it. Otherwise 0.
     """
 
     region: Region
@@ -40,6 +41,7 @@ class Hotspot(NamedTuple):
     time_ns: int | None = None
     command: str = ""
     tooltip: str = ""
+    token_node: int = 0
 
 
 class Canvas:

@@ -1,0 +1,45 @@
+"""Messages that show how Totem works, without changing any file."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from totemviz.events.events import EventId
+from totemviz.events.message_contents import TEST_MESSAGE_KEY
+from totemviz.sim.host.processes import IPC_NS
+from totemviz.sim.host.threads import COROSYNC, PMXCFS
+from totemviz.sim.interventions.base import Intervention
+
+if TYPE_CHECKING:
+    from totemviz.sim.interventions.simulation_api import SimulationApi
+
+
+class SendMessage(Intervention, frozen=True, kw_only=True, tag="send"):
+    """Add one test message to the send queue of `node`, which multicasts it when it gets the token.
+
+    The message is a status update of pmxcfs, so it needs no quorum and isn't written to disk. If several small messages
+    wait on the same node, corosync packs them into one Totem message.
+    """
+
+    needs_power = True
+    settle_ns = IPC_NS
+
+    node: int
+
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        if reason := super().explain_no_effect(world):
+            return reason
+        for process in COROSYNC, PMXCFS:
+            if not world.hosts[self.node].processes.is_alive(process):
+                return f"{process} isn't running on node {self.node}"
+        return ""
+
+    def apply(self, world: SimulationApi, event: EventId) -> None:
+        processes = world.hosts[self.node].processes
+
+        def send() -> None:
+            if processes.pmxcfs is not None:
+                effects = processes.pmxcfs.set_status(world.now_ns, TEST_MESSAGE_KEY, b"hello")
+                processes.execute_effects(PMXCFS, effects, event)
+
+        processes.run_on_worker_thread(PMXCFS, send)
