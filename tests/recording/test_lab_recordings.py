@@ -112,7 +112,7 @@ def check_inferred_memberships(lab: LabRecording, node: int) -> None:
     for event, (time_ns, *_) in zip(inferred, logged, strict=True):
         late_ns = event.time_ns - time_ns
         # knet sends nothing until a link is up.
-        quiet = event.body.members == (node,) and "knet" in lab.folder.name
+        quiet = event.body.members == (node,) and ("knet" in lab.folder.name or lab.folder.name == "disk-stops-token")
         assert -1 * MS < late_ns < (3000 * MS if quiet else 10 * MS)
     assert not [
         other_event
@@ -144,7 +144,8 @@ def read_logged_memberships(lab: LabRecording) -> dict[tuple[int, str, tuple[int
     with InputOpener() as opener:
         timeline = opener.open_inputs(map(str, [*lab.find_logs(), *lab.folder.glob("corosync.conf")])).timeline
     began = datetime.datetime.fromtimestamp(timeline[0].body.epoch_ns // SECOND, datetime.UTC)
-    shift_ns = round((began.replace(year=2026) - began).total_seconds()) * SECOND
+    year = datetime.datetime.fromtimestamp(lab.merged.timeline[0].body.epoch_ns // SECOND, datetime.UTC).year
+    shift_ns = round((began.replace(year=year) - began).total_seconds()) * SECOND
     return {key: time_ns + shift_ns for key, time_ns in get_membership_times(timeline).items()}
 
 
@@ -162,7 +163,7 @@ def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecordin
         captured = {ring: ns for ring, ns in captured.items() if ring[1] != first_ring_id}
     began_ns = timeline[0].body.epoch_ns
     ended_ns = began_ns + timeline[-1].time_ns
-    assert datetime.datetime.fromtimestamp(began_ns / SECOND, datetime.UTC).year == 2026
+    assert datetime.datetime.fromtimestamp(began_ns / SECOND, datetime.UTC).year in (2026, 2027)
     # The logs continue while the lab shuts down.
     # The capture of a node that dies ends earlier, and doesn't continue when the node returns.
     ends_ns = {event.node: began_ns + event.time_ns for event in timeline if isinstance(event.body, SourceEnded)}

@@ -165,6 +165,13 @@ def compare_hung_disk() -> Iterator[Row]:
     yield compare_times("Both guests are running again", real_s, simulated_s, Spread(140, 165))
 
 
+def compare_blocked_corosync() -> Iterator[Row]:
+    name = "disk-stops-token"
+    yield compare_lines(name, "pve1 reports that the token is late", "Token has not been received", SAME, "pve1")
+    yield compare_lines(name, "pve3 is removed from the membership", "Members left:.* 3", SAME, "pve1")
+    yield compare_lines(name, "pve3 rejoins", "Members joined: 3", SAME, "pve1")
+
+
 def compare_node_loss(name: str) -> Iterator[Row]:
     yield compare_lines(name, "pve1 marks its link to pve3 as down", "host: 3 link: 0 is down", PINGS, "pve1")
     yield compare_lines(name, "The token times out", "A processor failed", TOKEN)
@@ -286,6 +293,7 @@ def build_tables() -> dict[str, list[Row]]:
     tables = {
         "one_write": compare_one_write(),
         "hung_disk": compare_hung_disk(),
+        "disk_stops_token": compare_blocked_corosync(),
         "power_loss": compare_power_loss(),
         "packet_loss": compare_packet_loss(),
         "partition": compare_partition(),

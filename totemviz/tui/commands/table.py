@@ -221,7 +221,7 @@ COMMANDS = (
             description="Run each one in the simulator",
         ),
         Command(
-            "recordings", "Replay a real cluster", "app.choose_recording", description="Ten recordings of real daemons"
+            "recordings", "Replay a real cluster", "app.choose_recording", description="Recordings of real daemons"
         ),
         Command(
             "dial.stall",
