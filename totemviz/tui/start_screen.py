@@ -16,6 +16,7 @@ from textual.screen import Screen
 from textual.widgets import OptionList, Static
 
 from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.model.steps.layers import resolve_layers
 from totemviz.session.jobs import Job
 from totemviz.session.simulation import Simulation
 from totemviz.tui.commands.table import Command, Keymap
@@ -26,7 +27,6 @@ from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.tui.widgets.narration_bar import narrate
 from totemviz.units import MS
-from totemviz.views.cluster.revealable_layers import resolve_layers
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette
 

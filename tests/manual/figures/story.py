@@ -15,6 +15,7 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.kept_copies import CopyStatus, get_copy_status
 from totemviz.model.state.token import TokenVisit
 from totemviz.model.state.watched_values import read_watched_value
+from totemviz.model.steps.layers import resolve_layers
 from totemviz.protocols.totem.effects import Log
 from totemviz.session.jobs import run_job
 from totemviz.session.serialize import serialize_session
@@ -23,7 +24,6 @@ from totemviz.sim.interventions import AnyIntervention, WriteInPlace
 from totemviz.sim.scenario import Scenario, parse_scenario, resolve_scenario
 from totemviz.sim.world import build_node_infos
 from totemviz.units import SECOND
-from totemviz.views.cluster.revealable_layers import resolve_layers
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.dial.picture import draw_dial
 from totemviz.views.drawing.context import RenderContext

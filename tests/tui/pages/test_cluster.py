@@ -11,12 +11,12 @@ from tests.tui.harness import drive
 from tests.tui.sessions import started
 from tests.views.cluster.situations import simulate
 from tests.views.synthetic import Story
+from totemviz.model.steps.layers import Subject
 from totemviz.session.session import Session
 from totemviz.sim.interventions import CutPower
 from totemviz.sim.scenario import make_default_scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.units import SECOND
-from totemviz.views.cluster.revealable_layers import Subject
 
 
 @pytest.mark.slow

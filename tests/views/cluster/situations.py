@@ -11,6 +11,7 @@ from tests.interop.qdevice_recorder import build_conf
 from tests.paths import TESTS
 from totemviz.events import events as ev
 from totemviz.model.debugger.cursor import StepUnit
+from totemviz.model.steps.layers import ALL_LAYERS
 from totemviz.protocols.corosync.conf import parse
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.config import Rules
@@ -22,7 +23,6 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, StartSpec, build_cluster_conf
 from totemviz.units import SECOND, Duration
-from totemviz.views.cluster.revealable_layers import ALL_LAYERS
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
 from totemviz.views.drawing.context import RenderContext

@@ -14,8 +14,8 @@ from tests.views import mechanism_runs
 from tests.views.cluster.mechanism_situations import SITUATIONS, go_to
 from tests.views.cluster.situations import render
 from totemviz.model.state.kept_copies import CopyStatus, get_copy_status
+from totemviz.model.steps.layers import resolve_layers
 from totemviz.views.cluster.panels import order_log
-from totemviz.views.cluster.revealable_layers import resolve_layers
 from totemviz.views.drawing.context import RenderContext
 
 SITUATION_NAMES = [

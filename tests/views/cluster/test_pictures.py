@@ -28,10 +28,10 @@ from totemviz.events.state_table import get_row
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.model.steps.layers import ALL_LAYERS, SHOW_NAMES, SUBJECT_LAYERS, Subject, resolve_layers
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
-from totemviz.views.cluster.revealable_layers import ALL_LAYERS, SHOW_NAMES, SUBJECT_LAYERS, Subject, resolve_layers
 from totemviz.views.cluster.rows.pmxcfs import CHECKPOINT_BYTES
 from totemviz.views.cluster.scene import TokenMotion
 from totemviz.views.cluster.scene_builder import build_scene

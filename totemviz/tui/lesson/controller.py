@@ -19,6 +19,7 @@ from totemviz.lessons.schema import Lesson
 from totemviz.lessons.task_solver import solve_task_job
 from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.model.steps.layers import Layer, resolve_layers
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import Intervention, WriteFile
@@ -29,7 +30,6 @@ from totemviz.tui.lesson.repairs import RepairController
 from totemviz.tui.lesson.text import LessonText, build_lesson_text
 from totemviz.tui.widgets.dialogs import TextDialog
 from totemviz.tui.workspace.state import Workspace
-from totemviz.views.cluster.revealable_layers import Layer, resolve_layers
 
 
 class LessonController:

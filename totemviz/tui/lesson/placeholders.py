@@ -13,9 +13,9 @@ from totemviz.events.events import BODY_BY_KIND
 from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN, UI_PLACEHOLDERS
 from totemviz.lessons.schema import Lesson, LessonError
 from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.model.steps.layers import SHOW_NAMES
 from totemviz.tui.commands.table import COMMANDS, Keymap
 from totemviz.tui.faults.catalog import ALL_FAULTS
-from totemviz.views.cluster.revealable_layers import SHOW_NAMES
 from totemviz.views.names import PAGES_BY_NAME
 
 SHOWABLE_NAMES = (*SHOW_NAMES, *PAGES_BY_NAME)

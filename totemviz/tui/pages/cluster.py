@@ -8,9 +8,9 @@ from textual import events
 from textual.message import Message
 from textual.reactive import var
 
+from totemviz.model.steps.layers import ALL_LAYERS, Layer
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 from totemviz.views.cluster.layout import measure_ideal_height
-from totemviz.views.cluster.revealable_layers import ALL_LAYERS, Layer
 from totemviz.views.cluster.scene import ClusterScene, MarkedPacket
 from totemviz.views.cluster.scene_builder import build_scene, is_too_fast_to_follow
 from totemviz.views.cluster.scene_renderer import draw_scene

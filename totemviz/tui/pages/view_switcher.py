@@ -8,9 +8,9 @@ from textual.reactive import var
 from textual.widget import Widget
 from textual.widgets import ContentSwitcher
 
+from totemviz.model.steps.layers import ALL_LAYERS, Layer
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
-from totemviz.views.cluster.revealable_layers import ALL_LAYERS, Layer
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette
 from totemviz.views.names import Page

@@ -20,6 +20,7 @@ from totemviz.lessons.puzzles.moves import NODE_IDS, CueKind, Target, Verb
 from totemviz.lessons.puzzles.sharing import encode_solution
 from totemviz.lessons.puzzles.story import MomentKind
 from totemviz.lessons.tracks import PUZZLE_TRACK
+from totemviz.model.steps.layers import Layer, resolve_layers
 from totemviz.session.simulation import Simulation
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.puzzle.panel import PuzzleCaptions, PuzzleHeadline, PuzzlePanel
@@ -37,7 +38,6 @@ from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.header import Header
 from totemviz.tui.widgets.messages import CommandRequested, NodeClicked
 from totemviz.tui.workspace.state import Workspace
-from totemviz.views.cluster.revealable_layers import Layer, resolve_layers
 from totemviz.views.cluster.scene import MarkedPacket
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette, create_palette

@@ -9,6 +9,7 @@ from textual.binding import Binding, BindingType
 from textual.geometry import Region
 
 from totemviz.model.debugger.step_sizes import STEP_DESCRIPTIONS, StepSize
+from totemviz.model.steps.layers import Layer, Subject
 from totemviz.tui.commands.table import build_bindings
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.simulator.workspace_screen import WorkspaceScreen
@@ -22,7 +23,6 @@ from totemviz.tui.widgets.messages import (
     SeekToTime,
 )
 from totemviz.tui.workspace.state import Workspace
-from totemviz.views.cluster.revealable_layers import Layer, Subject
 from totemviz.views.drawing.context import choose_displayed_node
 from totemviz.views.names import CHALLENGE_PAGES, DETAILS_PAGES, Page
 

@@ -18,6 +18,7 @@ from textual.widgets import Input, Static
 from totemviz.events.events import Event
 from totemviz.model.debugger.cursor import STAGE_END_TYPES
 from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.model.steps.layers import ALL_LAYERS, SUBJECT_LAYERS, Layer, resolve_layers
 from totemviz.session.session import Session
 from totemviz.tui.navigation.playback import PlaybackController
 from totemviz.tui.pages.view_switcher import ViewSwitcher
@@ -32,7 +33,6 @@ from totemviz.tui.widgets.messages import (
 from totemviz.tui.widgets.narration_bar import NarrationBar
 from totemviz.tui.widgets.scrubber import Scrubber
 from totemviz.tui.workspace.state import Workspace
-from totemviz.views.cluster.revealable_layers import ALL_LAYERS, SUBJECT_LAYERS, Layer, resolve_layers
 from totemviz.views.cluster.subjects import SubjectChooser
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette, create_palette

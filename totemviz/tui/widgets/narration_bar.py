@@ -12,9 +12,9 @@ from totemviz.events.status import Part
 from totemviz.formatting import wrap_around
 from totemviz.model.narration.headline import RING_PARTS, Topics, list_sentences
 from totemviz.model.narration.watched_value_text import describe_watched_values
+from totemviz.model.steps.layers import ALL_LAYERS, VALUE_ONLY, Layer
 from totemviz.sanitize import escape_controls
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
-from totemviz.views.cluster.revealable_layers import ALL_LAYERS, VALUE_ONLY, Layer
 from totemviz.views.cluster.scene_builder import is_too_fast_to_follow
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext

@@ -11,12 +11,12 @@ from itertools import groupby
 from typing import NamedTuple
 
 from totemviz.model.state.rings import RingStatus
+from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.contents import CARD_ROWS
 from totemviz.views.cluster.layout import CardGeometry, LayoutRow, lay_out_panels, lay_out_single_card
 from totemviz.views.cluster.node_card import draw_card
 from totemviz.views.cluster.panels.guarantees import draw_guarantees
 from totemviz.views.cluster.parts import Column
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.ring import (
     PathCell,
     choose_ring_color,

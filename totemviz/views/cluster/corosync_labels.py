@@ -13,10 +13,10 @@ from totemviz.model.state.multicasts import NO_ARU
 from totemviz.model.state.node import FORMING_STATES, DaemonState, NodeSnapshot
 from totemviz.model.state.rings import RingGroup, RingStatus
 from totemviz.model.state.token import TokenPosition, TokenVisit
+from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.states import COMMIT, OPERATIONAL, RECOVERY
 from totemviz.units import MS
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, create_label, format_countdown
 from totemviz.views.cluster.status_labels import StatusLabels
 from totemviz.views.drawing.palette import Tone

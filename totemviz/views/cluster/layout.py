@@ -10,9 +10,9 @@ from dataclasses import dataclass, replace
 from enum import IntEnum, auto
 from typing import NamedTuple, TypeAlias
 
+from totemviz.model.steps.layers import ROUND_RING_LAYERS, Layer
 from totemviz.views.cluster.contents import CARD_ROWS, PANELS
 from totemviz.views.cluster.parts import CardRow, Panel
-from totemviz.views.cluster.revealable_layers import ROUND_RING_LAYERS, Layer
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.geometry import Region
 

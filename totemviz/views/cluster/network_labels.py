@@ -12,9 +12,9 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import MulticastProgress
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.spans import Span
+from totemviz.model.steps.layers import VALUE_ONLY, Layer
 from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.units import MS
-from totemviz.views.cluster.revealable_layers import VALUE_ONLY, Layer
 from totemviz.views.cluster.scene import NO_LABEL, Label, PacketScene, create_label
 from totemviz.views.cluster.status_labels import LINK_PARTS, StatusLabels, label_span
 from totemviz.views.cluster.value_labels import list_line_wordings

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from totemviz.views.cluster.revealable_layers import Layer
+from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region

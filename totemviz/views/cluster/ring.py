@@ -8,10 +8,10 @@ from itertools import groupby
 from typing import NamedTuple
 
 from totemviz.model.state.rings import RingStatus
+from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.corosync_labels import STAGE_NAMES
 from totemviz.views.cluster.layout import CardLayout, LayoutRow
 from totemviz.views.cluster.parts import FULL_CARD_WIDTH
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.rows.corosync import place_stage_markers
 from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, RingScene, TokenMotion, TokenScene
 from totemviz.views.drawing.canvas import Canvas

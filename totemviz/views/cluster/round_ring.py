@@ -9,6 +9,7 @@ from statistics import fmean
 from rich.cells import cell_len
 
 from totemviz.model.state.rings import RingStatus
+from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.circle import (
     CELL_ASPECT,
     Circle,
@@ -21,7 +22,6 @@ from totemviz.views.cluster.circle import (
     trace_line,
 )
 from totemviz.views.cluster.corosync_labels import STAGE_NAMES
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.ring import choose_ring_color, draw_token_labels
 from totemviz.views.cluster.scene import (
     ClusterScene,

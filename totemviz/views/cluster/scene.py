@@ -13,8 +13,8 @@ from totemviz.model.state.guarantees import Guarantee, Verdict
 from totemviz.model.state.rings import RingStatus
 from totemviz.model.state.watched_line import WatchedLine
 from totemviz.model.state.writes import WriteProgress
+from totemviz.model.steps.layers import VALUE_ONLY, Layer
 from totemviz.units import SECOND
-from totemviz.views.cluster.revealable_layers import VALUE_ONLY, Layer
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone

@@ -15,11 +15,11 @@ from totemviz.model.state.rings import RingGroup, RingStatus, group_rings
 from totemviz.model.state.watched_line import WatchedLine
 from totemviz.model.state.watched_values import choose_lost_line, find_watched_line
 from totemviz.model.state.writes import WriteProgress
+from totemviz.model.steps.layers import ALL_LAYERS, HA_LAYERS, SUBJECT_LAYERS, Layer
 from totemviz.protocols.totem.states import COMMIT, RECOVERY
 from totemviz.units import MS
 from totemviz.views.cluster import ha_labels, network_labels
 from totemviz.views.cluster.corosync_labels import CorosyncLabels, label_ring, label_token_fields
-from totemviz.views.cluster.revealable_layers import ALL_LAYERS, HA_LAYERS, SUBJECT_LAYERS, Layer
 from totemviz.views.cluster.scene import (
     NO_LABEL,
     ClusterScene,

@@ -9,7 +9,7 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.guarantees import Guarantee, Status, check_guarantees
 from totemviz.model.state.node import FORMING_STATES
 from totemviz.model.state.spans import Span
-from totemviz.views.cluster.revealable_layers import Subject
+from totemviz.model.steps.layers import Subject
 from totemviz.views.drawing.context import RenderContext
 
 _WRITE_ACTIONS = ("write", "write_in_place", "mkdir", "rename", "delete")

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from totemviz.model.state.writes import FileOperationProgress
+from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.panels.node_lines import draw_node_names, group_nodes, measure_table
 from totemviz.views.cluster.parts import Panel
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region

@@ -6,8 +6,8 @@ from totemviz.formatting import format_count
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.file_sync import FileSync
+from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.config import ProtocolRule
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from totemviz.model.state.guarantees import Guarantee, Status
-from totemviz.views.cluster.revealable_layers import Layer
+from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from totemviz.model.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
 from totemviz.model.state.multicasts import MulticastProgress
+from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.views.cluster.parts import Card, Panel, Space
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region

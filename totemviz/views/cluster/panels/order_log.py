@@ -23,10 +23,10 @@ from totemviz.model.state.order_table import (
     list_order_blocks,
     summarize_order_inputs,
 )
+from totemviz.model.steps.layers import Layer
 from totemviz.sanitize import escape_controls
 from totemviz.views.cluster.panels.node_lines import draw_node_names, group_nodes, measure_table
 from totemviz.views.cluster.parts import Panel
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.cluster.value_labels import find_displayed_loss
 from totemviz.views.drawing.canvas import Canvas, Hotspot

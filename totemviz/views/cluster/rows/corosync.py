@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from totemviz.model.state.node import FORMING_STATES
+from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.corosync_labels import STAGE_NAMES
 from totemviz.views.cluster.parts import Card, CardRow, Column, Space
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.rows.pmxcfs import CPG
 from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, create_label
 from totemviz.views.drawing.palette import Tone

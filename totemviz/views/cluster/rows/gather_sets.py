@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import GATHER
 from totemviz.views.cluster.parts import Card, CardRow, Column, Space
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
 from totemviz.views.drawing.node_glyphs import format_node_set, get_short_label
 from totemviz.views.drawing.palette import Blend, Tone

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.parts import Card, CardRow, Column, Space
-from totemviz.views.cluster.revealable_layers import Layer
 
 
 def _draw_guests(card: Card) -> None:

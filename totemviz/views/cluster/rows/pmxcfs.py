@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from rich.cells import cell_len
 
+from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.parts import FULL_CARD_WIDTH, Card, CardRow, Column, Space
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
 from totemviz.views.drawing.palette import Blend, Tone
 from totemviz.views.drawing.text import choose_label

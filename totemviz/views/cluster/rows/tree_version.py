@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from totemviz.model.state.file_sync import FileSync, SyncRole
+from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.parts import Card, CardRow, Column, Space
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import choose_label

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from rich.cells import cell_len
 
+from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.parts import Card, CardRow, Column, Space
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Blend, Paint, Tone

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.views.cluster.parts import Card, CardRow, Space
-from totemviz.views.cluster.revealable_layers import Layer
 from totemviz.views.drawing.palette import Tone
 
 _NAME = "sent"
