@@ -171,7 +171,10 @@ class Simulation(Session):
         until_ns = begin_ns + duration_ns
         # Nothing can pause the run, so skip the slower check of each event.
         if self.should_pause is None and not self.breakpoints:
-            yield from run_world_job(self.world, until_ns)
+            for progress in run_world_job(self.world, until_ns):
+                # Follow in chunks. Applying all events at the end would freeze the screen.
+                self.cursor.move_to(len(self.timeline) - 1)
+                yield progress
             self.cursor.move_to(self.timeline.position_at(until_ns))
         while (
             not self._check_paused() and (event := self._next_event(until_ns)) is not None and event.time_ns <= until_ns

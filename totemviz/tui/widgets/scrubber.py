@@ -73,6 +73,7 @@ class TickIndex(IncrementalIndex):
             failure), ■ (a recovered guest), and ╂ (a new membership).
     """
 
+    kinds = frozenset({ev.Intervened, totem.MembershipInstalled, Status, ev.GuestStopped, ev.GuestStarted})
     routine = False
 
     def _reset(self) -> None:
