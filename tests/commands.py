@@ -18,7 +18,7 @@ from totemviz.cli import cli, main
 def run_totemviz(*arguments: object, cwd: Path | str = ".") -> CompletedProcess[str]:
     """Run a totemviz command with empty input and no terminal, and return its exit code and output."""
     buffers = [io.BytesIO() for _ in range(2)]
-    streams = [io.TextIOWrapper(buffer, encoding="utf-8", write_through=True) for buffer in buffers]
+    streams = [io.TextIOWrapper(buffer, encoding="utf-8", newline="\n", write_through=True) for buffer in buffers]
     command = ["totemviz", *map(str, arguments)]
     code: object = 0
     with (

@@ -48,6 +48,7 @@ REQUIREMENTS = {
     "mount": lambda: _succeeds("unshare", "--mount", "mount", "-t", "tmpfs", "tmpfs", tempfile.gettempdir()),
     "tshark": _can_run_dissector,
     "two-cpus": lambda: is_available("linux") and len(os.sched_getaffinity(0)) >= 2,
+    "unix": lambda: os.name == "posix",
     "upstream": lambda: "TOTEMVIZ_UPSTREAM" in os.environ,
     "vqsim": lambda: _has_programs("corosync-vqsim") and _succeeds("unshare", "--mount", "--map-root-user", "true"),
 }

@@ -84,7 +84,7 @@ def _find_terminal_writes(tree: ast.AST) -> list[str]:
 @pytest.mark.slow
 def test_only_allowed_modules_write_to_terminal():
     uses_by_module = {
-        str(path.relative_to(PACKAGE)): _find_terminal_writes(ast.parse(path.read_text(encoding="utf-8")))
+        path.relative_to(PACKAGE).as_posix(): _find_terminal_writes(ast.parse(path.read_text(encoding="utf-8")))
         for path in PACKAGE.rglob("*.py")
     }
     assert {

@@ -12,6 +12,7 @@ from tests.commands import run_totemviz
 from totemviz.fileio.atomic import write_atomic
 
 
+@pytest.mark.needs("unix")
 def test_failed_and_concurrent_writes_leave_complete_file(tmp_path):
     path = tmp_path / ("n" * 250)
     path.write_text("old")
@@ -36,6 +37,7 @@ def test_failed_and_concurrent_writes_leave_complete_file(tmp_path):
     assert (link.is_symlink(), path.stat().st_mode & 0o777, len(os.listdir(tmp_path))) == (True, 0o640, 2)
 
 
+@pytest.mark.needs("unix")
 def test_write_to_pipe_through_dev_fd():
     """Like /dev/stdout, this path is a symbolic link whose target isn't a real path."""
     read_fd, write_fd = os.pipe()
@@ -63,6 +65,7 @@ def test_commands_overwrite_files_only_with_force(tmp_path):
     assert run_totemviz(*short, "--out", "scenario.toml", "--force", cwd=tmp_path).returncode == 0
 
 
+@pytest.mark.needs("unix")
 def test_private_file_does_not_inherit_the_permissions_of_the_file_that_it_replaces(tmp_path):
     path = tmp_path / "config.db"
     path.write_text("old")

@@ -6,8 +6,12 @@ import io
 import re
 from unittest.mock import patch
 
+import pytest
+
+from tests.commands import run_totemviz
 from tests.paths import ROOT
 from totemviz.cli.tui_launch import require_terminal
+from totemviz.fileio.filetypes import FileType, detect_file_type
 from totemviz.sanitize import SanitizingStream
 from totemviz.tui.files.session_opener import _parse_inputs
 from totemviz.web.dependencies import run_build_tool
@@ -27,6 +31,24 @@ def test_redirected_output_is_utf_8_despite_the_code_page() -> None:
     stream.write("⋮")
     stream.flush()
     assert file.getvalue().decode() == "⋮"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+def test_toml_file_can_have_a_byte_order_mark(encoding, tmp_path) -> None:
+    content = '\ufefftitle = "Büro"\r\n'.encode(encoding)
+    assert detect_file_type(content) is FileType.SCENARIO
+    (tmp_path / "answer.toml").write_bytes(content)
+    result = run_totemviz("export", "answer.toml", "--for", "1ms", "--out", "run.jsonl", cwd=tmp_path)
+    assert result.returncode == 0, result.stderr
+    assert "Büro" in (tmp_path / "run.jsonl").read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize(("encoding", "name"), [("utf-16", "UTF-16"), ("utf-8-sig", "byte order mark")])
+def test_lint_names_an_encoding_that_corosync_cannot_read(encoding, name, tmp_path) -> None:
+    (tmp_path / "corosync.conf").write_text("totem {\n  version: 2\n}\n", encoding=encoding)
+    result = run_totemviz("lint", "corosync.conf", cwd=tmp_path)
+    assert result.returncode != 0
+    assert name in " ".join((result.stdout + result.stderr).split())
 
 
 def test_build_tools_are_started_with_their_extension() -> None:

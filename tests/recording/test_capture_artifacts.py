@@ -135,7 +135,7 @@ def test_out_of_order_frames_are_sorted_with_a_warning(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["-", "/dev/stdin"])
+@pytest.mark.parametrize("name", ["-", pytest.param("/dev/stdin", marks=pytest.mark.needs("unix"))])
 def test_capture_is_read_from_standard_input(name: str) -> None:
     command = [sys.executable, "-m", "totemviz", "replay", name, "--json"]
     result = subprocess.run(command, input=KNET.read_bytes(), capture_output=True, check=True)
@@ -145,6 +145,7 @@ def test_capture_is_read_from_standard_input(name: str) -> None:
     assert not result.stderr
 
 
+@pytest.mark.needs("unix")
 def test_pipe_is_read_before_the_writer_finishes(tmp_path: Path) -> None:
     from totemviz.recording.packets.pcap import Capture
 

@@ -70,6 +70,7 @@ def test_resuming_preserves_the_original_autosave():
     assert [len(autosave.interventions) for autosave in list_autosaves()] == [3, 2]
 
 
+@pytest.mark.needs("unix")
 def test_old_autosaves_are_pruned_and_corrupt_ones_ignored():
     autosaver = Autosaver(session := start_simulation())
     for number in range(MAX_AUTOSAVES + 3):

@@ -124,6 +124,7 @@ def test_order_and_packaging_do_not_affect_the_result(tmp_path, monkeypatch):
     assert "gamma " in analyze_files(["c.conf", "log"])
 
 
+@pytest.mark.needs("unix")
 def test_pipe_is_read_once_and_archive_size_is_limited(tmp_path, monkeypatch):
     (tmp_path / "c.conf").write_bytes(CONF)
     os.mkfifo(tmp_path / "pipe")

@@ -56,7 +56,7 @@ def test_linux_console_can_display_every_glyph() -> None:
     assert len({glyph.translate(CONSOLE_TRANSLATION) for glyph in "◆○◌✓✖✎●▲■□◧◫"}) == 12, "each must look different"
 
 
-@pytest.mark.slow
+@pytest.mark.needs("unix")
 def test_burst_of_keys_on_a_real_terminal_is_handled_in_order() -> None:
     """The app has a different life cycle outside of Textual's test mode."""
     with PtyProcess(env={"TOTEMVIZ_TOUR": "true"}) as terminal:

@@ -49,6 +49,7 @@ def test_share_string_cannot_read_files(key: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("key", ["[cluster]\nconf", "[start]\ndatabase"])
+@pytest.mark.needs("unix")
 def test_scenario_reads_only_regular_files_in_its_directory(key: str, tmp_path: Path) -> None:
     home = tmp_path / "home"
     home.mkdir()

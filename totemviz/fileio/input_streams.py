@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from totemviz.errors import UserError
-from totemviz.fileio.filetypes import TEXT_TYPES, detect_file_type
+from totemviz.fileio.filetypes import TEXT_TYPES, detect_encoding, detect_file_type
 
 STDIN = "-"
 
@@ -33,14 +33,14 @@ _MAX_LINE_BYTES = 128 * 1024 * 1024
 
 
 def read_small_text(path: Path | str, errors: str = "strict") -> str:
-    """Read a hand-written UTF-8 text file, converting its line endings to line feeds.
+    """Read a hand-written text file in UTF-8 or UTF-16, converting its line endings to line feeds.
 
     Args:
         path: The file to read.
-        errors: How to handle invalid UTF-8, as for `open`.
+        errors: How to handle invalid bytes, as for `open`.
 
     Raises:
-        UserError: The file isn't text, or it isn't valid UTF-8.
+        UserError: The file isn't text, or it has another encoding.
         OSError: The file can't be read, or it is larger than `MAX_SMALL_FILE_BYTES`.
     """
     with open(path, "rb") as file:
@@ -50,7 +50,7 @@ def read_small_text(path: Path | str, errors: str = "strict") -> str:
     if (file_type := detect_file_type(content)) not in TEXT_TYPES:
         raise UserError(file_type.format_mismatch(path))
     try:
-        return io.TextIOWrapper(io.BytesIO(content), encoding="utf-8", errors=errors).read()
+        return io.TextIOWrapper(io.BytesIO(content), encoding=detect_encoding(content), errors=errors).read()
     except UnicodeDecodeError:
         raise UserError(f"{path}: The file isn't valid UTF-8. Save it with UTF-8 encoding.") from None
 

@@ -11,6 +11,8 @@ from contextlib import suppress
 
 import msgspec
 
+from totemviz.errors import UserError
+from totemviz.fileio.filetypes import detect_encoding
 from totemviz.fileio.input_streams import InputSource
 from totemviz.formatting import format_count
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
@@ -43,10 +45,13 @@ def lint_file(source: InputSource) -> Report:
     """Read a corosync.conf, and return the report on it.
 
     Raises:
-        UserError: The source isn't a corosync.conf, or can't be parsed at all.
+        UserError: The source isn't a corosync.conf, is encoded as UTF-16, or can't be parsed at all.
         OSError: The source can't be read.
     """
-    report = build_lint_report(*parse_leniently(read_conf_text(source), source.name))
+    text = read_conf_text(source)
+    if detect_encoding(source.first_block) == "utf-16":
+        raise UserError(f"{source.name}: The file is encoded as UTF-16, which corosync can't read. Save it as UTF-8.")
+    report = build_lint_report(*parse_leniently(text, source.name))
     return msgspec.structs.replace(report, warnings=tuple(map(str, source.warnings)))
 
 

@@ -10,7 +10,7 @@ from typing import NoReturn
 
 from totemviz.errors import UserError
 from totemviz.events.timeline import Timeline
-from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, check_conf_file_type
+from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, check_conf_file_type, detect_encoding
 from totemviz.fileio.input_streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning, ignore_progress
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.recording.capture_loader import Recording, load_recording
@@ -28,7 +28,10 @@ def read_conf_text(source: InputSource) -> str:
         OSError: The source can't be read.
     """
     check_conf_file_type(source.first_block, source.name)
-    return source.peek(MAX_SMALL_FILE_BYTES).decode("utf-8", "surrogateescape")
+    content = source.peek(MAX_SMALL_FILE_BYTES)
+    if detect_encoding(content) == "utf-16":
+        return content.decode("utf-16", "replace")
+    return content.decode("utf-8", "surrogateescape")
 
 
 class Inputs:

@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator
 
 from totemviz.errors import UserError
+from totemviz.fileio.filetypes import detect_encoding
 from totemviz.fileio.input_streams import DecompressionError, InputSource, InputWarning
 
 JOURNALCTL_COMMAND = "journalctl --since yesterday -o short-iso-precise"
@@ -53,7 +54,7 @@ def read_numbered_lines(source: InputSource) -> Iterator[tuple[int, str]]:
     garbled = []
     with source:
         try:
-            encoding = "utf-16" if source.file.peek(2)[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8"
+            encoding = detect_encoding(source.file.peek(3))
             text = io.TextIOWrapper(source.file, encoding=encoding, errors="replace")
             while line := text.readline(MAX_LINE_LENGTH):
                 number += 1

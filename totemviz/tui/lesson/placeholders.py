@@ -10,6 +10,7 @@ import msgspec
 
 from totemviz.errors import suggest_names
 from totemviz.events.events import BODY_BY_KIND
+from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN, UI_PLACEHOLDERS
 from totemviz.lessons.schema import Lesson, LessonError
 from totemviz.model.debugger.step_sizes import StepSize
@@ -109,9 +110,7 @@ def validate_ui_references(lesson: Lesson) -> None:
     if problem is None:
         return
     message, excerpt = problem
-    before, match, _ = (
-        lesson.path.read_text(encoding="utf-8").partition(excerpt) if lesson.path.exists() else ("", "", "")
-    )
+    before, match, _ = read_small_text(lesson.path).partition(excerpt) if lesson.path.exists() else ("", "", "")
     raise LessonError(f"{lesson.path}:{before.count(chr(10)) + 1 if match else 1}: {excerpt}: {message}")
 
 

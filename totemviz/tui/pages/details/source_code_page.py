@@ -92,7 +92,7 @@ def _parse_source(path: str) -> ast.Module:
 @lru_cache(maxsize=1)
 def _list_source_files() -> tuple[str, ...]:
     return tuple(
-        str(file.relative_to(PACKAGE_ROOT))
+        file.relative_to(PACKAGE_ROOT).as_posix()
         for package in SOURCE_PACKAGES
         for file in sorted((PACKAGE_ROOT / package).rglob("*.py"))
     )
