@@ -116,9 +116,9 @@ MUTATIONS = {
     "counts no messages of its own": ("coldboot-pve1", token._update_flow_control, "node.trc = sent", "node.trc = 0"),
     "never holds the token": ("coldboot-pve1", token._detect_idle, "seq_unchanged += 1", "seq_unchanged = 0"),
     "installs a ring a round late": ("coldboot-pve2", recovery.advance_recovery, "counter == 2", "counter == 3"),
-    "asks a visit late for what is missing": ("loss-knet-pve3", token._check_retransmits, "count < ", "count <= "),
+    "asks a visit late for what is missing": ("loss-knet-pve3", token._request_missing, "count < ", "count <= "),
     "always says who holds the aru down": ("loss-knet-pve3", token._update_aru, "0 if token.aru == token.seq else", ""),
-    "sends nothing again": ("loss-knet-pve3", token._check_retransmits, "if slot is None", "if True"),
+    "sends nothing again": ("loss-knet-pve3", token._resend_requested, "if slot is None", "if True"),
     "waits for the dead without end": (
         "loss-knet-pve3",
         membership.handle_consensus_timeout,

@@ -73,6 +73,12 @@ def test_pages_and_comments_name_only_files_that_exist() -> None:
     assert not missing, "\n".join(sorted(missing))
 
 
+def test_protocol_code_names_the_puzzle_for_each_of_its_rules() -> None:
+    comments = "".join(map(read_prose, ROOT.glob("totemviz/protocols/**/*.py")))
+    puzzles = {path.stem for path in ROOT.glob("lessons/break-*.toml")}
+    assert set(re.findall(r"puzzle `(.+?)`", comments)) == puzzles - {"break-fencing"}  # The watchdog is in `sim`.
+
+
 @pytest.mark.needs("journal")
 def test_readme_journalctl_command_includes_all_services_and_boots(tmp_path: Path) -> None:
     """Run the `journalctl` command from the README on a generated journal."""

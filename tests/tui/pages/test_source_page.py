@@ -35,10 +35,10 @@ def test_each_stage_is_attributed_to_the_function_that_performs_it():
     """Events must be created where the work is done. Otherwise, the page would show a helper function."""
     stages = ("TokenReceived", "RetransmitChecked", "MessagesMulticast", "TokenPassed")
     assert [[function.name for function in find_callers(stage)] for stage in stages] == [
-        ["handle_token"],
+        ["_receive"],
         ["_check_retransmits"],
         ["_multicast"],
-        ["_pass_token"],
+        ["_update_and_pass"],
     ]
 
 
@@ -78,7 +78,7 @@ def test_each_token_is_attributed_to_the_one_function_that_sent_it(run):
         for event in sent
     }
     assert sources == {
-        ("orf_token", "TokenPassed", "_pass_token"),
+        ("orf_token", "TokenPassed", "_update_and_pass"),
         ("orf_token", "DatagramReceived", "send_initial_token"),
         ("orf_token", "TokenReleased", "handle_hold_timeout"),
         ("orf_token", "TokenReleased", "retransmit_token"),

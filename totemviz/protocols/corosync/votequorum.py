@@ -374,6 +374,8 @@ class Votequorum(ServiceEngine):
                 self._log(f"Waiting for all cluster members. {text}", LogLevel.NOTICE)
                 return
             self._set_waiting_for_all(False)
+        # Without quorum, both sides of a partition would accept writes
+        # (puzzle `break-quorum`).
         quorate = total >= self.quorum or not self._core.ring.config.rules.quorum
         if quorate:
             self.table.record_lowest_and_highest()

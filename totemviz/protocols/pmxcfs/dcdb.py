@@ -282,12 +282,16 @@ class Dcdb(DfsmCallbacks):
             indices = [decode_index(_require_state(member)) for member in sync.members]
         except MalformedIndexError as error:
             raise LeaveGroupError(str(error)) from error
+        # One tree wins, and nothing is merged. If two partitions could write,
+        # one side's changes would be lost here (puzzle `break-quorum`).
         leader, master_index = select_leader(sync.members, indices)
         self._notice(f"leader is {leader.identity}")
         for member in sync.members:
             member.synced = member.state == leader.state or not self._process.rules.state_transfer
         others = [member for member in sync.members if member.synced and member is not leader]
         self._notice(f"synced members: {', '.join(str(member.identity) for member in [leader, *others])}")
+        # Without the updates, a node that was offline would keep
+        # its old files (puzzle `break-catch-up`).
         if leader is sync.local and self._process.rules.state_transfer:
             yield from self._send_updates(master_index, indices, send)
         self._leader_index = _require_state(leader)

@@ -213,6 +213,8 @@ class Dfsm:
         if call is not None:
             self._waiting[count] = call
             self._process.emit(ChangeQueued(call.call_id, count, call.operation, call.path))
+        # The sender also waits for the delivery. If it applied the change now,
+        # its order could differ from that of the other nodes.
         message = NormalMessage(subtype, self._protocol_version, self._process.wall_s, count, payload)
         error = yield from self.connection.mcast(encode_message(message))
         if error is not CpgError.OK:
@@ -259,6 +261,8 @@ class Dfsm:
                 return
             self._notice(f"we ({self._identity}) left the process group")
             raise LeaveGroupError
+        # Totem doesn't resend what a node missed while it wasn't a member.
+        # Without a sync, that node would keep its old files (puzzle `break-catch-up`).
         if len(members) > 1:
             yield from self._start_sync(joined=bool(event.joined))
         else:
@@ -311,8 +315,9 @@ class Dfsm:
         if isinstance(message, NormalMessage):
             yield from self._on_normal(self.sync, QueuedMessage(sender, message))
             return
+        # Without epochs, a state from an interrupted exchange could decide this one.
         if message.type != DfsmMessageType.SYNC_START and message.epoch != self._epoch:
-            return  # The message belongs to an obsolete state exchange.
+            return
         if self.mode is DfsmMode.START:
             raise LeaveGroupError("internal error - unknown mode 0")
         yield from self._on_state_message(self.sync, sender, message)
@@ -326,6 +331,8 @@ class Dfsm:
                 return
         if member is None:
             raise LeaveGroupError("dfsm_node_info_lookup failed")
+        # A write has to wait during a sync, or it would change a tree
+        # that is being compared or replaced.
         if self.mode is DfsmMode.UPDATE and member.synced:
             self._sync_queue.append(queued)
         else:
@@ -360,6 +367,7 @@ class Dfsm:
                 self._callbacks.commit()
                 sync.mark_all_synced()
                 self._set_mode(DfsmMode.SYNCED)
+                # The synced members applied these first, so any other order would diverge.
                 yield from self._deliver_sync_queue()
                 yield from self._deliver_queue()
             case DfsmMessageType.UPDATE_COMPLETE, DfsmMode.SYNCED:
@@ -398,6 +406,7 @@ class Dfsm:
         if member.state is not None:
             raise LeaveGroupError(f"received duplicate state for member {sender}")
         member.state = message.payload
+        # With only some of the states, the members could choose different leaders.
         if not sync.complete:
             return
         self._notice("received all states")

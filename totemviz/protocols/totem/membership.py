@@ -24,6 +24,7 @@ def enter_gather(node: TotemInstance, reason: GatherReason, text: str = "") -> N
     In GATHER, the nodes agree on a new membership. The lists of known and failed nodes aren't reset. They only grow
     until a new ring is operational. `text` replaces the text of `reason` in the event, but not in the log.
     """
+    # A late token must not add messages to the ring that is being replaced.
     node.orf_token_discard = True
     node.originated_orf_token = False
     merge_node_ids([node.nodeid], node.proc)
@@ -84,6 +85,7 @@ def handle_consensus_timeout(node: TotemInstance, text: str = "") -> None:
         node.set_timer(TotemTimer.TOKEN_LOSS)
         node.set_timer(TotemTimer.TOKEN_WARNING)
         return
+    # A failed node never agrees, so the others would otherwise wait forever.
     mark_failed(node, [nodeid for nodeid in node.proc if nodeid not in node.consensus])
     enter_gather(node, GatherReason.CONSENSUS_TIMEOUT, text)
 
@@ -108,6 +110,8 @@ def has_consensus(node: TotemInstance) -> bool:
 def handle_token_loss_in_operational(node: TotemInstance) -> None:
     """Log "A processor failed" and enter GATHER. It isn't known yet which node failed."""
     config = node.config
+    # Without this timeout, the ring would wait forever for a failed node,
+    # and every write would hang (puzzle `break-freeze`).
     if not config.rules.token_timeout:
         return
     node.log(LogLevel.DEBUG, "The token was lost in the OPERATIONAL state.")
@@ -165,6 +169,7 @@ def handle_merge_detect_timeout(node: TotemInstance) -> None:
     The timer runs only while the ring is idle (`timer_function_merge_detect_timeout`).
     """
     node.merge_detect_running = False
+    # Two idle rings multicast nothing else, so they wouldn't find each other.
     if node.state is OPERATIONAL and node.is_rep and node.config.quirks.sends_merge_detect:
         node.multicast(MergeDetect(node.nodeid, 0, node.nodeid, node.ring_id))
 
@@ -213,6 +218,7 @@ def handle_join_in_operational(node: TotemInstance, join: Join) -> None:
     The message is ignored if it lists this node as failed, or if a current member sent it before this ring was formed
     (`ignore_join_under_operational`).
     """
+    # Without this check, a delayed join would break up the ring that it helped to form.
     stale = join.system_from in node.members and join.ring_seq < node.ring_id.seq
     if node.nodeid not in join.failed and not stale:
         process_join(node, join)
@@ -266,6 +272,7 @@ def process_join(node: TotemInstance, join: Join) -> None:
     failed = set(join.failed)
     my_proc = set(node.proc)
     my_failed = set(node.failed)
+    # Only identical lists count. Otherwise, the nodes could commit to different rings.
     if proc == my_proc and failed == my_failed:
         _record_agreement(node, join)
     elif (proc <= my_proc and failed <= my_failed) or sender in my_failed:
@@ -273,6 +280,7 @@ def process_join(node: TotemInstance, join: Join) -> None:
     else:
         merge_node_ids(join.proc, node.proc)
         if node.nodeid in failed:
+            # The sender won't accept this node, so the two could never agree.
             mark_failed(node, [sender])
         elif sender in node.members:
             mark_failed(node, join.failed)
@@ -304,6 +312,7 @@ def _record_agreement(node: TotemInstance, join: Join) -> None:
 def _create_commit_token(node: TotemInstance) -> None:
     node.log(LogLevel.DEBUG, "Creating commit token because I am the rep.")
     addr = tuple(sorted(get_membership_candidates(node)))
+    # Without a new ID, late packets of the old ring would be accepted in the new one.
     ring_id = RingId(node.nodeid, node.token_ring_id_seq + RING_SEQ_STEP)
     node.commit_token = CommitToken(node.nodeid, 0, 0, ring_id, 0, addr, (EMPTY_ENTRY,) * len(addr))
 
@@ -330,6 +339,7 @@ def enter_commit(node: TotemInstance) -> None:
     """
     token = node.commit_token
     assert token is not None
+    # If this attempt fails, the next one must still recover the last working ring.
     if not node.old_ring_saved:
         node.old_ring_saved = True
         node.old_ring_id = node.ring_id
@@ -341,6 +351,8 @@ def enter_commit(node: TotemInstance) -> None:
     node.cancel_timer(TotemTimer.JOIN)
     node.cancel_timer(TotemTimer.CONSENSUS)
     node.ring_id = token.ring_id
+    # Without this file, a restarted node could use a ring ID twice.
+    # Corosync waits for the write, so a hung disk can stop it here.
     node.out.append(StoreRingId(node.ring_id.seq))
     node.token_ring_id_seq = node.ring_id.seq
     node.log(LogLevel.DEBUG, "entering COMMIT state.")
@@ -372,6 +384,7 @@ def _fill_commit_entry(node: TotemInstance, token: CommitToken) -> None:
     node.new_members = token.addr
     node.received_flg = node.aru == node.high_seq_received
     entries = list(token.entries)
+    # Without these entries, recovery wouldn't know which messages to resend.
     entries[index] = CommitEntry(node.old_ring_id, node.old_ring_aru, node.high_delivered, int(node.received_flg))
     same_ring_indexes = [i for i in range(index + 1) if entries[i].ring_id == node.old_ring_id]
     high_aru = entries[index].aru

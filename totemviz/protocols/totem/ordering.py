@@ -27,6 +27,7 @@ def store_message(node: TotemInstance, mcast: Mcast, datagram: bytes) -> None:
     """
     queue = node.recovery if mcast.encapsulated == ENCAPSULATED else node.regular
     seq = mcast.seq
+    # Every receiver keeps a copy, because the sender might fail before it can resend.
     if queue.in_range(seq) and seq not in queue:
         if seq_lt(node.high_seq_received, seq):
             node.high_seq_received = seq
@@ -63,6 +64,8 @@ def deliver_ready_messages(node: TotemInstance) -> None:
 
     If the `only_agreed_delivery` quirk is off, deliver only the messages that all members are known to have.
     """
+    # Corosync doesn't wait until the other nodes have a message, so a write
+    # can get its OK and still be lost with its node (puzzle `break-lost-ok`).
     if node.config.quirks.only_agreed_delivery:
         deliver_messages(node, node.high_seq_received)
     elif seq_lt(node.high_delivered, node.safe_seq):
@@ -96,12 +99,15 @@ def deliver_messages(node: TotemInstance, end: int, *, skip_holes: bool = False)
             break
         slot = slots.get(seq)
         if slot is None:
+            # Wait for the missing message. Otherwise, two nodes could apply
+            # the same writes in a different order (puzzle `break-order`).
             if not skip_holes:
                 break
             node.high_delivered = seq
             continue
         node.high_delivered = seq
         mcast = slot.mcast
+        # A departed sender's message might depend on the one that was lost.
         if skip_holes and mcast.system_from not in node.deliver_members:
             continue
         if node.delivered_early and (mcast.ring_id, seq) in node.delivered_early:
@@ -130,6 +136,8 @@ def free_messages(node: TotemInstance, token_aru: int) -> int:
         The number of slots that were released.
     """
     release_to = token_aru
+    # A node later in the lap might still lower the aru. Without the second reading,
+    # the last copy of a message that it needs could be lost (puzzle `break-two-laps`).
     if seq_lt(node.last_aru, release_to) and node.config.rules.second_aru_reading:
         release_to = node.last_aru
     if seq_lt(node.high_delivered, release_to):

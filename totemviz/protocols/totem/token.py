@@ -1,10 +1,14 @@
 """Token handling, in the same order as `totemsrp.c: message_handler_orf_token`.
 
-A token visit emits one observation for each of its four stages: receive, retransmit check, multicast, and update and
-pass. The node delivers its own messages after it has passed the token.
+Only the node that has the token can send, and the token numbers the messages. This gives all messages one order. Start
+with `handle_token`, which is followed by the four stages of a token visit. Each stage emits one observation.
+
+Where a comment names a puzzle, you can switch its rule off and attack the cluster: `totemviz lesson break-order`.
 """
 
 from __future__ import annotations
+
+from functools import lru_cache
 
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import membership, ordering, recovery
@@ -14,11 +18,12 @@ from totemviz.protocols.totem.instance import TotemInstance
 from totemviz.protocols.totem.seq import U32_MASK, seq_lt, seq_lte
 from totemviz.protocols.totem.sort_queue import StoredMessage
 from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY, GatherReason
+from totemviz.protocols.totem.totempg import QueuedPacket
 from totemviz.protocols.totem.wire import HoldCancel, Mcast, Token
 
 _TOKEN_SENT = TokenSent()
-_NOTHING_MISSING: dict[int, totem.RetransmitChecked] = {}
-"""Cached observations, by allowance, for the common case that no message is missing."""
+RetransmitChecked = lru_cache(maxsize=256)(totem.RetransmitChecked)
+"""Creates the observation of stage 2. Most visits report the same values, so they share one object."""
 
 
 def handle_token(node: TotemInstance, token: Token) -> None:
@@ -27,64 +32,136 @@ def handle_token(node: TotemInstance, token: Token) -> None:
     `token` is modified in place and becomes the outgoing token. A duplicate, a token of another ring, and any token in
     the GATHER or COMMIT state are ignored. The effects are appended to `node.out`.
     """
-    if node.orf_token_discard:
-        node.out.append(totem.TokenIgnored(token.ring_id, token.token_seq, "gathering"))
+    if not _accept_token(node, token):
         return
-    _detect_idle(node, token)  # Corosync flushes received packets next, which does nothing with knet and udpu.
-    limit = node.config.seqno_unchanged_const
-    quirks = node.config.quirks
-    is_rep = node.is_rep
-    is_idle = node.seq_unchanged > limit if is_rep else node.seq_unchanged >= limit
-    node.token_held = is_idle and quirks.holds_idle_token
-    hold = is_rep and node.token_held
-
-    if node.state is COMMIT:
-        return
-    freed = 0
-    frees_before_checks = quirks.token_copy_frees_messages
-    if frees_before_checks and node.state is OPERATIONAL:
-        freed = ordering.free_messages(node, token.aru)
-    if token.ring_id != node.ring_id:
-        node.out.append(totem.TokenIgnored(token.ring_id, token.token_seq, "other ring", freed))
-        return
-    if seq_lte(token.token_seq, node.token_seq):
-        node.out.append(totem.TokenIgnored(token.ring_id, token.token_seq, "duplicate", freed))
-        return
-    if not frees_before_checks and node.state is OPERATIONAL:
-        freed = ordering.free_messages(node, token.aru)
-    node.token_accepted_ns = node.now_ns
-    _flush_packer(node)
     previous_aru = node.last_aru
+
+    _receive(node, token)  # Stage 1
+    resent, allowance = _check_retransmits(node, token)  # Stage 2
+    sent = _multicast(node, token, allowance)  # Stage 3
+    _update_and_pass(node, token, resent + sent, previous_aru)  # Stage 4
+
+
+def _receive(node: TotemInstance, token: Token) -> None:
+    """Take the token, and learn what all nodes have received (stage 1).
+
+    Source: `totemsrp.c: message_handler_orf_token`.
+    """
+    node.token_accepted_ns = node.now_ns
+
+    # Without the aru ("all received up to"), copies would be kept forever.
+    freed = 0
+    if node.state is OPERATIONAL:
+        freed = ordering.free_messages(node, token.aru)
+
+    # One reading of the aru isn't enough (puzzle `break-two-laps`).
     node.last_aru = token.aru
-    # The two ring IDs are equal. Using the node's lets all events of a ring share one object.
-    node.out.append(totem.TokenReceived(node.ring_id, *get_token_event_fields(token), node.aru, freed))
 
+    _flush_packer(node)
+    fields = get_token_event_fields(token)
+    node.out.append(totem.TokenReceived(node.ring_id, *fields, node.aru, freed))
+
+
+def _check_retransmits(node: TotemInstance, token: Token) -> tuple[int, int]:
+    """Resend what other nodes lack, and request what this node lacks (stage 2).
+
+    Source: `totemsrp.c: orf_token_rtr`.
+
+    Returns:
+        A tuple (number of messages resent, remaining allowance).
+    """
+    # Without a limit, a busy node could overflow the receivers' buffers.
     allowance = _calculate_allowance(node, token)
-    resent, allowance = _check_retransmits(node, token, allowance)
-    if node.config.cancel_token_hold_on_retransmit and node.token_held and (token.rtr or resent):
-        node.token_held = hold = False
-    max_seq = (node.last_released + SORT_QUEUE_SLOTS - allowance - node.config.window_size) & U32_MASK
-    if seq_lt(max_seq, token.seq):
-        allowance = 0
-    sent = resent + _multicast(node, token, allowance)
 
+    # Without the retransmit (rtr) list, one lost packet would block
+    # all later messages on its receiver (puzzle `break-resend`).
+    resent = _resend_requested(node, token, allowance)
+    requested, missing = _request_missing(node, token)
+    node.out.append(RetransmitChecked(resent, requested, missing, allowance))
+
+    if node.config.cancel_token_hold_on_retransmit and (token.rtr or resent):
+        node.token_held = False
+    return len(resent), allowance - len(resent)
+
+
+def _multicast(node: TotemInstance, token: Token, allowance: int) -> int:
+    """Send the queued messages with new numbers, and count them (stage 3).
+
+    Source: `totemsrp.c: orf_token_mcast`.
+    """
+    if node.state is RECOVERY:
+        node.set_timer(TotemTimer.TOKEN_RETRANSMIT)
+    queue = node.get_active_send_queue()
+    count = 0
+    if queue and _has_room_for_copies(node, token, allowance):
+        count = min(len(queue), allowance)
+
+    # The token has the only counter, so each message gets its own number.
+    # Without it, the nodes couldn't agree on an order (puzzle `break-order`).
+    first_seq = (token.seq + 1) & U32_MASK
+    for _ in range(count):
+        token.seq = (token.seq + 1) & U32_MASK
+        _send_message(node, queue.popleft(), token.seq)
+
+    node.out.append(totem.MessagesMulticast(first_seq, count, len(queue)))
+    ordering.advance_aru(node)
+    return count
+
+
+def _update_and_pass(node: TotemInstance, token: Token, sent: int, previous_aru: int) -> None:
+    """Write this node's state into the token, and pass it on (stage 4).
+
+    Source: `totemsrp.c: token_send`.
+    """
+    hold = node.token_held and node.is_rep
     _update_flow_control(node, token, sent)
+
+    # A node that lacks a message lowers the aru, or the others would discard it.
     if not _update_aru(node, token, previous_aru):
         return
+
+    # Without this counter, a resent token would look like a new one.
     node.token_seq = token.token_seq
     token.token_seq = (token.token_seq + 1) & U32_MASK
     if node.state is RECOVERY:
         recovery.advance_recovery(node, token)
-    _pass_token(node, token, hold)
-    if not quirks.only_agreed_delivery:
-        ordering.update_safe_seq(node, token.aru)
-    if node.state is OPERATIONAL and node.high_delivered != node.high_seq_received:
-        ordering.deliver_ready_messages(node)
-    arm_token_timers(node)
+
+    token.nodeid = node.nodeid
+    token.target = node.get_successor()
+    fields = get_token_event_fields(token)
+    node.out.append(totem.TokenPassed(*fields, node.aru, token.target, hold))
     if hold:
-        node.set_timer(TotemTimer.HOLD_RETRANSMIT)
-        node.hold_running = True
-    node.out.append(_TOKEN_SENT)
+        node.save_token(token, token.target)
+    else:
+        node.send_token(token, token.target)
+    _finish_visit(node, token, hold)
+
+
+# The details of a visit
+
+
+def _accept_token(node: TotemInstance, token: Token) -> bool:
+    """Return whether a token starts a visit, or else report why it is ignored (`message_handler_orf_token`)."""
+    if node.orf_token_discard:
+        node.out.append(totem.TokenIgnored(token.ring_id, token.token_seq, "gathering"))
+        return False
+    _detect_idle(node, token)  # Corosync flushes received packets next, which does nothing with knet and udpu.
+    if node.state is COMMIT:
+        return False
+
+    # With a second token on the ring, two messages could get the same number.
+    if token.ring_id != node.ring_id:
+        reason = "other ring"
+    elif seq_lte(token.token_seq, node.token_seq):
+        reason = "duplicate"
+    else:
+        return True
+
+    freed = 0
+    if node.config.quirks.token_copy_frees_messages and node.state is OPERATIONAL:
+        freed = ordering.free_messages(node, token.aru)
+    node.out.append(totem.TokenIgnored(token.ring_id, token.token_seq, reason, freed))
+    return False
 
 
 def get_token_event_fields(token: Token) -> tuple[int, int, int, int, int, int, tuple[int, ...]]:
@@ -95,6 +172,158 @@ def get_token_event_fields(token: Token) -> tuple[int, int, int, int, int, int, 
     """
     requested = tuple(seq for _, seq in token.rtr) if token.rtr else ()
     return token.token_seq, token.seq, token.aru, token.aru_addr, token.fcc, token.backlog, requested
+
+
+def _flush_packer(node: TotemInstance) -> None:
+    """Move the staged messages to the send queue if it has a free slot.
+
+    Source: `totempg.c: callback_token_received_fn`.
+    """
+    if node.packer.staged and node.send_queue_free:
+        packed = node.packer.flush()
+        assert packed is not None
+        queue = node.new_trans_queue if node.waiting_trans_ack else node.new_queue
+        queue.append(packed)
+
+
+def _calculate_allowance(node: TotemInstance, token: Token) -> int:
+    """Return how many messages the node can send in this token visit (`fcc_calculate`)."""
+    config = node.config
+    allowance = config.max_messages
+    window_left = (config.window_size - token.fcc) & U32_MASK
+    allowance = min(allowance, window_left)
+    node.cbl = len(node.get_active_send_queue()) + node.recorded_backlog
+    # Without a fair share, the first busy nodes would use up the whole window.
+    demand = (token.backlog + node.cbl - node.pbl) & U32_MASK
+    if demand:
+        share = config.window_size * node.pbl // demand
+        if 0 < share < allowance:
+            allowance = share
+    return allowance
+
+
+def _resend_requested(node: TotemInstance, token: Token, allowance: int) -> tuple[int, ...]:
+    """Resend up to `allowance` messages of the rtr list, remove them from it, and return their sequence numbers."""
+    if not token.rtr:
+        return ()
+    node.log(LogLevel.DEBUG, f"Retransmit List {len(token.rtr)}")
+    node.log(LogLevel.NOTICE, "Retransmit List: " + "".join(f"{seq:x} " for _, seq in token.rtr))
+    queue = node.get_active_sort_queue()
+    resent: list[int] = []
+    remaining = []
+    for entry in token.rtr:
+        ring_id, seq = entry
+        can_resend = len(resent) < allowance and ring_id == node.ring_id
+        if can_resend and not queue.in_range(seq):
+            node.log(LogLevel.DEBUG, "sq not in range")
+        slot = queue.slots.get(seq) if can_resend else None
+        if slot is None:
+            remaining.append(entry)
+        else:
+            node.out.append(SendPacket(0, slot.datagram))
+            resent.append(seq)
+    token.rtr = tuple(remaining)
+    return tuple(resent)
+
+
+def _request_missing(node: TotemInstance, token: Token) -> tuple[tuple[int, ...], tuple[tuple[int, int], ...]]:
+    """Add the messages that this node is missing to the rtr list.
+
+    Returns:
+        The sequence numbers that were added, and (sequence number, visits without it) for those not requested yet.
+    """
+    if node.aru == token.seq:
+        return (), ()
+    queue = node.get_active_sort_queue()
+    entries = list(token.rtr)
+    listed = {seq for _, seq in entries}
+    requested: list[int] = []
+    missing: list[tuple[int, int]] = []
+    seq = node.aru
+    while seq != token.seq and len(entries) < RETRANSMIT_ENTRIES_MAX:
+        seq = (seq + 1) & U32_MASK
+        if not queue.in_range(seq):
+            break
+        if seq in queue:
+            continue
+        count = queue.record_miss(seq)
+        # The token can overtake a message, so an immediate request would often be unnecessary.
+        if count < node.config.miss_count_const and node.config.quirks.delays_retransmit_request:
+            missing.append((seq, count))
+        elif seq not in listed and node.config.rules.retransmit_list:
+            entries.append((node.ring_id, seq))
+            requested.append(seq)
+    token.rtr = tuple(entries)
+    return tuple(requested), tuple(missing)
+
+
+def _has_room_for_copies(node: TotemInstance, token: Token, allowance: int) -> bool:
+    """Return whether the sort queue can keep `allowance` more messages until all nodes have them (`fcc_rtr_limit`)."""
+    max_seq = (node.last_released + SORT_QUEUE_SLOTS - allowance - node.config.window_size) & U32_MASK
+    return not seq_lt(max_seq, token.seq)
+
+
+def _send_message(node: TotemInstance, packet: QueuedPacket, seq: int) -> None:
+    """Multicast a packet with the sequence number `seq`, and keep a copy (`orf_token_mcast`)."""
+    mcast = Mcast(
+        node.nodeid, 0, node.nodeid, seq, node.global_seqno, node.ring_id, packet.payload, packet.encapsulated
+    )
+    node.global_seqno += 1
+    datagram = mcast.encode()
+    # If every packet is lost, this copy is the only one that can be resent.
+    node.get_active_sort_queue().insert(seq, StoredMessage(mcast, datagram))
+    node.high_seq_received = seq
+    node.out.append(totem.MessageOrdered(seq, packet.numbers))
+    node.out.append(SendPacket(0, datagram))
+
+
+def _update_flow_control(node: TotemInstance, token: Token, sent: int) -> None:
+    token.fcc = (token.fcc + sent - node.trc) & U32_MASK
+    token.backlog = (token.backlog + node.cbl - node.pbl) & U32_MASK
+    node.trc = sent
+    node.pbl = node.cbl
+
+
+def _update_aru(node: TotemInstance, token: Token, previous_aru: int) -> bool:
+    """Update the token's aru, and return whether the token visit can continue.
+
+    If the aru has been stuck for more than `fail_recv_const` visits, log "FAILED TO RECEIVE", enter GATHER, and return
+    False.
+    """
+    # Only the node that lowered the aru can raise it. Another node would hide the gap.
+    if seq_lt(node.aru, token.aru) or token.aru_addr in (node.nodeid, 0):
+        token.aru = node.aru
+        token.aru_addr = 0 if token.aru == token.seq else node.nodeid
+    if token.aru == previous_aru and token.aru_addr != 0:
+        node.aru_count += 1
+    else:
+        node.aru_count = 0
+    # A node that gets the token but no messages would eventually stop the whole ring.
+    is_lagging = token.aru_addr == node.nodeid
+    if node.aru_count > node.config.fail_recv_const and is_lagging is node.config.quirks.failing_node_expels_itself:
+        node.log(LogLevel.ERROR, "FAILED TO RECEIVE")
+        node.failed_to_recv = is_lagging
+        membership.mark_failed(node, [token.aru_addr])
+        membership.enter_gather(node, GatherReason.FAILED_TO_RECEIVE)
+        return False
+    return True
+
+
+def _finish_visit(node: TotemInstance, token: Token, hold: bool) -> None:
+    """Deliver this node's own messages, and restart the timers that watch the token."""
+    # An OK doesn't wait for the other nodes, so its write can still be lost (puzzle `break-lost-ok`).
+    if not node.config.quirks.only_agreed_delivery:
+        ordering.update_safe_seq(node, token.aru)
+    if node.state is OPERATIONAL and node.high_delivered != node.high_seq_received:
+        ordering.deliver_ready_messages(node)
+    arm_token_timers(node)
+    if hold:
+        node.set_timer(TotemTimer.HOLD_RETRANSMIT)
+        node.hold_running = True
+    node.out.append(_TOKEN_SENT)
+
+
+# The first token, and lost tokens
 
 
 def arm_token_timers(node: TotemInstance) -> None:
@@ -124,6 +353,60 @@ def send_initial_token(node: TotemInstance) -> None:
     node.send_token(token, target)
 
 
+def retransmit_token(node: TotemInstance, reason: str = "retransmit timeout") -> None:
+    """Resend the saved token and restart the retransmit timer, unless the node is in GATHER.
+
+    Source: `totemsrp.c: timer_function_token_retransmit_timeout`.
+
+    `reason` is reported in the `TokenReleased` event.
+    """
+    if node.state is GATHER:
+        return
+    # Without resending, one lost token would force a new membership
+    # (puzzle `break-lost-token`).
+    if reason == "retransmit timeout" and not node.config.rules.token_resend:
+        return
+    node.resend_token(reason)
+    node.set_timer(TotemTimer.TOKEN_RETRANSMIT)
+
+
+def handle_token_warning_timeout(node: TotemInstance) -> None:
+    """Log how long ago the last token arrived, and restart the warning timer (`timer_function_orf_token_warning`).
+
+    Nothing happens if a reload has disabled the warning.
+    """
+    if not node.is_timer_enabled(TotemTimer.TOKEN_WARNING):
+        return  # A configuration reload disabled the warning while the timer was running.
+    age_ms = (node.now_ns - node.token_accepted_ns) // 1_000_000
+    # Corosync 3.1.7 prints the trailing space, and 3.1.9 doesn't.
+    node.log(LogLevel.NOTICE, f"Token has not been received in {age_ms} ms ")
+    node.set_timer(TotemTimer.TOKEN_WARNING)
+
+
+# The idle ring
+
+
+def _detect_idle(node: TotemInstance, token: Token) -> None:
+    """Count the visits without a new message. Unless an idle token is held, it uses CPU time for nothing."""
+    if token.seq == node.last_seq:
+        if not node.merge_detect_running:
+            node.merge_detect_running = True
+            node.set_timer(TotemTimer.MERGE_DETECT)
+        node.seq_unchanged += 1
+    else:
+        if node.merge_detect_running:
+            node.merge_detect_running = False
+            node.cancel_timer(TotemTimer.MERGE_DETECT)
+        if node.hold_running:
+            node.hold_running = False
+            node.cancel_timer(TotemTimer.HOLD_RETRANSMIT)
+        node.seq_unchanged = 0
+    node.last_seq = token.seq
+    limit = node.config.seqno_unchanged_const
+    is_idle = node.seq_unchanged > limit if node.is_rep else node.seq_unchanged >= limit
+    node.token_held = is_idle and node.config.quirks.holds_idle_token
+
+
 def send_hold_cancel(node: TotemInstance) -> None:
     """Multicast a request to release the token, which the ring's lowest node holds back while the ring is idle.
 
@@ -150,21 +433,6 @@ def handle_hold_cancel(node: TotemInstance, message: HoldCancel) -> None:
     retransmit_token(node, "hold canceled")
 
 
-def retransmit_token(node: TotemInstance, reason: str = "retransmit timeout") -> None:
-    """Resend the saved token and restart the retransmit timer, unless the node is in GATHER.
-
-    Source: `totemsrp.c: timer_function_token_retransmit_timeout`.
-
-    `reason` is reported in the `TokenReleased` event.
-    """
-    if node.state is GATHER:
-        return
-    if reason == "retransmit timeout" and not node.config.rules.token_resend:
-        return
-    node.resend_token(reason)
-    node.set_timer(TotemTimer.TOKEN_RETRANSMIT)
-
-
 def handle_hold_timeout(node: TotemInstance) -> None:
     """Send the token that was held back on an idle ring, now that the hold time has ended.
 
@@ -173,194 +441,3 @@ def handle_hold_timeout(node: TotemInstance) -> None:
     node.hold_running = False
     if node.state in (OPERATIONAL, RECOVERY):
         node.resend_token(totem.HOLD_TIME_OVER)
-
-
-def handle_token_warning_timeout(node: TotemInstance) -> None:
-    """Log how long ago the last token arrived, and restart the warning timer (`timer_function_orf_token_warning`).
-
-    Nothing happens if a reload has disabled the warning.
-    """
-    if not node.is_timer_enabled(TotemTimer.TOKEN_WARNING):
-        return  # A configuration reload disabled the warning while the timer was running.
-    age_ms = (node.now_ns - node.token_accepted_ns) // 1_000_000
-    # Corosync 3.1.7 prints the trailing space, and 3.1.9 doesn't.
-    node.log(LogLevel.NOTICE, f"Token has not been received in {age_ms} ms ")
-    node.set_timer(TotemTimer.TOKEN_WARNING)
-
-
-def _detect_idle(node: TotemInstance, token: Token) -> None:
-    if token.seq == node.last_seq:
-        if not node.merge_detect_running:
-            node.merge_detect_running = True
-            node.set_timer(TotemTimer.MERGE_DETECT)
-        node.seq_unchanged += 1
-    else:
-        if node.merge_detect_running:
-            node.merge_detect_running = False
-            node.cancel_timer(TotemTimer.MERGE_DETECT)
-        if node.hold_running:
-            node.hold_running = False
-            node.cancel_timer(TotemTimer.HOLD_RETRANSMIT)
-        node.seq_unchanged = 0
-    node.last_seq = token.seq
-
-
-def _flush_packer(node: TotemInstance) -> None:
-    """Move the staged messages to the send queue if it has a free slot.
-
-    Source: `totempg.c: callback_token_received_fn`.
-    """
-    if node.packer.staged and node.send_queue_free:
-        packed = node.packer.flush()
-        assert packed is not None
-        queue = node.new_trans_queue if node.waiting_trans_ack else node.new_queue
-        queue.append(packed)
-
-
-def _calculate_allowance(node: TotemInstance, token: Token) -> int:
-    """Return how many messages the node can send in this token visit (`fcc_calculate`)."""
-    config = node.config
-    allowance = config.max_messages
-    window_left = (config.window_size - token.fcc) & U32_MASK
-    allowance = min(allowance, window_left)
-    node.cbl = len(node.get_active_send_queue()) + node.recorded_backlog
-    demand = (token.backlog + node.cbl - node.pbl) & U32_MASK
-    if demand:
-        share = config.window_size * node.pbl // demand
-        if 0 < share < allowance:
-            allowance = share
-    return allowance
-
-
-def _check_retransmits(node: TotemInstance, token: Token, allowance: int) -> tuple[int, int]:
-    """Resend the messages in the rtr list, and request the ones that this node is missing.
-
-    Source: `totemsrp.c: orf_token_rtr`.
-
-    Returns:
-        A tuple (number of messages resent, remaining allowance).
-    """
-    queue = node.get_active_sort_queue()
-    aru = node.aru
-    if not token.rtr and aru == token.seq:
-        checked = _NOTHING_MISSING.get(allowance)
-        if checked is None:
-            checked = _NOTHING_MISSING[allowance] = totem.RetransmitChecked((), (), (), allowance)
-        node.out.append(checked)
-        return 0, allowance
-    resent: list[int] = []
-    entries = list(token.rtr)
-    if entries:
-        node.log(LogLevel.DEBUG, f"Retransmit List {len(entries)}")
-        node.log(LogLevel.NOTICE, "Retransmit List: " + "".join(f"{seq:x} " for _, seq in entries))
-        remaining = []
-        for entry in entries:
-            ring_id, seq = entry
-            can_resend = len(resent) < allowance and ring_id == node.ring_id
-            if can_resend and not queue.in_range(seq):
-                node.log(LogLevel.DEBUG, "sq not in range")
-            slot = queue.slots.get(seq) if can_resend else None
-            if slot is None:
-                remaining.append(entry)
-            else:
-                node.out.append(SendPacket(0, slot.datagram))
-                resent.append(seq)
-        entries = remaining
-    requested: list[int] = []
-    missing: list[tuple[int, int]] = []
-    listed = {seq for _, seq in entries}
-    seq = aru
-    while seq != token.seq and len(entries) < RETRANSMIT_ENTRIES_MAX:
-        seq = (seq + 1) & U32_MASK
-        if not queue.in_range(seq):
-            break
-        if seq in queue:
-            continue
-        count = queue.record_miss(seq)
-        if count < node.config.miss_count_const and node.config.quirks.delays_retransmit_request:
-            missing.append((seq, count))
-        elif seq not in listed and node.config.rules.retransmit_list:
-            entries.append((node.ring_id, seq))
-            requested.append(seq)
-    token.rtr = tuple(entries)
-    node.out.append(totem.RetransmitChecked(tuple(resent), tuple(requested), tuple(missing), allowance))
-    return len(resent), allowance - len(resent)
-
-
-def _multicast(node: TotemInstance, token: Token, allowance: int) -> int:
-    """Send up to `allowance` queued packets with new sequence numbers, and return how many were sent.
-
-    Source: `totemsrp.c: orf_token_mcast`.
-    """
-    queue = node.get_active_send_queue()
-    if node.state is RECOVERY:
-        node.set_timer(TotemTimer.TOKEN_RETRANSMIT)
-    first_seq = (token.seq + 1) & U32_MASK
-    count = 0
-    if queue and allowance:
-        sort_queue = node.get_active_sort_queue()
-        while queue and count < allowance:
-            packet = queue.popleft()
-            token.seq = (token.seq + 1) & U32_MASK
-            mcast = Mcast(
-                node.nodeid,
-                0,
-                node.nodeid,
-                token.seq,
-                node.global_seqno,
-                node.ring_id,
-                packet.payload,
-                packet.encapsulated,
-            )
-            node.global_seqno += 1
-            datagram = mcast.encode()
-            sort_queue.insert(token.seq, StoredMessage(mcast, datagram))
-            node.out.append(totem.MessageOrdered(token.seq, packet.numbers))
-            node.out.append(SendPacket(0, datagram))
-            count += 1
-        node.high_seq_received = token.seq
-    node.out.append(totem.MessagesMulticast(first_seq, count, len(queue)))
-    ordering.advance_aru(node)
-    return count
-
-
-def _update_flow_control(node: TotemInstance, token: Token, sent: int) -> None:
-    token.fcc = (token.fcc + sent - node.trc) & U32_MASK
-    token.backlog = (token.backlog + node.cbl - node.pbl) & U32_MASK
-    node.trc = sent
-    node.pbl = node.cbl
-
-
-def _update_aru(node: TotemInstance, token: Token, previous_aru: int) -> bool:
-    """Update the token's aru, and return whether the token visit can continue.
-
-    If the aru has been stuck for more than `fail_recv_const` visits, log "FAILED TO RECEIVE", enter GATHER, and return
-    False.
-    """
-    if seq_lt(node.aru, token.aru) or token.aru_addr in (node.nodeid, 0):
-        token.aru = node.aru
-        token.aru_addr = 0 if token.aru == token.seq else node.nodeid
-    if token.aru == previous_aru and token.aru_addr != 0:
-        node.aru_count += 1
-    else:
-        node.aru_count = 0
-    is_lagging = token.aru_addr == node.nodeid
-    if node.aru_count > node.config.fail_recv_const and is_lagging is node.config.quirks.failing_node_expels_itself:
-        node.log(LogLevel.ERROR, "FAILED TO RECEIVE")
-        node.failed_to_recv = is_lagging
-        membership.mark_failed(node, [token.aru_addr])
-        membership.enter_gather(node, GatherReason.FAILED_TO_RECEIVE)
-        return False
-    return True
-
-
-def _pass_token(node: TotemInstance, token: Token, hold: bool) -> None:
-    """Send the token to the next member, or only save it if `hold` is true (`token_send`)."""
-    target = node.get_successor()
-    token.nodeid = node.nodeid
-    token.target = target
-    node.out.append(totem.TokenPassed(*get_token_event_fields(token), node.aru, target, hold))
-    if hold:
-        node.save_token(token, target)
-    else:
-        node.send_token(token, target)
