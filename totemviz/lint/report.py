@@ -45,12 +45,13 @@ def lint_file(source: InputSource) -> Report:
     """Read a corosync.conf, and return the report on it.
 
     Raises:
-        UserError: The source isn't a corosync.conf, is encoded as UTF-16, or can't be parsed at all.
+        UserError: The source isn't a corosync.conf, has the wrong encoding, or can't be parsed at all.
         OSError: The source can't be read.
     """
     text = read_conf_text(source)
-    if detect_encoding(source.first_block) == "utf-16":
-        raise UserError(f"{source.name}: The file is encoded as UTF-16, which corosync can't read. Save it as UTF-8.")
+    if (encoding := detect_encoding(source.first_block)) != "utf-8":
+        name = "UTF-16" if encoding == "utf-16" else "UTF-8 with a byte order mark"
+        raise UserError(f"{source.name}: The file is in {name}, which corosync can't read. Save it as plain UTF-8.")
     report = build_lint_report(*parse_leniently(text, source.name))
     return msgspec.structs.replace(report, warnings=tuple(map(str, source.warnings)))
 
