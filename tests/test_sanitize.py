@@ -24,6 +24,8 @@ ALLOWED_WRITERS = {
     "session/process_pool.py",
     "tui/terminal/line_filters.py",
     "tui/terminal/textual_internals.py",
+    "tui/app.py",
+    "tui/base_app.py",
     "views/drawing/text.py",
     "web/__main__.py",
     "web/textual_driver.py",
@@ -33,7 +35,8 @@ ALLOWED_WRITERS = {
 """The modules that can write to the terminal.
 
 Textual's output passes through `tui/terminal/line_filters.py`. The `web` modules are the browser's Textual driver and
-build scripts whose output is captured. `tui/terminal/textual_internals.py` only hands out the driver, and
+build scripts whose output is captured. `tui/terminal/textual_internals.py` only imports a type. The app uses its
+driver only for the frame throttle and the browser's file picker.
 `session/process_pool.py` only passes on the stream. The console in `views/drawing/text.py` only wraps text.
 """
 ALLOWED_SUBPROCESS_USERS = {"version.py"}
@@ -71,7 +74,11 @@ def _find_terminal_writes(tree: ast.AST) -> list[str]:
                 uses.append(name)
             if node.value.id == "sys" and node.attr in {"stdout", "stderr", "__stdout__", "__stderr__"}:
                 uses.append(name)
-        if isinstance(node, ast.Attribute) and node.attr in {"_driver", "_writer_thread"} and id(node) not in probed:
+        if (
+            isinstance(node, ast.Attribute)
+            and node.attr in {"terminal", "_driver", "_writer_thread"}
+            and id(node) not in probed
+        ):
             uses.append(node.attr)
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id in {"print", "input"}:
             uses.append(node.func.id)

@@ -119,9 +119,9 @@ def test_readme_journalctl_command_includes_all_services_and_boots(tmp_path: Pat
     assert {"fenced_by_watchdog", "nic_down"} <= {finding["kind"] for finding in report["findings"]}
 
 
-def test_only_one_module_uses_private_names_of_textual():
+def test_only_exports_and_the_browser_use_private_names_of_textual():
     """This doesn't check `self._name`, which looks the same as a widget's own attribute."""
     private = re.compile(r"\btextual\._|\b(?:app|screen|widget|pump|driver)\._[a-z]")
     package = ROOT / "totemviz"
     users = [path.name for path in package.rglob("*.py") if private.search(path.read_text(encoding="utf-8"))]
-    assert users == ["textual_internals.py"]
+    assert sorted(users) == ["textual_driver.py", "textual_internals.py"]

@@ -144,3 +144,11 @@ async def test_palette_exports_the_steps_since_the_last_intervention(tmp_path: P
     assert len({read_screen(animation, percent) for percent in range(100)}) > 10
     assert "Recording the animation" not in animation and "quit" not in animation
     assert len(animation) < 100_000
+
+
+def test_export_names_a_textual_version_that_breaks_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("textual.__version__", "8.99.0")
+    monkeypatch.delattr("textual._compositor.Compositor.render_update")
+    result = run_totemviz("export", "--for", "1ms", "--animation", "run.svg")
+    assert (result.returncode, result.stderr.count("\n")) == (2, 1)
+    assert "Textual 8.99.0" in result.stderr

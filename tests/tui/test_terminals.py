@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 from rich.segment import Segment
 from rich.style import Style
@@ -25,7 +27,7 @@ async def test_next_frame_waits_until_the_terminal_has_displayed_the_last(monkey
     output: list[str] = []
     async with drive(TotemvizApp(started())) as user:
         monkeypatch.setattr(TotemvizApp, "is_headless", False)
-        monkeypatch.setattr(user.app._driver, "write", output.append)
+        monkeypatch.setattr(user.app, "terminal", SimpleNamespace(write=output.append))
 
         async def is_step_drawn() -> bool:
             previous = user.simulator.render_context

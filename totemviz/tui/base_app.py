@@ -13,9 +13,11 @@ from typing import Any
 
 from textual import events
 from textual.app import App, SuspendNotSupported
+from textual.driver import Driver
 from textual.filter import LineFilter
 from textual.widgets import OptionList
 
+from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
 from totemviz.sanitize import escape_controls_multiline, sanitize_paste
 from totemviz.tui.settings import Settings
@@ -27,7 +29,6 @@ from totemviz.tui.terminal.line_filters import (
     create_error_console,
     create_linux_console_filters,
 )
-from totemviz.tui.terminal.textual_internals import is_exiting
 from totemviz.tui.themes import build_textual_theme, read_palette
 from totemviz.tui.widgets.dialogs import PromptDialog
 from totemviz.views.drawing.palette import Palette
@@ -53,7 +54,8 @@ class BaseApp(App[None]):
     def __init__(self, settings: Settings) -> None:
         super().__init__()
         self.settings = settings
-        self.throttle = FrameThrottle(self)
+        self.terminal: Driver | None = None
+        self.throttle = FrameThrottle(self, self._write_to_terminal)
         self.input_queue = InputQueue(self)
         self.error_console = create_error_console()
         self._output_filters = [SanitizingFilter(), *create_linux_console_filters()]
@@ -100,10 +102,27 @@ class BaseApp(App[None]):
             write_atomic(path, render_svg([Frame(capture_screen(self.screen))], "totemviz", theme=self.ansi_theme))
         except OSError as error:
             self.notify(f"Can't save the screenshot in {path.parent}: {error.strerror}.", severity="error")
+        except UserError as error:
+            self.notify(str(error), severity="error")
         else:
             self.notify(f"Saved the screenshot as {path}.")
 
     # Input and output
+
+    def get_driver_class(self) -> type[Driver]:
+        """Return a subclass of Textual's driver that stores itself in `terminal`, because Textual keeps it private."""
+        app = self
+
+        class TerminalDriver(super().get_driver_class()):  # type: ignore[misc]
+            def start_application_mode(self) -> None:
+                app.terminal = self
+                super().start_application_mode()
+
+        return TerminalDriver
+
+    def _write_to_terminal(self, sequence: str) -> None:
+        if self.terminal is not None:
+            self.terminal.write(sequence)
 
     def on_ready(self) -> None:
         """Show a warning if any settings were ignored."""
@@ -134,7 +153,8 @@ class BaseApp(App[None]):
 
         Input that arrives during shutdown is dropped.
         """
-        if isinstance(event, events.InputEvent | events.Paste) and (is_exiting(self) or not self.screen_stack):
+        is_exiting = self.return_code is not None or not self.screen_stack
+        if is_exiting and isinstance(event, events.InputEvent | events.Paste):
             return
         if isinstance(event, _ORDERED_EVENTS) and not event.is_forwarded:
             if not self.input_queue.admit(event) or self._is_paging_an_invisible_list(event):

@@ -16,6 +16,7 @@ from threading import Thread
 from typing import TYPE_CHECKING, Any, cast
 
 from textual import events
+from textual._xterm_parser import XTermParser  # This is private, but `packages.txt` pins the website's version.
 from textual.app import App
 from textual.css.query import NoMatches
 from textual.driver import Driver
@@ -24,7 +25,6 @@ from textual.keys import key_to_character
 from textual.widgets import Input, OptionList
 
 from totemviz.tui.faults.menu import NodeButton
-from totemviz.tui.terminal.textual_internals import create_input_parser
 from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.views.drawing.theme import DARK, LIGHT
 from totemviz.web.html_panels import render_page_state
@@ -67,7 +67,7 @@ class BrowserDriver(Driver):
     def __init__(self, app: App[Any], **options: Any) -> None:
         super().__init__(app, **options)
         self.app = app
-        self._parser = create_input_parser()
+        self._parser = XTermParser()
         self._sent_state: dict[str, Any] = {}
         self._polls_since_frame = 0
         app.add_class(HTML_LESSON_CLASS)

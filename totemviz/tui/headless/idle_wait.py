@@ -10,8 +10,8 @@ from textual.widget import Widget
 from totemviz.tui.terminal.input_queue import flush_messages
 from totemviz.tui.terminal.textual_internals import (
     has_pending_work,
-    is_exiting,
     is_waiting_for_refresh,
+    report_incompatible_textual,
     update_screen_now,
 )
 
@@ -34,11 +34,12 @@ def _is_settled(app: TotemvizApp) -> bool:
 async def wait_until_settled(app: TotemvizApp) -> None:
     """Wait until all input has taken effect and the layout is final, or until the app has exited."""
     quiet_rounds = 0
-    while quiet_rounds < 2 and app.is_running and not is_exiting(app):
+    while quiet_rounds < 2 and app.is_running and app.return_code is None:
         screen = app.screen
         await flush_messages(app)
         await flush_messages(screen)
         if app.screen_stack and screen is app.screen and screen.is_running:
-            update_screen_now(screen)
-            quiet_rounds = quiet_rounds + 1 if _is_settled(app) else 0
+            with report_incompatible_textual():
+                update_screen_now(screen)
+                quiet_rounds = quiet_rounds + 1 if _is_settled(app) else 0
         await asyncio.sleep(0 if quiet_rounds else 0.001)

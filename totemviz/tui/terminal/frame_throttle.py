@@ -13,8 +13,6 @@ from typing import Any
 
 from textual.app import App
 
-from totemviz.tui.terminal.textual_internals import get_driver
-
 CURSOR_POSITION_REQUEST = "\x1b[6n"
 REPLY_TIMEOUT_S = 5.0
 """The time after which an unanswered request is considered lost."""
@@ -27,11 +25,12 @@ class FrameThrottle:
     """Delays each redraw of an app until the terminal has acknowledged the previous frame.
 
     This prevents frames from piling up on a slow connection. The constructor takes the app, which must call
-    `handle_ack` for each cursor position report.
+    `handle_ack` for each cursor position report, and a function that writes to the terminal.
     """
 
-    def __init__(self, app: App[Any]) -> None:
+    def __init__(self, app: App[Any], write: Callable[[str], None]) -> None:
         self.app = app
+        self._write = write
         self._terminal_replies = False
         self._requested_at_s = 0.0
         self._deferred_redraw: Callable[[], None] | None = None
@@ -65,8 +64,8 @@ class FrameThrottle:
             self.app.call_after_refresh(self._send_request)
 
     def _send_request(self) -> None:
-        if (driver := get_driver(self.app)) is not None and self._pending_exit is None:
-            driver.write(CURSOR_POSITION_REQUEST)
+        if self._pending_exit is None:
+            self._write(CURSOR_POSITION_REQUEST)
 
     def handle_ack(self) -> None:
         """Record that the terminal has acknowledged a frame, and run any exit or redraw that was waiting for that."""

@@ -9,17 +9,13 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 from textual import events
 from textual.app import App
 from textual.command import CommandPalette
 from textual.message_pump import MessagePump
-
-from totemviz.tui.terminal.textual_internals import get_task, is_at_rest
-
-MAX_REST_CHECKS = 10
-"""The maximum number of event loop turns to wait for a simple key press, such as a step, to take effect."""
 
 MAX_SETTLE_ROUNDS = 10
 """The limit for waiting on messages, because playback never stops sending them."""
@@ -79,11 +75,6 @@ class InputQueue:
 
     async def _settle(self) -> None:
         """Wait until a message has traveled from the focused widget to the app without causing further messages."""
-        # Poll first, because sending our own messages after each key would delay the frame.
-        for _ in range(MAX_REST_CHECKS):
-            await asyncio.sleep(0)
-            if is_at_rest(self._app):
-                return
         for _ in range(MAX_SETTLE_ROUNDS):
             await flush_messages(self._app)
             path = self._list_message_path()
@@ -110,7 +101,9 @@ class _Marker(NamedTuple):
 
 async def flush_messages(pump: MessagePump) -> None:
     """Wait until a widget or an app has handled the messages that it has now, or until the widget is removed."""
-    task = get_task(pump)
+    task = None
+    with suppress(AssertionError):  # This is how Textual reports that there is no task.
+        task = pump.task
     if task is None and not isinstance(pump, App):
         return
     is_flushed = asyncio.get_running_loop().create_future()

@@ -1,48 +1,37 @@
-"""Every use of a private name of Textual.
+"""The private names of Textual that screenshots and animations need.
 
-Textual has no public way to do these things, and can change them in any release. `pyproject.toml` therefore allows only
-the versions that were tested. To allow another version, check this module against it.
+Textual can change them in any release, so nothing else in the terminal app depends on this module.
 """
 
 from __future__ import annotations
 
-import asyncio
-from contextlib import AbstractContextManager
-from itertools import chain
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
+import textual
 from rich.console import RenderableType
-from textual._xterm_parser import XTermParser
-from textual.app import App
-from textual.driver import Driver
 from textual.message_pump import MessagePump
 from textual.screen import Screen
 from textual.widget import Widget
 
+from totemviz.errors import UserError
 
-def create_input_parser() -> XTermParser:
-    """Return the parser that turns a terminal's escape sequences into key and mouse events."""
-    return XTermParser()
-
-
-def get_driver(app: App[Any]) -> Driver | None:
-    """Return the object that connects an app to its terminal, or None if the app isn't running."""
-    return app._driver
+TESTED_VERSION = "8.2.8"
 
 
-def is_exiting(app: App[Any]) -> bool:
-    """Return whether the app has been asked to exit."""
-    return app._exit
-
-
-def enter_context(pump: MessagePump) -> AbstractContextManager[None]:
-    """Return a context in which code runs as if an app or a widget were handling a message."""
-    return pump._context()
-
-
-def get_task(pump: MessagePump) -> asyncio.Task[Any] | None:
-    """Return the task that handles the messages of an app or a widget, or None if there is none."""
-    return pump._task
+@contextmanager
+def report_incompatible_textual() -> Iterator[None]:
+    """Return a context for using this module, which raises `UserError` if an untested Textual version breaks it."""
+    try:
+        yield
+    except (AttributeError, TypeError) as error:
+        if textual.__version__ == TESTED_VERSION:
+            raise
+        raise UserError(
+            f"Can't capture the screen with Textual {textual.__version__} ({error}). "
+            f"Update totemviz, or install textual=={TESTED_VERSION}."
+        ) from error
 
 
 def has_pending_work(pump: MessagePump) -> bool:
@@ -52,14 +41,6 @@ def has_pending_work(pump: MessagePump) -> bool:
     return isinstance(pump, Widget) and (pump._layout_required or not pump.is_mounted)
 
 
-def is_at_rest(app: App[Any]) -> bool:
-    """Return whether an app and all of its widgets are waiting for their next message, and have nothing else to do."""
-    return all(
-        pump._message_queue.ready_event._waiters and not has_pending_work(pump)
-        for pump in chain([app], app.screen_stack, app._registry)
-    )
-
-
 def is_waiting_for_refresh(screen: Screen[Any]) -> bool:
     """Return whether a screen has callbacks that run after its next frame."""
     return bool(screen._callbacks)
@@ -67,10 +48,11 @@ def is_waiting_for_refresh(screen: Screen[Any]) -> bool:
 
 def update_screen_now(screen: Screen[Any]) -> None:
     """Lay out and draw a screen now instead of at its next frame."""
-    with enter_context(screen):
+    with screen._context():
         screen._on_timer_update()
 
 
+@report_incompatible_textual()
 def render_screen(screen: Screen[Any]) -> RenderableType:
     """Return the cells of a screen. For a dialog, they include the screen that shows through its backdrop."""
     behind = screen.app._background_screens if screen is screen.app.screen else []
