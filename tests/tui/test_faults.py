@@ -153,7 +153,7 @@ async def test_packet_in_flight_and_links_can_be_changed() -> None:
     while not session.cursor.state.packets_in_flight:
         session.step(StepSize.EVENT)
     async with drive(TotemvizApp(session)) as user:
-        await user.command("packets")
+        await user.press("d", "end", "enter")
         await user.submit("drop")
         await user.command("links")
         await user.submit("loss")

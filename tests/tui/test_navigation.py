@@ -247,6 +247,7 @@ async def test_mouse_selects_nodes_opens_faults_and_switches_views() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.click_text("B pve2")
         assert user.simulator.selected_node == 2
+        await user.press("escape")
         await user.click_text("C pve3", button=3)
         await user.click_text("power to C")
         assert session.world.applied[0].intervention.node == 3

@@ -18,9 +18,11 @@ from totemviz.lessons.catalog import find_lesson
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands.table import COMMANDS, CommandGroup
+from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.widgets import dialogs
 from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.tui.workspace import state as workspace_state
+from totemviz.views.cluster.selection import locate_selections
 
 SEED_COUNT, INPUT_COUNT = (5, 500) if IS_NIGHTLY else (1, 60)
 USABLE_COMMANDS = [command for command in COMMANDS if command.id not in ("quit", "suspend")]
@@ -43,13 +45,24 @@ APPS = {
 }
 
 
+def choose_cell(user: User, random: Random) -> tuple[int, int]:
+    """Return a position for the mouse. Packets are small, so half of the clicks aim at something selectable."""
+    targets = [
+        view.region.offset + region.offset
+        for view in user.app.screen.query(ClusterView)
+        for region in locate_selections(view.canvas).values()
+    ]
+    if targets and random.random() < 0.5:
+        return random.choice(targets)
+    return random.randrange(user.app.size.width), random.randrange(user.app.size.height)
+
+
 def send_random_input(user: User, random: Random) -> None:
     kind = random.random()
     if kind < 0.7:
         user.send_keys(random.choice(KEYS))
     elif kind < 0.85:
-        x = random.randrange(user.app.size.width)
-        y = random.randrange(user.app.size.height)
+        x, y = choose_cell(user, random)
         button = random.choice((1, 3))
         user.send_mouse(random.choice((events.MouseMove, events.MouseScrollDown, events.MouseScrollUp)), x, y, 0)
         for event in [events.MouseDown, events.MouseUp] * random.choice((1, 1, 2)):

@@ -264,7 +264,9 @@ class Simulation(Session):
         world = self.world
         if problem := self.find_intervention_error(intervention):
             raise ValueError(problem)
-        if not self.cursor.at_end and world.now_ns > self.cursor.state.time_ns:
+        # A packet that is in flight at the cursor can arrive later in the same instant.
+        has_moved_on = world.now_ns > self.cursor.state.time_ns or intervention.explain_no_effect(world)
+        if not self.cursor.at_end and has_moved_on:
             branch = yield from self.fork_job(intervention.text)
             branch.created_by_intervention = True
         elif self.branch.forked_at >= 0 and not (self.branch.has_own_intervention or self.branch.is_what_if):

@@ -19,8 +19,7 @@ from totemviz.tui.commands.table import CommandGroup, Keymap
 from totemviz.tui.widgets.dialogs import Dialog
 
 MOUSE_ACTIONS = (
-    ("Click", "Select a node, or go to an event."),
-    ("Right-click", "Open a node's fault menu. You can also double-click."),
+    ("Click", "Open the menu of a node, the token, or a message, or go to an event."),
     ("Drag", "Move through time with the bar at the bottom. To select text, hold Shift."),
     ("Hover", "Hover over a term in the Cluster view to see what it means."),
 )

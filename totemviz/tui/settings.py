@@ -98,6 +98,8 @@ def _read_custom_keys(file: dict[str, Any], path: Path, ignored: list[str]) -> d
     keys: dict[str, Any] = {}
     for name, value in _as_table(file.get("keys")).items():  # TOML parses an unquoted step.next as a nested table.
         keys |= {f"{name}.{suffix}": key for suffix, key in _as_table(value).items()} or {name: value}
+    # `totemviz settings` writes "" for a command without a key, and a later version can give that command a key.
+    keys = {name: key for name, key in keys.items() if key != ""}
     for name in [*keys]:
         if problem := _check_custom_key(keys, name):
             del keys[name]
@@ -130,8 +132,6 @@ def _check_custom_key(keys: Mapping[str, Any], command_id: str) -> str:
     defaults = {command.id: command.keys for command in COMMANDS}
     if command_id not in defaults:
         return f"There is no command {command_id!r}. Run `totemviz settings` to list the commands."
-    if keys[command_id] == defaults[command_id] == "":
-        return ""
     requested = [name.strip() for name in keys[command_id].split(",")] if isinstance(keys[command_id], str) else [""]
     if not all(requested):
         return f'The keys of {command_id!r} are invalid. Write them as in "right,l", or remove the line.'

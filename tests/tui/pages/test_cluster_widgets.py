@@ -11,8 +11,8 @@ from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.session.session import Session
 from totemviz.tui.pages.cluster import ClusterView
-from totemviz.tui.widgets.messages import NodeClicked
 from totemviz.tui.widgets.narration_bar import NarrationBar, fit_sentences
+from totemviz.views.cluster.selection import Selection
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import HUES, SENDER_TONES, Blend, Tone, create_palette
 from totemviz.views.drawing.theme import THEMES
@@ -41,8 +41,7 @@ class Host(App[None]):
     def record(self, message) -> None:
         self.received.append(message)
 
-    on_node_clicked = on_cluster_view_faults_requested = record
-    on_cluster_view_link_clicked = on_cluster_view_packet_clicked = record
+    on_cluster_view_selected = on_cluster_view_link_clicked = record
 
     @property
     def lines(self) -> list[str]:
@@ -52,14 +51,14 @@ class Host(App[None]):
         return next((line.index(text), y) for y, line in enumerate(self.lines) if text in line and y > 1)
 
 
-async def test_mouse_selects_nodes_opens_faults_and_explains_terms():
+async def test_mouse_selects_nodes_and_packets_and_explains_terms():
     app = Host(SITUATIONS["write"]())
     async with app.run_test(size=(120, 30)) as pilot:
         await pilot.click(offset=app.find("pve2"))
         await pilot.click(offset=app.find("pve3"), button=3)
         await pilot.click(offset=app.find(" ▸ "))
-        selected, faults, packet = app.received
-        assert (selected, faults) == (NodeClicked(2), ClusterView.FaultsRequested(3))
+        left, right, packet = (message.selection for message in app.received)
+        assert (left, right, packet.nodeid) == (Selection(2), Selection(3), 2)
         assert app.session.timeline[packet.event_id].body.kind == "mcast"
         await pilot.hover(offset=app.find("seq "))
         assert GLOSSARY["seq"] in app.view.tooltip.plain

@@ -283,6 +283,10 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
         label = f"{label} to node {self.target}" if self.target else label
         return label if self.sent_event else f"{label} (if it is in flight)"
 
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        is_gone = self.sent_event and not world.find_packets_in_flight(self.sent_event, self.target, self.kind)
+        return "the packet is no longer in flight" if is_gone else ""
+
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if self.kind not in PACKET_LABELS and (self.kind or not self.sent_event):
             return "kind", f"unknown packet type {self.kind!r}; use {', '.join(PACKET_LABELS)}"

@@ -150,11 +150,12 @@ COMMANDS = (
     ),
     *_group(
         CommandGroup.CHANGE,
+        Command("send", "Send a message", "send", "m", "message", "From the selected node"),
+        Command("packets", "Drop or delay a packet", "select_packet", "d", "drop", "Select it with its number"),
         Command("write", "Write to /etc/pve", "write", "w", "write"),
         Command("fault", "Inject a fault", "inject_fault", "x", "fault"),
         Command("undo", "Undo", "undo", "u", "undo"),
         Command("redo", "Redo", "redo"),
-        Command("packets", "Drop or delay a packet", "change_packet", description="Choose a packet in flight"),
         Command("whatif", "What if", "what_if", description="Run again without the action that caused this event"),
         Command("branches", "Branches", "branches", description="Switch between the variants of this run"),
         Command(

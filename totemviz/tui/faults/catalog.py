@@ -10,6 +10,8 @@ from typing import NamedTuple
 
 from totemviz.errors import UserError
 from totemviz.events.events import NodeInfo
+from totemviz.events.status import Part
+from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.token import InFlightPacket
 from totemviz.protocols.pmxcfs.corosync_conf import HOST_PATH
@@ -201,6 +203,32 @@ class FaultMenuEntry(NamedTuple):
         return number[1] + (number[2] or default[1])
 
 
+def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
+    """Return up to four common actions that fit the state of a node. They need no input besides their `default`."""
+    node = state.nodes[nodeid]
+    links = (state.links.get((nodeid, peer)) for peer in state.nodes if peer != nodeid)
+    is_isolated = all(link is not None and link.cut for link in links)
+    network = _RECONNECT if is_isolated else _find_fault(do.CutLinks)
+    if node.is_powered_off:
+        return [_find_fault(do.StartNode), network]
+    return [
+        _SEND if node.corosync_alive else _find_fault(do.StartNode),
+        _find_fault(do.CutPower),
+        network,
+        _find_fault(do.RepairDisk if has_disk_fault(state, nodeid) else do.StallDisk),
+    ]
+
+
+def has_disk_fault(state: ClusterState, nodeid: int) -> bool:
+    """Return whether the disk of a node reports a problem."""
+    disk = state.spans.get_current(nodeid, Part.DISK)
+    return disk is not None and not disk.is_neutral
+
+
+def _find_fault(kind: type[Intervention]) -> FaultMenuEntry:
+    return next(fault for fault in ALL_FAULTS if fault.kind is kind)
+
+
 def list_packet_faults(packet: InFlightPacket) -> tuple[FaultMenuEntry, ...]:
     """Return the fault menu entries that drop, delay, reorder, or duplicate a packet in flight."""
     fields = {"sent_event": packet.send_event_id, "target": packet.target, "kind": packet.kind}
@@ -232,6 +260,9 @@ def list_link_faults(source: int, target: int, link_name: str) -> tuple[FaultMen
         ),
     )
 
+
+_SEND = FaultMenuEntry("Send a message from {node}", do.SendMessage)
+_RECONNECT = FaultMenuEntry("Reconnect {node}", do.RestoreLinks, node_field="nodes")
 
 QDEVICE_GROUP = "QDevice"
 """The name of the group that is shown only if the cluster has a QDevice."""

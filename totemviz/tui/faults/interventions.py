@@ -9,12 +9,8 @@ from itertools import count
 
 import msgspec
 
-from totemviz.events.events import DatagramSent
-from totemviz.events.labels import PACKET_LABELS
-from totemviz.events.status import Part
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.headline import find_refusal
-from totemviz.model.narration.message_text import describe_message
 from totemviz.model.narration.status_commands import describe_missing_response, render_ha_manager_status
 from totemviz.model.state.node import DaemonState
 from totemviz.model.state.token import InFlightPacket
@@ -25,6 +21,7 @@ from totemviz.sim.interventions import (
     CutLinks,
     Intervention,
     RunHaManager,
+    SendMessage,
     SetExpectedVotes,
     WriteFile,
 )
@@ -34,12 +31,13 @@ from totemviz.tui.faults.catalog import (
     FAULT_GROUPS,
     QDEVICE_GROUP,
     FaultMenuEntry,
+    has_disk_fault,
     list_link_faults,
     list_packet_faults,
     parse_write_prompt,
 )
 from totemviz.tui.faults.menu import FaultMenu
-from totemviz.tui.widgets.dialogs import MenuDialog, MenuItem, PromptDialog, PromptField
+from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
 from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
 from totemviz.views.drawing.node_glyphs import get_node_letter, replace_node_ids
@@ -59,11 +57,12 @@ class InterventionController:
         self.workspace = workspace
         self._last_nodeid = 0
 
-    def apply(self, interventions: Sequence[AnyIntervention]) -> None:
+    def apply(self, interventions: Sequence[AnyIntervention], *, keeps_subject: bool = False) -> None:
         """Apply one or more faults or writes at the cursor, as one change that can be undone, and show a notice.
 
         If the cursor is in the past, this creates a new branch. If the first intervention is impossible, the notice
-        says why, and nothing is applied. Any other impossible intervention is skipped.
+        says why, and nothing is applied. Any other impossible intervention is skipped. With `keeps_subject`, the
+        Cluster view keeps its subject, except after a disk fault or a write.
         """
         workspace = self.workspace
         session = self.workspace.session
@@ -95,6 +94,8 @@ class InterventionController:
         has_failed = is_rejected or find_refusal(state.spans, state.time_ns) is not None
         is_narrated = is_write or has_failed
         sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
+        if isinstance(applied[0], SendMessage) and state.nodes[applied[0].node].queue > 1:
+            sentences = ["Corosync packs small messages that wait together into one."]
         if is_new_branch:
             sentences.append("This is a new branch.")
         if workspace.clock.playing:
@@ -134,6 +135,14 @@ class InterventionController:
             return None
         return next((each for each in run.pending_interventions if not isinstance(each, WriteFile)), None)
 
+    def send_message(self, nodeid: int) -> None:
+        """Send a test message from a node. For 0, use the node that a lesson asks for, or else a running node."""
+        run = self.workspace.guiding_lesson
+        pending = run.pending_interventions if run is not None else []
+        requested = (each.node for each in pending if isinstance(each, SendMessage))
+        running = max(self.workspace.nodes, key=lambda node: node.corosync_alive)
+        self.apply([SendMessage(node=nodeid or next(requested, running.info.nodeid))])
+
     def prompt_for_write(self, nodeid: int) -> None:
         """Open a dialog in which the user describes a write to /etc/pve, and then apply that write.
 
@@ -163,12 +172,18 @@ class InterventionController:
         is_lesson = self.workspace.guiding_lesson is not None
         if not is_lesson and (path := find_watched_path(state, nodeid)):
             content = state.files.replicas[nodeid].entries[path].data.decode(errors="replace")
-            changed = _MEMORY_LINE.sub(lambda line: f"memory: {int(line[1]) + MEMORY_STEP_MIB}", content, count=1)
+            changed = _MEMORY_LINE.sub(self._suggest_memory_line(content), content, count=1)
             if changed != content and len(changed) <= MAX_SUGGESTED_LENGTH and changed.replace("\n", "").isprintable():
                 return path, changed
         used_names = {write.path.rsplit("/", 1)[-1] for write in state.writes.values()}
         name = next(f"{vmid}.conf" for vmid in count(100) if f"{vmid}.conf" not in used_names)
-        return f"qemu-server/{name}", f"cores: 2\nmemory: {2048 if is_lesson else 4096}\n"
+        return f"qemu-server/{name}", f"cores: 2\n{self._suggest_memory_line()}\n"
+
+    def _suggest_memory_line(self, current: str = "") -> str:
+        """Return a line with more memory than the content `current` and the recent writes, even unfinished ones."""
+        written = (write.content.decode(errors="replace") for write in self.workspace.state.writes.values())
+        sizes_mib = map(int, _MEMORY_LINE.findall("\n".join((current, *written))))
+        return f"memory: {max(sizes_mib, default=0) + MEMORY_STEP_MIB}"
 
     def list_fault_groups(self) -> dict[str, tuple[FaultMenuEntry, ...]]:
         """Return the entries of the fault menu by group name. The QDevice group is left out if there is no QDevice."""
@@ -197,8 +212,7 @@ class InterventionController:
         """Return the ID of the first node that is down or has a faulty disk, or 0. During a lesson, return 0."""
         nodes = self.workspace.nodes if self.workspace.guiding_lesson is None else []
         for node in nodes:
-            disk = self.workspace.session.cursor.state.spans.get_current(node.info.nodeid, Part.DISK)
-            if node.state == DaemonState.DOWN or (disk is not None and not disk.is_neutral):
+            if node.state == DaemonState.DOWN or has_disk_fault(self.workspace.state, node.info.nodeid):
                 return node.info.nodeid
         return 0
 
@@ -270,31 +284,7 @@ class InterventionController:
             return f"all links {'from' if source else 'to'} {format_node(state, source or target)}"
         return "all links"
 
-    def choose_packet(self, event_id: int | None = None) -> None:
-        """Open the menu of faults for a packet in flight, after asking which packet if there are several.
-
-        `event_id` restricts the choice to the packets that one event sent.
-
-        If no packet is in flight, a notice says so.
-        """
-        in_flight = self.workspace.state.packets_in_flight.values()
-        packets = [packet for packet in in_flight if event_id in (None, packet.send_event_id)]
-        if not packets:
-            self.workspace.show_notice("No packet is in flight. Step until a node sends a packet.")
-        elif len(packets) == 1:
-            self._show_packet_menu(packets[0])
-        else:
-            items = [MenuItem(packet, self._describe_packet(packet)) for packet in packets]
-            menu = MenuDialog("Packets in flight", items, {"enter": "choose"})
-            self.workspace.show_dialog(menu, lambda choice: self._show_packet_menu(choice.value))
-
-    def _describe_packet(self, packet: InFlightPacket) -> str:
-        source, target = (format_node(self.workspace.state, nodeid) for nodeid in (packet.source, packet.target))
-        sent = self.workspace.session.timeline[packet.send_event_id].body
-        if isinstance(sent, DatagramSent) and sent.kind == "mcast":
-            return f"{source} → {target}: {describe_message(self.workspace.state.deliveries.read_packet(sent.data))}"
-        return f"{source} → {target}: {PACKET_LABELS.get(packet.kind, packet.kind)}"
-
-    def _show_packet_menu(self, packet: InFlightPacket) -> None:
+    def show_packet_menu(self, heading: str, packet: InFlightPacket) -> None:
+        """Open the menu of all faults for a packet in flight and for its link."""
         link_faults = list_link_faults(packet.source, packet.target, self._describe_link(packet.source, packet.target))
-        self._show_menu(self._describe_packet(packet), {"Packet": list_packet_faults(packet), "Link": link_faults})
+        self._show_menu(heading, {"Packet": list_packet_faults(packet), "Link": link_faults})

@@ -14,10 +14,9 @@ from totemviz.views.cluster.layout import measure_ideal_height
 from totemviz.views.cluster.scene import ClusterScene, MarkedPacket
 from totemviz.views.cluster.scene_builder import build_scene, is_too_fast_to_follow
 from totemviz.views.cluster.scene_renderer import draw_scene
+from totemviz.views.cluster.selection import Selection, number_packets, read_selection
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.context import RenderContext
-
-_RIGHT_BUTTON = 3
 
 
 class ClusterView(CanvasWidget):
@@ -26,6 +25,7 @@ class ClusterView(CanvasWidget):
     Attributes:
         revealed: The layers to show.
         selected_node: The ID of the selected node, or 0.
+        selected_packet: The packet whose menu is open, or None.
         marked_packets: In a puzzle, the packets to choose from and the learner's moves. Set it before `render_context`.
         phase: The wall-clock time in seconds, which moves the token during fast playback.
     """
@@ -39,14 +39,15 @@ class ClusterView(CanvasWidget):
 
     revealed: var[frozenset[Layer]] = var(ALL_LAYERS, init=False)
     selected_node: var[int] = var(0, init=False)
+    selected_packet: var[Selection | None] = var(None, init=False)
     marked_packets: tuple[MarkedPacket, ...] | None = None
     phase: var[float] = var(0.0, init=False)
 
     @dataclass
-    class FaultsRequested(Message):
-        """A message that the user right-clicked or double-clicked the node with the ID `nodeid` to see its faults."""
+    class Selected(Message):
+        """A message that the user clicked a node, a token, or a copy of a packet."""
 
-        nodeid: int
+        selection: Selection
 
     @dataclass
     class LinkClicked(Message):
@@ -54,16 +55,6 @@ class ClusterView(CanvasWidget):
 
         source: int
         target: int
-
-    @dataclass
-    class PacketClicked(Message):
-        """A message that the user clicked a packet.
-
-        `event_id` is the ID of the event that sent the packet. `target` is the ID of the recipient, or 0 for any.
-        """
-
-        event_id: int
-        target: int = 0
 
     def __init__(self, *, id: str | None = None, classes: str | None = None) -> None:
         super().__init__(id=id, classes=classes)
@@ -98,17 +89,27 @@ class ClusterView(CanvasWidget):
     def watch_selected_node(self) -> None:
         self.request_redraw()
 
+    def watch_selected_packet(self) -> None:
+        self.request_redraw()
+
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         assert self.scene is not None
-        return draw_scene(self.scene, width, height, selected=self.selected_node, flat=self.palette.flat)
+        canvas = draw_scene(self.scene, width, height, selected=self.selected_node, flat=self.palette.flat)
+        if self.selected_packet is not None:
+            number_packets(canvas, self.selected_packet)
+        return canvas
+
+    def find_hotspots(self, event: events.MouseEvent) -> list[Hotspot]:
+        """Return the hotspots under the pointer, followed by the selectable ones that a finger has just missed."""
+        selectable = filter(read_selection, reversed(self._canvas.hotspots))
+        nearby = [hotspot for hotspot in selectable if hotspot.region.grow((1, 1, 1, 1)).contains(*event.offset)]
+        return super().find_hotspots(event) + nearby
 
     def handle_click(self, hotspot: Hotspot, event: events.Click) -> bool:
         if hotspot.link is not None:
             self.post_message(self.LinkClicked(*hotspot.link))
-        elif hotspot.event_id >= 0:
-            self.post_message(self.PacketClicked(hotspot.event_id, hotspot.nodeid))
-        elif hotspot.nodeid and (event.button == _RIGHT_BUTTON or event.chain == 2):
-            self.post_message(self.FaultsRequested(hotspot.nodeid))
+        elif selection := read_selection(hotspot):
+            self.post_message(self.Selected(selection))
         else:
             return super().handle_click(hotspot, event)
         return True

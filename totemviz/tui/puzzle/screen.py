@@ -36,9 +36,10 @@ from totemviz.tui.puzzle.text import (
 from totemviz.tui.widgets.dialogs import TextDialog
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.header import Header
-from totemviz.tui.widgets.messages import CommandRequested, NodeClicked
+from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.tui.workspace.state import Workspace
 from totemviz.views.cluster.scene import MarkedPacket
+from totemviz.views.cluster.selection import Selection
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette, create_palette
 from totemviz.views.drawing.theme import DARK
@@ -276,20 +277,13 @@ class PuzzleScreen(Screen[None]):
         self._redraw()
         return True
 
-    @on(ClusterView.PacketClicked)
-    def choose_packet(self, message: ClusterView.PacketClicked) -> None:
-        self._choose(message.event_id, message.target)
-
-    @on(NodeClicked)
-    @on(ClusterView.FaultsRequested)
-    def choose_node(self, message: NodeClicked | ClusterView.FaultsRequested) -> None:
-        self._choose(None, message.nodeid)
-
-    def _choose(self, sent_event: int | None, nodeid: int) -> None:
-        """Select a packet or, without `sent_event`, a node or the first packet that is on its way to it."""
+    @on(ClusterView.Selected)
+    def choose_target(self, message: ClusterView.Selected) -> None:
+        """Select a packet or a node. A click on a node can also select the first packet that is on its way to it."""
         self._finish_playback()
         for index, target in enumerate(self.game.targets):
-            if target.verbs and NODE_IDS[target.node] == nodeid and sent_event in (None, target.sent_event):
+            nodeid = NODE_IDS[target.node]
+            if target.verbs and message.selection in (Selection(nodeid), Selection(nodeid, target.sent_event)):
                 self.game.select(index)
                 break
         self._redraw()

@@ -68,7 +68,8 @@ def choose_footer_hints(
     page_keys = _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
     hints = [KeyHint("lesson.next", "lesson", priority=1)] if has_lesson else []
     # A single step changes almost nothing in the Timeline view, so the view's own keys matter more than the step size.
-    size_hint = KeyHint("step.size", f"by {step_size}", priority=-1 if page in (Page.TIMELINE, Page.WHY) else 0)
+    is_size_minor = page in (Page.TIMELINE, Page.WHY) or (page, step_size) == (Page.CLUSTER, StepSize.STAGE)
+    size_hint = KeyHint("step.size", f"by {step_size}", priority=-1 if is_size_minor else 0)
     hints += [
         KeyHint("step.next", priority=2),
         KeyHint("faster") if context.playing else size_hint,
@@ -84,5 +85,7 @@ def choose_footer_hints(
         return *hints, *page_keys
     if page is Page.CLUSTER:
         # A narrow screen has space for only one of these beside the comparison, and the fault menu has the repairs.
-        return *hints, KeyHint("write", priority=0 if suggested_model else 1), KeyHint("fault", priority=1), *page_keys
+        priority = 0 if suggested_model else 1
+        hints += [KeyHint("send", priority=priority), KeyHint("packets"), KeyHint("write", priority=priority)]
+        return *hints, KeyHint("fault", priority=1), *page_keys
     return *hints, *page_keys, KeyHint("write"), KeyHint("fault")

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import ClassVar
+from functools import cached_property
+from typing import TYPE_CHECKING, ClassVar
 
 from textual import on
 from textual.binding import Binding, BindingType
@@ -23,8 +24,12 @@ from totemviz.tui.widgets.messages import (
     SeekToTime,
 )
 from totemviz.tui.workspace.state import Workspace
+from totemviz.views.cluster.selection import Selection
 from totemviz.views.drawing.context import choose_displayed_node
 from totemviz.views.names import CHALLENGE_PAGES, DETAILS_PAGES, Page
+
+if TYPE_CHECKING:
+    from totemviz.tui.simulator.context_menus import ContextMenuController
 
 ANSWER_KEYS = "abcdef"
 
@@ -42,6 +47,12 @@ class SimulatorScreen(WorkspaceScreen):
         *build_bindings(is_global=False),
         *(Binding(key, f"answer({index})", show=False, priority=True) for index, key in enumerate(ANSWER_KEYS)),
     ]
+
+    @cached_property
+    def context_menus(self) -> ContextMenuController:
+        from totemviz.tui.simulator.context_menus import ContextMenuController
+
+        return ContextMenuController(self)
 
     # What is allowed now
 
@@ -85,10 +96,9 @@ class SimulatorScreen(WorkspaceScreen):
     def toggle_node(self, message: NodeClicked) -> None:
         self.selected_node = 0 if self.selected_node == message.nodeid else message.nodeid
 
-    @on(ClusterView.FaultsRequested)
-    def show_node_faults(self, message: ClusterView.FaultsRequested) -> None:
-        self.selected_node = message.nodeid
-        self.action_inject_fault()
+    @on(ClusterView.Selected)
+    def show_context_menu(self, message: ClusterView.Selected) -> None:
+        self.context_menus.select(message.selection)
 
     @on(ClusterView.LinkClicked)
     def show_link_faults(self, message: ClusterView.LinkClicked) -> None:
@@ -96,11 +106,6 @@ class SimulatorScreen(WorkspaceScreen):
             self.action_links()
         elif self._can_change():
             self.interventions.show_link_menu(message.source, message.target)
-
-    @on(ClusterView.PacketClicked)
-    def show_packet_faults(self, message: ClusterView.PacketClicked) -> None:
-        if self._can_change():
-            self.interventions.choose_packet(message.event_id)
 
     @on(SeekToEvent)
     def seek_to_event(self, message: SeekToEvent) -> None:
@@ -320,6 +325,10 @@ class SimulatorScreen(WorkspaceScreen):
 
     # Changing the cluster
 
+    def action_send(self) -> None:
+        if self._can_change():
+            self.interventions.send_message(self.selected_node)
+
     def action_write(self) -> None:
         if self._can_change():
             self.interventions.prompt_for_write(self.selected_node)
@@ -328,9 +337,9 @@ class SimulatorScreen(WorkspaceScreen):
         if self._can_change():
             self.interventions.show_fault_menu(self.selected_node, search)
 
-    def action_change_packet(self) -> None:
-        if self._can_change():
-            self.interventions.choose_packet()
+    def action_select_packet(self) -> None:
+        if self._allow("" if self.page is Page.CLUSTER else "To select a packet, switch to the Cluster view."):
+            self.context_menus.select_first_packet()
 
     def action_undo(self) -> None:
         if self._can_change():
@@ -366,6 +375,7 @@ class SimulatorScreen(WorkspaceScreen):
 
         A lesson has priority if it is waiting for Enter, or if it is showing the Timeline view. Otherwise, a view with
         rows activates its current row. In the Cluster view, Enter returns to a lesson that the user has left.
+        Without a lesson, it opens the menu of the selected node.
         """
         view = self.views.visible_content
         run = self.workspace.lesson
@@ -380,6 +390,8 @@ class SimulatorScreen(WorkspaceScreen):
             self.lessons.toggle_free_play()
         elif run is not None:
             self.lessons.advance()
+        elif self._can_inspect():
+            self.context_menus.select(Selection(self.selected_node or min(self.workspace.state.nodes)))
 
     def action_answer(self, number: int) -> None:
         self.lessons.answer(number)

@@ -286,8 +286,9 @@ class _RowPainter:
             joint = "┏" if y == involved[0] else "┗" if y == involved[-1] else "┣"
             text = f"{joint}━━" if packet.source in lines[y - top] else f"{joint}▸" if y in involved else "┃"
             self._canvas.put(_BUS_X, y, text, packet.label.tone)
-        region = Region(_BUS_X, involved[0], 2, involved[-1] - involved[0] + 1)
-        self._canvas.hotspots.append(Hotspot(region, "multicast", event_id=packet.event_id))
+            region = Region(_BUS_X, y, len(text), 1)
+            targets = [target for target in packet.targets if target in lines[y - top]]
+            self._canvas.hotspots += (Hotspot(region, "multicast", each, event_id=packet.event_id) for each in targets)
 
 
 def _split_into_lines(nodeids: tuple[int, ...], folded: set[int]) -> Iterator[list[int]]:

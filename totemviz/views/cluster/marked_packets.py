@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from totemviz.views.cluster.layout import CardLayout, LayoutRow
 from totemviz.views.cluster.scene import ClusterScene, MarkedPacket
+from totemviz.views.cluster.selection import draw_packet_number
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Blend, Paint, Tone
@@ -81,9 +82,9 @@ def _draw_chip(canvas: Canvas, packet: MarkedPacket, text: str, x: int, y: int, 
     if not packet.number:
         canvas.put(x, y, f" {text} ", Tone.TEXT, Tone.PAGE)
         return
+    middle = draw_packet_number(canvas, x, y, str(packet.number), is_selected=packet.is_selected)
     if packet.is_selected:
-        end = canvas.put_chip(canvas.put(x, y, f"▸{packet.number} ", Tone.INK, Tone.HEAD, bold=True), y, text, tone)
+        end = canvas.put_chip(middle, y, text, tone)
     else:
-        middle = canvas.put(x, y, f" {packet.number} ", Tone.HEAD, Tone.LINE, bold=True)
         end = canvas.put(middle, y, f" {text} ", tone, Blend(Tone.PAGE, tone, 0.22))
     canvas.hotspots.append(Hotspot(Region(x, y, end - x, 1), nodeid=packet.target, event_id=packet.event_id))

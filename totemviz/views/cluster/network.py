@@ -70,10 +70,11 @@ def _draw_copies(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
             slot = Region(
                 layout.find_middle(left) + 2 + index * width, layout.plan.rows[LayoutRow.NETWORK], width - 1, 1
             )
-            _draw_copy(canvas, packet, slot, goes_right=index < len(rightward))
+            goes_right = index < len(rightward)
+            _draw_copy(canvas, packet, right if goes_right else left, slot, goes_right=goes_right)
 
 
-def _draw_copy(canvas: Canvas, packet: PacketScene, slot: Region, *, goes_right: bool) -> None:
+def _draw_copy(canvas: Canvas, packet: PacketScene, target: int, slot: Region, *, goes_right: bool) -> None:
     label = packet.label.fit(slot.width - 4)
     text = f"{label} ▸" if goes_right else f"◂ {label}"
     width = cell_len(text) + 2
@@ -81,7 +82,7 @@ def _draw_copy(canvas: Canvas, packet: PacketScene, slot: Region, *, goes_right:
     x = slot.x + round(max(0, slot.width - width) * share)
     y = slot.y
     canvas.put_chip(x, y, text, packet.label.tone)
-    canvas.hotspots.append(Hotspot(Region(x, y, width, 1), packet.label.term, event_id=packet.event_id))
+    canvas.hotspots.append(Hotspot(Region(x, y, width, 1), packet.label.term, nodeid=target, event_id=packet.event_id))
 
 
 def draw_qdevice(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:

@@ -14,7 +14,7 @@ from totemviz.views.cluster.layout import CardLayout, LayoutRow
 from totemviz.views.cluster.parts import FULL_CARD_WIDTH
 from totemviz.views.cluster.rows.corosync import place_stage_markers
 from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, RingScene, TokenMotion, TokenScene
-from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Blend, Paint, Tone
 from totemviz.views.drawing.text import choose_label
@@ -124,7 +124,8 @@ def draw_token(canvas: Canvas, scene: ClusterScene, token: TokenScene, x: int, y
     text = f"{token.symbol} {node.stop}" if is_numbered else token.symbol
     start = max(0, min(x - 1 - len(text) // 2, canvas.width - len(text) - 2))
     canvas.put_chip(start, y, text, token.tone)
-    canvas.explain(start, y, len(text) + 2, "token" if token.tone is not Tone.MEMBERSHIP else "commit token")
+    term = "token" if token.tone is not Tone.MEMBERSHIP else "commit token"
+    canvas.hotspots.append(Hotspot(Region(start, y, len(text) + 2, 1), term, token_node=token.node))
 
 
 def fit_labels(labels: Sequence[Label], width: int, padding: int) -> list[tuple[Label, str]]:

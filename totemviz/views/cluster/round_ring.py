@@ -256,7 +256,7 @@ class RoundRing:
         region = self._claim_along(hop, share, len(" ◆ "))
         if region is not None:
             self._canvas.put_chip(region.x, region.y, "◆", token.tone)
-            self._canvas.hotspots.append(Hotspot(region, "token"))
+            self._canvas.hotspots.append(Hotspot(region, "token", token_node=token.node))
         return region
 
     def _place_stages(self, box: Region) -> Region:
@@ -282,6 +282,7 @@ class RoundRing:
         canvas.fill(region, Blend(Tone.PAGE, Tone.TOKEN, TINT))
         canvas.put(region.x, region.y, " " * region.width, Tone.INK, Tone.TOKEN)
         draw_token_labels(canvas, _add_symbol(token), region.x, region)
+        canvas.hotspots.append(Hotspot(region._replace(height=1), token_node=token.node))
         for number, title in enumerate(_STAGE_TITLES, 1):
             line = (f"▸ {number} {title}", Tone.TOKEN) if number == node.stop else (f"  {number} {title}", Tone.DIM)
             canvas.put_line(region.x + 1, region.y + number, [line])
@@ -311,7 +312,7 @@ class RoundRing:
         for text in packet.label.fit(max(room, len(shortest))), shortest:
             if region := self._claim_along(route, share, cell_len(text) + 2):
                 self._canvas.put_chip(region.x, region.y, text, packet.label.tone)
-                self._canvas.hotspots.append(Hotspot(region, packet.label.term, event_id=packet.event_id))
+                self._canvas.hotspots.append(Hotspot(region, packet.label.term, target, event_id=packet.event_id))
                 return
 
 

@@ -116,48 +116,54 @@ class PacketPage(TextPage):
 
     def list_lines(self, context: RenderContext, width: int) -> list[Line]:
         event = find_related_packet(context.timeline, context.position)
-        if event is None or not isinstance(event.body, ev.DatagramSent):
+        if event is None:
             if context.is_recording:
                 return [[(" The recording has no packet for this event.", Tone.DIM)]]
             return [[(" This event wasn't caused by a packet.", Tone.DIM)]]
-        body = event.body
-        route = f"{format_node(context.state, body.source)} → {format_node(context.state, body.target)}"
-        size = f", {len(body.data)} bytes" + ("" if event.id == context.position else f" (event #{event.id + 1})")
-        head: Line = [
-            (f" {body.kind}", Tone.HEAD),
-            (f"  {PACKET_LABELS.get(body.kind, body.kind)}: {route}", Tone.TEXT),
-            (size, Tone.DIM),
+        return list_packet_lines(context, event, width)
+
+
+def list_packet_lines(context: RenderContext, event: Event, width: int) -> list[Line]:
+    """Return the fields and bytes of the packet that a `DatagramSent` event sent, for a page of `width` columns."""
+    assert isinstance(event.body, ev.DatagramSent)
+    body = event.body
+    route = f"{format_node(context.state, body.source)} → {format_node(context.state, body.target)}"
+    size = f", {len(body.data)} bytes" + ("" if event.id == context.position else f" (event #{event.id + 1})")
+    head: Line = [
+        (f" {body.kind}", Tone.HEAD),
+        (f"  {PACKET_LABELS.get(body.kind, body.kind)}: {route}", Tone.TEXT),
+        (size, Tone.DIM),
+    ]
+    try:
+        fields = list(dissect_packet(body.data))
+    except wire.WireError as error:
+        return [head, [(f" corosync drops this packet: {error}", Tone.PROBLEM)], *_draw_hex_dump(body.data, 0)]
+    field_lines: list[Line] = [
+        [
+            (f" {field.offset:>4}  ", Tone.FAINT),
+            (f"{field.raw.hex(' '):<24}", Tone.DIM),
+            (f"{field.name:<20}", Tone.TEXT),
+            (
+                f"{field.value:#06x}      " if field.name == "magic" else f"{field.value:<12}",
+                Tone.TOKEN if field.name in ("seq", "token_seq", "aru") else Tone.TEXT,
+            ),
+            (_annotate_field(context, field), Tone.DIM),
         ]
-        try:
-            fields = list(dissect_packet(body.data))
-        except wire.WireError as error:
-            return [head, [(f" corosync drops this packet: {error}", Tone.PROBLEM)], *_draw_hex_dump(body.data, 0)]
-        field_lines: list[Line] = [
-            [
-                (f" {field.offset:>4}  ", Tone.FAINT),
-                (f"{field.raw.hex(' '):<24}", Tone.DIM),
-                (f"{field.name:<20}", Tone.TEXT),
-                (
-                    f"{field.value:#06x}      " if field.name == "magic" else f"{field.value:<12}",
-                    Tone.TOKEN if field.name in ("seq", "token_seq", "aru") else Tone.TEXT,
-                ),
-                (_annotate_field(context, field), Tone.DIM),
-            ]
-            for field in fields
-        ]
-        half = (len(field_lines) + 1) // 2
-        lines = [
-            head,
-            *(field_lines if width < 150 else join_columns(field_lines[:half], field_lines[half:], width // 2)),
-        ]
-        if (end := fields[-1].offset + len(fields[-1].raw)) < len(body.data):
-            message = wire.decode(body.data)
-            if isinstance(message, wire.Mcast):
-                for layer in dissect_multicast(message):
-                    name: Line = [(f" {'  ' * layer.depth}└ ", Tone.FAINT), (layer.name, Tone.HEAD)]
-                    lines.append([*name, (f", {layer.size} bytes  ", Tone.DIM), (layer.fields, Tone.TEXT)])
-            lines += [[(f" payload, {len(body.data) - end} bytes:", Tone.DIM)], *_draw_hex_dump(body.data, end)]
-        return lines
+        for field in fields
+    ]
+    half = (len(field_lines) + 1) // 2
+    lines = [
+        head,
+        *(field_lines if width < 150 else join_columns(field_lines[:half], field_lines[half:], width // 2)),
+    ]
+    if (end := fields[-1].offset + len(fields[-1].raw)) < len(body.data):
+        message = wire.decode(body.data)
+        if isinstance(message, wire.Mcast):
+            for layer in dissect_multicast(message):
+                name: Line = [(f" {'  ' * layer.depth}└ ", Tone.FAINT), (layer.name, Tone.HEAD)]
+                lines.append([*name, (f", {layer.size} bytes  ", Tone.DIM), (layer.fields, Tone.TEXT)])
+        lines += [[(f" payload, {len(body.data) - end} bytes:", Tone.DIM)], *_draw_hex_dump(body.data, end)]
+    return lines
 
 
 def _annotate_field(context: RenderContext, field: PacketField) -> str:

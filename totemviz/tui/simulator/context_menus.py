@@ -1,0 +1,190 @@
+"""The menus of the nodes and packets in the Cluster view."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from textual.geometry import Region
+
+from totemviz.events.events import DatagramSent, Event
+from totemviz.events.labels import PACKET_LABELS
+from totemviz.formatting import format_duration
+from totemviz.model.narration.formatting import format_node
+from totemviz.model.state.token import InFlightPacket
+from totemviz.session.session import Session
+from totemviz.sim.interventions import DelayPacket, DropPacket, DropToken, Intervention, PacketIntervention
+from totemviz.tui.faults.catalog import list_node_faults
+from totemviz.tui.pages.cluster import ClusterView
+from totemviz.tui.pages.details.packet_page import list_packet_lines
+from totemviz.tui.widgets.context_menu import Action, ContextMenu
+from totemviz.tui.widgets.dialogs import TextDialog
+from totemviz.tui.widgets.messages import CommandRequested
+from totemviz.units import MS, US, Duration
+from totemviz.views.cluster.selection import (
+    NUMBER_KEYS,
+    NUMBER_WIDTH,
+    Selection,
+    list_visible_packets,
+    locate_selections,
+)
+
+if TYPE_CHECKING:
+    from totemviz.tui.simulator.workspace_screen import WorkspaceScreen
+
+MESSAGE_DELAY = Duration(500 * US)
+"""On a LAN, this is enough for the next messages to overtake a message."""
+TOKEN_DELAY = Duration(500 * MS)
+"""This is enough to see the token timers run down, and well below the default token timeout."""
+
+_TOKEN_KINDS = ("orf_token", "memb_commit_token")
+_MAX_SEARCHED_EVENTS = 5000
+_PASSED_COMMANDS = ("send", "write", "fault", "packets", "step.next", "step.back", "play")
+"""The commands whose keys close a menu and then work as usual."""
+
+
+class ContextMenuController:
+    """Opens the menu of a node or a packet. The constructor takes the main screen."""
+
+    def __init__(self, screen: WorkspaceScreen) -> None:
+        self._screen = screen
+        self._workspace = screen.workspace
+        self._view = screen.query_one(ClusterView)
+
+    def select_first_packet(self) -> None:
+        """Open the menu of the packet that a lesson asks for, or else of the first packet in the picture."""
+        self._pause()
+        packets = list_visible_packets(self._view.canvas)
+        if packets:
+            self.select(max(packets, key=self._is_requested))
+        else:
+            self._workspace.show_notice("No packet is visible. Step until a node sends a packet.")
+
+    def _is_requested(self, packet: Selection) -> bool:
+        run = self._workspace.guiding_lesson
+        return run is not None and any(
+            isinstance(each, PacketIntervention) and each.target == packet.nodeid for each in run.pending_interventions
+        )
+
+    def select(self, selection: Selection) -> None:
+        """Pause playback, mark a node or a packet, and open its menu. A node stays selected after the menu closes."""
+        if not self._screen.is_active or selection.nodeid not in self._workspace.state.nodes:
+            return  # Earlier input has changed the screen since the click.
+        self._pause()
+        if selection.is_packet:
+            self._select_packet(selection)
+        else:
+            self._screen.selected_node = selection.nodeid
+            name = format_node(self._workspace.state, selection.nodeid)
+            self._show_menu(selection, f"Node {name}", self._list_node_entries(selection.nodeid, name), {})
+
+    def _pause(self) -> None:
+        self._workspace.pause()
+        self._screen.redraw_now()
+
+    @property
+    def _can_change(self) -> bool:
+        run = self._workspace.lesson
+        return self._workspace.session.can_intervene and not (run is not None and run.is_paused)
+
+    def _apply(self, intervention: Intervention) -> Action:
+        return partial(self._screen.interventions.apply, [intervention], keeps_subject=True)
+
+    def _request(self, command_id: str) -> Action:
+        return partial(self._screen.post_message, CommandRequested(command_id))
+
+    def _show_menu(
+        self, selection: Selection, heading: str, entries: dict[str, Action], shortcuts: dict[str, Action]
+    ) -> None:
+        def on_close(action: Action | None) -> None:
+            self._view.selected_packet = None
+            if action is not None:
+                action()
+
+        keymap = self._workspace.keymap
+        passed = {key: self._request(each) for each in _PASSED_COMMANDS for key in keymap[each].key_names}
+        regions = {
+            each: Region(*region).grow((0, 1, 0, NUMBER_WIDTH)).translate(self._view.region.offset)
+            for each, region in locate_selections(self._view.canvas).items()
+        }
+        anchor = regions.get(selection, Region(*self._view.region.offset))
+        menu = ContextMenu(heading, entries, passed | shortcuts, anchor, [*filter(None, regions.values())])
+        self._screen.app.push_screen(menu, on_close)
+
+    # Nodes
+
+    def _list_node_entries(self, nodeid: int, name: str) -> dict[str, Action]:
+        details = {"Show the details": self._request("tab.node")}
+        if not self._can_change:
+            return details | {"Show the log": self._request("tab.log")}
+        entries = {}
+        for fault in list_node_faults(self._workspace.state, nodeid):
+            intervention = fault.build_intervention(nodeid, fault.default, self._workspace.nodes)
+            entries[fault.label.format(node=name)] = self._apply(intervention)
+        return entries | details | {"More…": self._request("fault")}
+
+    # Packets
+
+    def _select_packet(self, selection: Selection) -> None:
+        session = self._workspace.session
+        sent = _find_token_packet(session, selection.nodeid) if selection.is_token else selection.event_id
+        if sent is None:
+            self._workspace.show_notice("No packet is known for this token.")
+            return
+        event = session.timeline[sent]
+        assert isinstance(event.body, DatagramSent)
+        packet = InFlightPacket(event.node, event.body.target or selection.nodeid, sent, event.body.kind, event.time_ns)
+        heading = self._name_packet(packet)
+        entries = self._list_packet_entries(packet, heading, partial(self._show_fields, heading, event))
+        packets = list_visible_packets(self._view.canvas)
+        shortcuts: dict[str, Action] = {
+            key: partial(self.select, each) for key, each in zip(NUMBER_KEYS, packets, strict=False)
+        }
+        if selection in packets:
+            shortcuts["tab"] = partial(self.select, packets[(packets.index(selection) + 1) % len(packets)])
+        self._view.selected_packet = selection
+        self._show_menu(selection, heading, entries, shortcuts)
+
+    def _name_packet(self, packet: InFlightPacket) -> str:
+        state = self._workspace.state
+        message = state.multicasts.find_by_event(packet.send_event_id)
+        name = f"Message {message.seq}" if message else PACKET_LABELS.get(packet.kind, packet.kind).capitalize()
+        return f"{name} from {format_node(state, packet.source)} to {format_node(state, packet.target)}"
+
+    def _list_packet_entries(self, packet: InFlightPacket, heading: str, show_fields: Action) -> dict[str, Action]:
+        inspect = {"Show its fields": show_fields}
+        if not self._can_change:
+            return inspect
+        cursor = self._workspace.session.cursor
+        sent = packet.send_event_id
+        if sent <= cursor.position and (sent, packet.target) not in cursor.state.packets_in_flight:
+            if packet.kind != "orf_token":
+                return inspect
+            return {"Drop the next token": self._apply(DropToken())} | inspect
+        duration = TOKEN_DELAY if packet.kind in _TOKEN_KINDS else MESSAGE_DELAY
+        delay = DelayPacket(sent_event=sent, target=packet.target, kind=packet.kind, duration=duration)
+        return {
+            "Drop it": self._apply(DropPacket(sent_event=sent, target=packet.target, kind=packet.kind)),
+            f"Delay it by {format_duration(duration)}": self._apply(delay),
+            **inspect,
+            "More…": partial(self._screen.interventions.show_packet_menu, heading, packet),
+        }
+
+    def _show_fields(self, heading: str, event: Event) -> None:
+        assert self._screen.render_context is not None
+        lines = list_packet_lines(self._screen.render_context, event, self._workspace.text_width)
+        texts = ("".join(text for text, _ in line).rstrip() for line in lines)
+        self._workspace.show_dialog(TextDialog(heading, texts))
+
+
+def _find_token_packet(session: Session, nodeid: int) -> int | None:
+    """Return the ID of the latest event that sent a token from or to a node, or None if there is no recent one.
+
+    A visit takes no virtual time, so during its stages, this is already the packet with which the visit ends.
+    """
+    last = session.timeline.position_at(session.cursor_time_ns)
+    for event_id in range(last, max(-1, last - _MAX_SEARCHED_EVENTS), -1):
+        body = session.timeline[event_id].body
+        if isinstance(body, DatagramSent) and body.kind in _TOKEN_KINDS and nodeid in (body.source, body.target):
+            return event_id
+    return None

@@ -1,0 +1,75 @@
+"""A short menu that opens beside the thing that it acts on."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import TypeAlias
+
+from rich.cells import cell_len
+from textual import events, on
+from textual.app import ComposeResult
+from textual.content import Content
+from textual.geometry import Region
+from textual.widgets import OptionList
+
+from totemviz.tui.widgets.dialogs import Dialog
+
+Action: TypeAlias = Callable[[], object]
+
+
+class ContextMenu(Dialog[Action | None]):
+    """A menu that leaves the screen behind it visible. Its result is the chosen action, or None if it is canceled.
+
+    Args:
+        heading: The name of the thing that the menu acts on.
+        entries: The actions by their labels, in order.
+        shortcuts: More actions, by the Textual name of the key that chooses them.
+        anchor: The region of the screen beside which the menu opens.
+        obstacles: The regions that the menu should cover as little as possible.
+    """
+
+    AUTO_FOCUS = "OptionList"
+    CHROME_WIDTH = 4
+    CHROME_HEIGHT = 3
+
+    def __init__(
+        self,
+        heading: str,
+        entries: Mapping[str, Action],
+        shortcuts: Mapping[str, Action],
+        anchor: Region,
+        obstacles: Sequence[Region],
+    ) -> None:
+        super().__init__(heading, {"escape": "cancel"})
+        self.entries = entries
+        self._shortcuts = shortcuts
+        self._anchor = anchor
+        self._obstacles = obstacles
+
+    def compose_content(self) -> ComposeResult:
+        yield OptionList(*map(Content, self.entries), compact=True)
+
+    def on_mount(self) -> None:
+        region = self._choose_region()
+        self.query(".box").set_styles(width=region.width, offset=region.offset)
+
+    def _choose_region(self) -> Region:
+        width = max(map(cell_len, (self._heading, *self.entries))) + self.CHROME_WIDTH
+        height = len(self.entries) + self.CHROME_HEIGHT
+        anchor = self._anchor
+        columns = anchor.right, anchor.x - width, anchor.x, anchor.right - width
+        rows = anchor.y - 1, anchor.bottom, anchor.y - height
+        places = (Region(x, y, width, height).translate_inside(self.app.size.region) for y in rows for x in columns)
+        return min(places, key=lambda place: (place.overlaps(anchor), self._measure_covered_share(place)))
+
+    def _measure_covered_share(self, place: Region) -> float:
+        return sum(place.intersection(obstacle).area / obstacle.area for obstacle in self._obstacles)
+
+    @on(OptionList.OptionSelected)
+    def choose_entry(self, event: OptionList.OptionSelected) -> None:
+        self.dismiss(list(self.entries.values())[event.option_index])
+
+    def on_key(self, event: events.Key) -> None:
+        if event.key in self._shortcuts:
+            event.stop()
+            self.dismiss(self._shortcuts[event.key])
