@@ -9,6 +9,7 @@ from totemviz.lessons.catalog import load_all_lessons
 from totemviz.lessons.quiz import Question
 from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.tui.lesson.markup import COLORED_TERM
 
 EVERYDAY_WORDS = {
     "applied",
@@ -56,7 +57,8 @@ def list_course_texts() -> list[tuple[str, int, str]]:
             texts = [step.text, *_list_question_texts(step.predict), *(check.task for check in step.check), step.task]
             texts += [*_list_question_texts(step.saw), step.why]
             texts += [lesson.answer, lesson.home] if index == len(lesson.steps) - 1 else []
-            for text in texts:
+            for marked_text in texts:
+                text = COLORED_TERM.sub(r"\g<words>", marked_text)
                 plain = re.sub(r"\{see:([^}]*)\}", r"\1", re.sub(r"“\{see:[^}]*\}”", "", text))
                 result.append((name, index, " ".join(re.sub(r"\{[^}]*\}|`[^`]*`", "", plain).split())))
     return result

@@ -22,6 +22,7 @@ from totemviz.lessons.task_solver import choose_answers, complete_phase, perform
 from totemviz.model.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
 from totemviz.sim.interventions import DropToken, RestoreLinks, StallDisk, WriteFile
+from totemviz.tui.lesson.fit import find_overflows
 from totemviz.tui.lesson.placeholders import validate_ui_references
 from totemviz.units import SECOND, Duration
 
@@ -165,6 +166,7 @@ def test_validation_reports_broken_steps(old: str, new: str, fragment: str) -> N
     ("new", "fragment"),
     [
         ("{key:jump}", "unknown key"),
+        ("[the token](tokn)", "unknown object"),
         ("{fault:melt}", "unknown fault"),
         ("press `x`", "change keys, so write {key:fault}"),
         ("look for `state_entered`", "names of events"),
@@ -177,6 +179,18 @@ def test_text_cannot_refer_to_unknown_ui_elements(new: str, fragment: str, tmp_p
     line = path.read_text().partition(new)[0].count("\n") + 1
     with pytest.raises(ValueError, match=f"mine.toml:{line}: .*{fragment}"):
         validate_ui_references(parse_lesson(path.read_text(), path))
+
+
+def test_bundled_texts_fit_on_a_small_screen() -> None:
+    assert [(name, problem) for name, lesson in LESSONS.items() for problem in find_overflows(lesson)] == []
+
+
+@pytest.mark.parametrize(
+    "text", ["The first step.", "That was another disk.", "No.", "Look at the client.", "The end."]
+)
+def test_text_that_does_not_fit_is_reported(text: str) -> None:
+    assert not list(find_overflows(parse_lesson(SOURCE.read_text(), SOURCE)))
+    assert list(find_overflows(parse_lesson(SOURCE.read_text().replace(text, "word " * 100), SOURCE)))
 
 
 @pytest.mark.slow

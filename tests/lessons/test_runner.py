@@ -12,13 +12,13 @@ from hypothesis import strategies as st
 
 from totemviz.events import events as ev
 from totemviz.events.timeline import Timeline
-from totemviz.lessons.catalog import find_lesson, load_all_lessons
+from totemviz.lessons.catalog import load_all_lessons
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.learner_actions import UndoAction
 from totemviz.lessons.quiz import Question, QuizChoice, parse_typed_duration
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import AnticipatedMistake, Lesson, LessonStep, TaskCheck, parse_lesson
-from totemviz.lessons.step_explanation import format_step_explanation
+from totemviz.lessons.step_explanation import format_verdict
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.protocols.totem.wire import RingId
@@ -148,8 +148,8 @@ def test_duration_and_ordering_questions_are_graded_by_the_run() -> None:
         run.answer(round(seconds * SECOND))
         assert run.retry_feedback == feedback
     assert run.prediction_result is True
-    assert "up → out → again" in run.explanation
-    assert run.explanation.endswith(f"{order.because}\n\n{step.why}")
+    assert order.because in run.verdict
+    assert run.explanation.endswith(step.why)
     run = make_run(timeline, msgspec.structs.replace(step, predict=None, saw=order))
     seek_and_update(run, 3)
     # One stray choice precedes the correct order.
@@ -188,6 +188,8 @@ def test_invalid_duration_is_rejected(typed: str) -> None:
 @pytest.mark.slow
 def test_hints_omit_completed_actions() -> None:
     run = LessonRun.open(load_all_lessons()["quorum"])
+    hints = ("Select “{fault:partition}.”", "Press {key:play}.")
+    run.lesson = make_lesson(msgspec.structs.replace(run.step, hints=hints))
     run.session.intervene(CutLinks(nodes=(3,)))
     run.update()
     assert run.reveal_hint()
@@ -241,11 +243,6 @@ def test_progress_is_monotonic_and_uses_only_seen_events(rows: list[tuple[int, A
 
 
 def test_rebuttal_follows_the_wrong_choice_and_not_the_correct_one() -> None:
-    step = find_lesson("system-disk").steps[-1]
-    right = next(choice for choice in step.predict.choices if choice.right)
-    wrong = next(choice for choice in step.predict.choices if not choice.right)
-    rebuttal, answer = format_step_explanation(step, step.predict.choices.index(wrong), {}).split("\n\n")
-    assert wrong.text in rebuttal
-    assert wrong.because in rebuttal
-    assert right.text not in rebuttal
-    assert right.text in answer
+    question = Question("?", (QuizChoice("left", because="A wall."), QuizChoice("ahead", right=True)))
+    verdict = format_verdict(question, 0, 1, is_right=False)
+    assert verdict.index("A wall.") < verdict.index("ahead")

@@ -8,6 +8,15 @@ from totemviz.lessons.quiz import CHOICE_KEYS
 from totemviz.lessons.runner import Phase
 from totemviz.lessons.task_solver import choose_answers
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.pages.cluster import ClusterView
+
+
+def locate_nodes(view: ClusterView, size: tuple[int, int]) -> dict[int, tuple[int, int]]:
+    """Return the top left corner of each node, by node ID, when a view is drawn in `size` cells."""
+    hotspots = reversed(view.draw(view.render_context, *size).hotspots)
+    corners = {each.nodeid: (each.region.x, each.region.y) for each in hotspots if each.nodeid and each.event_id < 0}
+    assert corners.keys() == view.scene.nodes.keys()
+    return corners
 
 
 def open_lesson(name: str) -> TotemvizApp:

@@ -11,7 +11,7 @@ from textual.widgets import OptionList
 from tests.lessons.course_terms import find_terms, list_defined_terms
 from tests.paths import TESTS
 from tests.tui.harness import User, drive
-from tests.tui.lesson_player import finish_phase, open_lesson
+from tests.tui.lesson_player import finish_phase, locate_nodes, open_lesson
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import CHALLENGE_LESSON
 from totemviz.lessons.progress import ProgressStore
@@ -20,13 +20,29 @@ from totemviz.lessons.task_solver import wait_for_task_job
 from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK, TRACKS
 from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.session.jobs import run_job
-from totemviz.tui.lesson.text import build_lesson_text
+from totemviz.tui.lesson.panel import wrap_paragraph
+from totemviz.tui.lesson.text import Paragraph, build_lesson_text
 from totemviz.units import SECOND
+from totemviz.views.drawing.palette import Tone, create_palette
+from totemviz.views.drawing.theme import LIGHT
 from totemviz.views.names import Page
 
 FIRST_TRACK = TRACKS["protocol"].lessons
 MAX_PRESSES = 15
 MAX_WAIT_NS = 80 * SECOND
+
+
+PICTURE_SIZES = {(80, 24): (80, 12), (120, 40): (120, 24)}
+"""The size of the Cluster view in every step of a lesson, by the size of the screen."""
+
+
+def assert_picture_holds_still(user: User, places: dict[int, object]) -> None:
+    """Check the picture's size, and that the nodes are where `places` first saw them in this step, on both screens."""
+    if user.simulator.page is Page.CLUSTER:
+        view = user.simulator.views.visible_content
+        assert view.size == PICTURE_SIZES[user.app.size], user.text
+        corners = [locate_nodes(view, size) for size in PICTURE_SIZES.values()]
+        assert places.setdefault(user.workspace.lesson.index, corners) == corners, user.text
 
 
 def assert_prompt_is_visible(user: User) -> None:
@@ -40,7 +56,9 @@ def assert_prompt_is_visible(user: User) -> None:
 @pytest.mark.slow
 async def test_lesson_can_be_finished_on_a_small_screen(name: str) -> None:
     async with drive(open_lesson(name), (80, 24)) as user:
+        places = {}
         while not user.workspace.lesson.finished:
+            assert_picture_holds_still(user, places)
             assert_prompt_is_visible(user)
             assert "{" not in "".join(paragraph.text for paragraph in user.simulator.lessons.text.prompt)
             assert_labels_are_visible(user, list_mentioned_labels(user.workspace.lesson))
@@ -92,14 +110,14 @@ def assert_headline_names_a_result(user: User) -> None:
 
 
 async def follow_instruction(user: User) -> None:
-    """Press the keys that the open task names, and accept whatever the dialogs offer."""
+    """Press the keys that the open task names."""
     run = user.workspace.lesson
     task = next(text for text, is_done in run.tasks if not is_done)
     before = (run.progress_key, run.tasks)
     if "{key:write}" in task:
-        await user.press("w", "enter")
+        await user.press("w")
     elif "{key:fault}" in task:
-        await user.press("x", *["left"] * ("←" in task), *["enter"] * (1 + ("twice" in task)))
+        await user.press("x")
     elif "{key:play}" in task:
         # Real playback would take as long as the simulated time.
         run_job(wait_for_task_job(run, run.index, MAX_WAIT_NS))
@@ -118,7 +136,9 @@ async def test_first_track_needs_no_hints_and_mentions_only_what_is_visible(name
     async with drive(open_lesson(name), (80, 24)) as user:
         run = user.workspace.lesson
         checked = None
+        places = {}
         while not run.finished:
+            assert_picture_holds_still(user, places)
             assert_prompt_is_visible(user)
             assert_view_uses_only_defined_terms(user)
             assert_headline_names_a_result(user)
@@ -126,6 +146,7 @@ async def test_first_track_needs_no_hints_and_mentions_only_what_is_visible(name
             if checked != run.progress_key and (labels := list_mentioned_labels(run)):
                 for size in (120, 40), (80, 24):
                     await user.resize(*size)
+                    assert_picture_holds_still(user, places)
                     assert_labels_are_visible(user, labels)
                     assert_view_uses_only_defined_terms(user)
             checked = run.progress_key
@@ -177,7 +198,6 @@ async def test_last_lesson_shows_its_packet_and_announces_the_next_track() -> No
             assert not re.search("Node +Node", user.text)
             await finish_phase(user)
         prompt = " ".join(paragraph.text for paragraph in user.simulator.lessons.text.prompt)
-        assert TRACKS["protocol"].title in prompt
         assert TRACKS["failures"].title in prompt
 
 
@@ -239,9 +259,34 @@ async def test_question_freezes_the_cluster_until_a_click_answers_it() -> None:
 
 
 @pytest.mark.slow
+async def test_learner_can_look_back_during_a_question_and_answer_keys_do_nothing_else() -> None:
+    async with drive(open_lesson("write-safety"), (80, 24)) as user:
+        run = user.workspace.lesson
+        branch = run.session.branch
+        while (run.index, run.phase) != (2, Phase.TASK):  # The last of these questions has a text field.
+            if run.is_paused:
+                position = run.session.cursor.position
+                await user.press("left")
+                assert run.session.cursor.position < position, user.text
+            if run.phase is Phase.EXPLAIN:
+                await user.press("a", "c")
+                assert user.simulator.page is Page.CLUSTER
+            await finish_phase(user)
+        assert run.session.branch is branch
+
+
+def test_term_has_the_color_of_its_object() -> None:
+    palette = create_palette(LIGHT)
+    (line,) = wrap_paragraph(Paragraph("**[token](token)** and [message](C)"), 40, palette)
+    colors = {segment.text: segment.style.color for segment in line.render_segments()}
+    assert colors["token"].triplet == palette.color(Tone.TOKEN).triplet
+    assert colors["message"].triplet == palette.color(Tone.SENDER_C).triplet
+
+
+@pytest.mark.slow
 async def test_step_size_follows_the_open_task() -> None:
     async with drive(open_lesson("four-stages")) as user:
-        await user.press("w", "enter")
+        await user.press("w")
         assert user.simulator.step_size is StepSize.HOP
         await user.press("right", "enter")
         assert user.simulator.step_size is StepSize.STAGE
@@ -266,14 +311,13 @@ async def test_speed_and_headline_follow_the_step(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-async def test_fault_menu_offers_the_fault_and_the_value_of_the_task(tmp_path: Path) -> None:
+async def test_fault_that_the_task_names_needs_no_dialog(tmp_path: Path) -> None:
     source = TESTS / "lessons" / "data" / "stalled-disk.toml"
     path = tmp_path / source.name
     path.write_text(source.read_text().replace("Stall the disk on C", "Press {key:fault}, and stall the disk on C"))
     async with drive(open_lesson(str(path))) as user:
         await user.press("x")
-        assert user.find("In this lesson")[1] < user.find("Stall the disk on C")[1] < user.find("Kill corosync")[1]
-        await user.press("enter", "enter")
+        assert user.app.screen is user.simulator
         assert user.workspace.simulation.world.applied[-1].intervention.text == "stall the disk on node 3 for 20s"
 
 
@@ -296,7 +340,7 @@ async def test_finished_lesson_opens_the_first_unsolved_level_that_it_names() ->
     async with drive(open_lesson("lost-packet"), (80, 24)) as user:
         while not user.workspace.lesson.finished:
             await finish_phase(user)
-        assert "“The retransmit list”" in user.text
+        assert "press p" in user.text
         await user.press("p")
         assert user.app.screen.game.level.name == "break-lost-token"
 

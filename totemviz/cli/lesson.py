@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Coroutine
+from itertools import chain
 from typing import TYPE_CHECKING
 
 import click
@@ -112,13 +113,14 @@ def _check_level(level: Level) -> int:
 def _check_lesson(selected: Lesson) -> int:
     """Print one line for each problem in a lesson and its variants, and return the exit code."""
     from totemviz.lessons.playthrough_validator import validate_lesson
+    from totemviz.tui.lesson.fit import find_overflows
     from totemviz.tui.lesson.placeholders import validate_ui_references
 
     validate_ui_references(selected)
     exit_code = 0
     for index in range(max(1, len(selected.variants))):
         prefix = f"variant {index + 1}: " if selected.variants else ""
-        for problem in validate_lesson(selected.for_attempt(index)):
+        for problem in chain(find_overflows(selected), validate_lesson(selected.for_attempt(index))):
             print_line(f"{selected.path}: {prefix}{problem}")
             exit_code = EXIT_CHECK_FAILED
     if not exit_code:

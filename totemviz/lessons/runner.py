@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from enum import Enum
 from functools import partial
-from itertools import takewhile
-from typing import NamedTuple
+from itertools import groupby, islice, takewhile
+from typing import NamedTuple, cast
 
 import msgspec
 
@@ -17,13 +17,13 @@ from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lessons.quiz import Question, QuizAnswer
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, Lesson, LessonStep
-from totemviz.lessons.step_explanation import format_step_explanation
+from totemviz.lessons.step_explanation import format_step_explanation, format_verdict
 from totemviz.lessons.task_tracker import TaskTracker
 from totemviz.session.jobs import Job, run_job
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import Intervention
+from totemviz.sim.interventions import AnyIntervention, Intervention, WriteFile
 from totemviz.sim.scenario import Scenario
 from totemviz.units import MS, Duration
 
@@ -294,6 +294,15 @@ class LessonRun:
         return question.grade(self.predictions[self.index], self.named_events)
 
     @property
+    def verdict(self) -> str:
+        """The feedback on the current step's prediction, with unfilled placeholders, or "" if there is none."""
+        if self.step is None or self.step.predict is None or self.index not in self.predictions:
+            return ""
+        question = self.step.predict
+        correct = question.get_correct_answer(self.named_events)
+        return format_verdict(question, self.predictions[self.index], correct, is_right=bool(self.prediction_result))
+
+    @property
     def explanation(self) -> str:
         """The feedback on the learner's prediction, followed by the explanation of the current step.
 
@@ -301,7 +310,7 @@ class LessonRun:
         """
         if self.step is None:
             return ""
-        return format_step_explanation(self.step, self.predictions.get(self.index), self.named_events)
+        return format_step_explanation(self.step, self.verdict)
 
     @property
     def headline(self) -> str:
@@ -325,7 +334,7 @@ class LessonRun:
         """Check the events up to the cursor, and return the steps whose tasks were completed since the last call.
 
         While the lesson is paused, this moves the cursor back if it is past the event that completed the task. While a
-        prediction is pending, this undoes any cursor movement.
+        prediction is pending, the cursor can only move to the past.
         """
         self._check_task()
         session = self.session
@@ -336,7 +345,7 @@ class LessonRun:
         if self.is_paused and self.phase is Phase.PREDICT:
             if self._asked_at is None:
                 self._asked_at = (session.cursor.position, session.cursor_time_ns)
-            elif self._asked_at != (session.cursor.position, session.cursor_time_ns):
+            elif self._asked_at < (session.cursor.position, session.cursor_time_ns):
                 session.seek(*self._asked_at)
         done = self._newly_completed
         self._newly_completed = []
@@ -386,6 +395,7 @@ class LessonRun:
             raise ValueError("That isn't a valid answer to this question.")
         if self.phase is Phase.PREDICT:
             self.predictions[self.index] = answer
+            self._return_from_looking_back()
         else:
             self._previous_order = self.partial_order
             self.partial_order = ()
@@ -411,7 +421,14 @@ class LessonRun:
         """Dismiss the explanation and start the next step. Raise `ValueError` in any other phase."""
         if self.phase is not Phase.EXPLAIN:
             raise ValueError("No explanation is being shown.")
+        self._return_from_looking_back()
         self._enter_next_phase()
+
+    def _return_from_looking_back(self) -> None:
+        """Move to where the lesson paused, so that the next task's interventions don't start a branch in the past."""
+        if self._asked_at is not None:
+            self.session.seek(*self._asked_at)
+        self._seek_forward_to(self._pause_event_id)
 
     def reveal_hint(self) -> bool:
         """Add the step's next hint to `hints` and return True, or return False if all hints are already shown."""
@@ -430,16 +447,22 @@ class LessonRun:
         """The step's hints without sentences about actions that are already done. Some can be empty."""
         return () if self.step is None else list_hints(self.step, self._find_performed_actions())
 
-    @property
-    def pending_interventions(self) -> list[Intervention]:
-        """The interventions of the step's solution that the learner has yet to perform.
+    def find_requested_interventions(self, command_id: str) -> list[AnyIntervention]:
+        """Return what the key of the command `write` or `fault` does, or [] unless the current task names that key.
 
-        An intervention counts as performed if the learner has applied one of the same type to the same node since the
-        task began. While `near_miss_text` reports a mistake, none counts as performed.
+        Each task that names the key stands for the next writes or faults of the solution. Consecutive actions of one
+        type belong to the same task.
         """
-        done = self._find_performed_actions()
-        solution = self.step.solution if self.step is not None else ()
-        return [each for each in solution if isinstance(each, Intervention) and each.__struct_config__.tag not in done]
+        key = f"{{key:{command_id}}}"
+        done = [text for text, _ in takewhile(lambda task: task[1], self.tasks)]
+        if self.step is None or key not in self.tasks[len(done)][0]:
+            return []
+        groups = (
+            cast("list[AnyIntervention]", list(actions))
+            for kind, actions in groupby(self.step.solution, type)
+            if issubclass(kind, Intervention) and issubclass(kind, WriteFile) == (command_id == "write")
+        )
+        return next(islice(groups, sum(key in text for text in done), None), [])
 
     def _find_performed_actions(self) -> set[str]:
         """Return the tags of the solution's actions that the learner has performed on the right node."""

@@ -25,7 +25,7 @@ from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.dial.screen import DialScreen
 from totemviz.tui.faults.menu import NodeButton
-from totemviz.tui.lesson.panel import CODE_STYLE, render_inline_markup
+from totemviz.tui.lesson.markup import CODE_STYLE, list_colored_spans, render_inline_markup
 from totemviz.tui.lesson.text import Paragraph
 from totemviz.tui.puzzle.screen import PuzzleScreen
 from totemviz.tui.start_screen import StartScreen
@@ -225,11 +225,13 @@ def _render_text(content: object, replacements: Mapping[int, str] | None = None)
     assert isinstance(content, Content)
     html = ""
     position = 0
+    tones = {start: tone for start, _, tone in list_colored_spans(content)}
     for start, end, style in content.spans:
         if start >= position:
             tag = "small" if "dim" in str(style) else "b"
             html += escape(content.plain[position:start])
-            html += (replacements or {}).get(start) or f"<{tag}>{escape(content.plain[start:end])}</{tag}>"
+            span = (replacements or {}).get(start) or f"<{tag}>{escape(content.plain[start:end])}</{tag}>"
+            html += f'<span class="tone-{tones[start]}">{span}</span>' if start in tones else span
             position = end
     return html + escape(content.plain[position:])
 

@@ -15,6 +15,7 @@ from totemviz.errors import UserError
 from totemviz.lessons.catalog import load_all_lessons, load_all_levels
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.lessons.tracks import COURSE_ORDER, TRACKS
+from totemviz.tui.lesson.markup import OBJECT_TONES
 from totemviz.views.drawing.theme import DARK, LIGHT
 
 TEMPLATES = Path(__file__).parent / "templates"
@@ -93,6 +94,7 @@ def render_shared_css() -> str:
             "muted": theme.colors["frame-title"],
             "link": theme.colors["data"],
             "accent": theme.colors["token"],
+            **{f"tone-{tone}": theme.colors[tone] for tone in OBJECT_TONES.values()},
             "success": theme.colors["success"],
             "error": theme.colors["problem"],
         }

@@ -20,7 +20,6 @@ from totemviz.sim.fault_syntax import build_intervention, find_nodeid, list_fiel
 from totemviz.sim.host.threads import COROSYNC
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention, WriteFile
 from totemviz.sim.interventions.base import QNETD
-from totemviz.sim.scenario import convert_to_toml_table
 
 VALUE_ALIASES = {"here": HOST_PATH}
 """Abbreviations that the user can type in place of a field value."""
@@ -122,16 +121,6 @@ class FaultMenuEntry(NamedTuple):
         )
         has_same_process = "process" in self.fixed_fields or getattr(intervention, "process", "") in ("", COROSYNC)
         return self.kind is type(intervention) and has_fixed_fields and has_same_process
-
-    def format_parameters(self, intervention: Intervention) -> str:
-        """Return the text that the user would type at this entry's prompt to get `intervention`, such as `3s`.
-
-        Return "" if the intervention has no parameter to type, or more than one, or if the parameter isn't a simple
-        value.
-        """
-        preset = {"action", *Intervention.__struct_fields__, *self.fixed_fields, self.node_field}
-        values = [value for field, value in convert_to_toml_table(intervention).items() if field not in preset]
-        return str(values[0]) if len(values) == 1 and isinstance(values[0], str | int | float) else ""
 
     def build_intervention(self, node: int, text: str, nodes: list[NodeSnapshot]) -> Intervention:
         """Build this menu entry's intervention from the parameters that the user typed.

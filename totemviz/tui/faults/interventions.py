@@ -92,7 +92,7 @@ class InterventionController:
         write = state.writes[state.write_step.write] if state.write_step else None
         is_rejected = is_write and write is not None and write.failed
         has_failed = is_rejected or find_refusal(state.spans, state.time_ns) is not None
-        is_narrated = is_write or has_failed
+        is_narrated = is_write or has_failed or workspace.guiding_lesson is not None
         sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
         if isinstance(applied[0], SendMessage) and state.nodes[applied[0].node].queue > 1:
             sentences = ["Corosync packs small messages that wait together into one."]
@@ -127,13 +127,13 @@ class InterventionController:
         words = re.findall(r"\w+", " ".join(self._get_task_texts(command_id)))
         return next((nodeids[word] for word in words if word in nodeids), 0)
 
-    def _find_requested_fault(self) -> Intervention | None:
-        """Return the next fault of the lesson's solution, unless the task leaves it to the learner to find one."""
+    def apply_requested(self, command_id: str) -> bool:
+        """Apply the write or fault for which a lesson's task names a command's key. Return whether there is one."""
         run = self.workspace.guiding_lesson
-        tasks = " ".join(self._get_task_texts("fault"))
-        if run is None or not re.search(r"\{key:fault\}|\{fault:", tasks):
-            return None
-        return next((each for each in run.pending_interventions if not isinstance(each, WriteFile)), None)
+        requested = run.find_requested_interventions(command_id) if run is not None else []
+        if requested:
+            self.apply(requested)
+        return bool(requested)
 
     def send_message(self, nodeid: int) -> None:
         """Send a test message from a node. For 0, use the node that a lesson asks for, or else a running node."""
@@ -219,19 +219,7 @@ class InterventionController:
     def _show_menu(
         self, heading: str, groups: Mapping[str, Sequence[FaultMenuEntry]], nodeid: int = 0, search: str = ""
     ) -> None:
-        run = self.workspace.guiding_lesson
-        texts = [*self._get_task_texts("fault"), run.step.text if run is not None and run.step is not None else ""]
-        requested = self._find_requested_fault()
-        menu = FaultMenu(
-            heading,
-            groups,
-            self.workspace.nodes,
-            nodeid,
-            check=self._check,
-            task_text="\n".join(texts),
-            requested=requested,
-            search=search,
-        )
+        menu = FaultMenu(heading, groups, self.workspace.nodes, nodeid, check=self._check, search=search)
 
         def on_result(interventions: tuple[AnyIntervention, ...]) -> None:
             self._last_nodeid = menu.nodeid

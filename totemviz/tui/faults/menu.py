@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -62,8 +61,6 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         nodes: The nodes to choose from.
         nodeid: The initial node. If there is no such node, the first node is used.
         check: Returns why an intervention is impossible, or "".
-        task_text: The text of the lesson's task. A command that it quotes becomes the default of the matching prompt.
-        requested: The intervention that the lesson's task asks for. The menu offers its fault and its value.
         search: The initial search text.
     """
 
@@ -80,8 +77,6 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         nodeid: int,
         *,
         check: Callable[[Intervention], str],
-        task_text: str = "",
-        requested: Intervention | None = None,
         search: str = "",
     ) -> None:
         self._has_node_choice = any(fault.needs_node for group in groups.values() for fault in group)
@@ -92,11 +87,9 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         self._groups = groups
         self._cluster_nodes = nodes
         self._check = check
-        self._task_text = task_text
         self._labels = {node.info.nodeid: get_node_letter(node) for node in nodes}
         self._chosen_nodeid = nodeid if nodeid in self._labels else nodes[0].info.nodeid
         self._named_nodeid: int | None = None
-        self._requested = requested
         self._search = search
         self._items: list[MenuItem[FaultMenuEntry]] = []
         self._list = OptionList(compact=True)
@@ -113,11 +106,6 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
 
     def on_mount(self) -> None:
         self._apply_search()
-        matches = (index for index, item in enumerate(self._items) if item.value and self._is_requested(item.value))
-        self._list.highlighted = next(matches, self._list.highlighted)
-
-    def _is_requested(self, fault: FaultMenuEntry) -> bool:
-        return self._requested is not None and fault.matches(self._requested)
 
     def watch_nodeid(self) -> None:
         for button in self.query(NodeButton):
@@ -216,15 +204,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         self.app.push_screen(prompt, self._finish_prompt)
 
     def _suggest_parameters(self, fault: FaultMenuEntry) -> str:
-        """Return the parameters from the lesson's task or its solution, or else the fault's default ones."""
-        if fault.command:
-            quoted = re.search(rf"`{re.escape(fault.command)} ([^`]+)`", self._task_text)
-            if quoted is not None:
-                return quoted[1]
-        if self._requested and self._is_requested(fault):
-            parameters = fault.format_parameters(self._requested)
-            if parameters:
-                return parameters
+        """Return the fault's default parameters for this cluster."""
         labels = list(self._labels.values())
         half_count = max(1, len(labels) // 2)
         return fault.default.format(half=" ".join(labels[:half_count]))

@@ -1,7 +1,7 @@
 """The controller that guides the user through a lesson.
 
-While a question is open, the user can only answer it. No key, click, or command can change the cluster or move past the
-event that the question is about.
+While a question is open, the user can answer it or look back. No key, click, or command can change the cluster or move
+past the event that the question is about.
 """
 
 from __future__ import annotations
@@ -157,11 +157,13 @@ class LessonController:
     def list_useful_commands(self) -> list[str]:
         """Return the IDs of the commands that help with the lesson's current step, in the footer's order."""
         run = self.run
+        if run.step is None:
+            return ["lesson.next", "lesson.free"]
         if self.can_advance:
-            return ["lesson.next"]
+            return ["lesson.next", "step.back"]
         mentioned = find_mentioned_commands(" ".join(self._list_instructions()))
-        if run.step is None or run.is_paused:
-            return mentioned
+        if run.is_paused:
+            return [*mentioned, "step.back"]
         interventions = [action for action in run.step.solution if isinstance(action, Intervention)]
         needed = ["write" if isinstance(action, WriteFile) else "fault" for action in interventions]
         return [*dict.fromkeys(("step.next", *needed, "lesson.hint", *mentioned, "play"))]
@@ -183,12 +185,12 @@ class LessonController:
         """Return a message that says why the lesson currently blocks an action, or "" if the action is allowed.
 
         `direction` is 1 for a move forward in time, -1 for a move backward, and None for a change to the cluster. A
-        lesson blocks actions while it waits for an answer or for the user to continue. Once the step's task is done,
-        the user can still move between the start of the run and that point.
+        lesson blocks actions while it waits for an answer or for the user to continue. The user can always move
+        between the start of the run and that point.
         """
         run = self.run
-        is_reviewing = run.phase in (Phase.OBSERVE, Phase.EXPLAIN) and direction is not None
-        if not run.is_paused or (is_reviewing and (direction == -1 or not run.is_at_pause_point)):
+        is_looking_back = direction == -1 or (direction == 1 and not run.is_at_pause_point)
+        if not run.is_paused or is_looking_back:
             return ""
         if run.question is None:
             return f"Press {self.workspace.keymap.describe('lesson.next')} to continue the lesson."
@@ -294,6 +296,6 @@ class LessonController:
         workspace.save_progress()
         workspace.set_autosave(True)
         notice = f"To return to the lesson, press {workspace.keymap.describe('lesson.next')}."
-        if "states" in self.shown_names and run.session.can_intervene and not workspace.simulation.scenario.ha.nodes:
+        if "quorum" in self.shown_names and run.session.can_intervene and not workspace.simulation.scenario.ha.nodes:
             notice += " This cluster has no HA-managed guests, so no node will be fenced."
         workspace.show_notice(notice)

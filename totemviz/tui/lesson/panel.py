@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import re
-
 from textual import events, on
 from textual.app import ComposeResult
+from textual.color import Color
 from textual.containers import Container, VerticalGroup, VerticalScroll
 from textual.content import Content
 from textual.geometry import Size
@@ -17,33 +16,29 @@ from textual.widgets import Input
 from totemviz.lessons.quiz import CHOICE_KEYS, parse_typed_duration
 from totemviz.model.narration.formatting import format_sentence
 from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.tui.lesson.markup import CODE_STYLE, list_colored_spans, render_inline_markup
 from totemviz.tui.lesson.text import LessonText, Paragraph
 from totemviz.tui.widgets.messages import CommandRequested, LessonOverflowChanged, QuestionAnswered
+from totemviz.views.drawing.palette import Palette, create_palette
+from totemviz.views.drawing.theme import DARK
 
-CODE_STYLE = "bold $secondary"
-_INLINE_MARKUP = re.compile(r"\*\*(.+?)\*\*|\*(.+?)\*|`(.+?)`")
-_INLINE_STYLES = ("bold", "italic", CODE_STYLE)
-_GLOSSARY_TERMS = {term.lower(): term for term in GLOSSARY}
+_DEFAULT_PALETTE = create_palette(DARK)
+_MIN_TEXT_HEIGHT = 2
 _MARK_STYLES = {"right": "$success", "done": "$success", "wrong": "bold $error", "later": "$frame-title"}
 _TEXT_STYLES = {"done": "$frame-title", "later": "$frame-title", "question": "bold"}
 
 
-def render_inline_markup(text: str) -> Content:
-    """Convert the Markdown bold, italic, and code spans in a line to styled content.
-
-    A bold term that is in the glossary becomes a link to its entry.
-    """
-    parts: list[str | Content] = []
-    end = 0
-    for match in _INLINE_MARKUP.finditer(text):
-        parts.append(text[end : match.start()])
-        group = match.lastindex or 1
-        span = Content.styled(match[group], _INLINE_STYLES[group - 1])
-        if group == 1 and (term := _GLOSSARY_TERMS.get(match[group].lower())):
-            span = span.stylize(Style(underline=True) + Style.from_meta({"term": term}))
-        parts.append(span)
-        end = match.end()
-    return Content.assemble(*parts, text[end:])
+def wrap_paragraph(paragraph: Paragraph, width: int, palette: Palette = _DEFAULT_PALETTE) -> list[Content]:
+    """Return the styled lines of a paragraph, which are at most `width` cells wide, including its mark."""
+    mark = Content.styled(paragraph.mark and f"{paragraph.mark} ", _MARK_STYLES.get(paragraph.kind, CODE_STYLE))
+    text = render_inline_markup(paragraph.text).stylize_before(_TEXT_STYLES.get(paragraph.kind, ""))
+    for start, end, tone in list_colored_spans(text):
+        text = text.stylize(Style(foreground=Color.from_rich_color(palette.color(tone))), start, end)
+    lines = []
+    for line in text.wrap(max(4, width - mark.cell_length)):
+        lines.append(mark + line.rstrip())
+        mark = Content(" " * mark.cell_length)
+    return lines
 
 
 class ParagraphList(Widget):
@@ -56,31 +51,29 @@ class ParagraphList(Widget):
     DEFAULT_CSS = "ParagraphList { height: auto; }"
 
     paragraphs: reactive[tuple[Paragraph, ...]] = reactive((), layout=True)
+    palette: reactive[Palette] = reactive(_DEFAULT_PALETTE)
 
-    def _wrap(self, width: int) -> list[tuple[Content, Paragraph | None]]:
+    def _wrap(self, width: int, height: int) -> list[tuple[Content, Paragraph | None]]:
+        """Return each line with its paragraph. The gaps are left out unless everything fits into `height` rows."""
         lines: list[tuple[Content, Paragraph | None]] = []
         for paragraph in self.paragraphs:
             if paragraph.has_gap and lines:
                 lines.append((Content(), None))
-            mark = Content.styled(paragraph.mark and f"{paragraph.mark} ", _MARK_STYLES.get(paragraph.kind, CODE_STYLE))
-            text = render_inline_markup(paragraph.text).stylize_before(_TEXT_STYLES.get(paragraph.kind, ""))
-            for line in text.wrap(max(4, width - mark.cell_length)):
-                lines.append((mark + line.rstrip(), paragraph))
-                mark = Content(" " * mark.cell_length)
-        return lines
+            lines += [(line, paragraph) for line in wrap_paragraph(paragraph, width, self.palette)]
+        return lines if len(lines) <= height else [(line, paragraph) for line, paragraph in lines if paragraph]
 
     def get_content_height(self, container: Size, viewport: Size, width: int) -> int:
-        return len(self._wrap(width))
+        return len(self._wrap(width, 0))
 
     def render(self) -> Content:
-        return Content("\n").join(line for line, _ in self._wrap(self.size.width))
+        return Content("\n").join(line for line, _ in self._wrap(*self.size))
 
     def on_mouse_move(self, event: events.MouseMove) -> None:
         term = event.style.meta.get("term")
         self.tooltip = Content(GLOSSARY[term]) if term else None
 
     async def on_click(self, event: events.Click) -> None:
-        lines = self._wrap(self.size.width)
+        lines = self._wrap(*self.size)
         paragraph = lines[event.y][1] if 0 <= event.y < len(lines) else None
         if paragraph is not None and paragraph.kind == "choice":
             self.post_message(QuestionAnswered(CHOICE_KEYS.index(paragraph.mark)))
@@ -104,12 +97,23 @@ class LessonHeading(Widget):
         return Content.assemble((self.text.title, CODE_STYLE), (f"   {self.text.position}", "$frame-title"))
 
 
+class TimeInput(Input):
+    """The field for a duration. While it is empty, the arrow keys step through the run."""
+
+    def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
+        return bool(self.value) or action not in ("cursor_left", "cursor_right")
+
+
 class LessonPanel(Container):
     """The panel that shows a lesson's current step, with its explanation and its tasks or question.
 
     Assign a `LessonText` to `text` to update it. The panel posts `QuestionAnswered` when the user answers with it.
+
+    The style sheet sets the height, so that the picture holds still. A long text scrolls, and the panel grows only if
+    the tasks or the choices would otherwise be cut off.
     """
 
+    palette: var[Palette] = var(_DEFAULT_PALETTE, init=False)
     text: var[LessonText | None] = var(None, init=False)
 
     def __init__(self) -> None:
@@ -118,15 +122,27 @@ class LessonPanel(Container):
         self._body = ParagraphList()
         self._prompt = ParagraphList()
         self._scroller = VerticalScroll(self._body, id="lesson-body", can_focus=False)
-        self.time_input = Input(placeholder="For example, 5 s or 20 ms", id="time", compact=True)
+        self.time_input = TimeInput(placeholder="For example, 5 s or 20 ms", id="time", compact=True)
+        self._prompt_box = VerticalGroup(self._prompt, self.time_input, id="lesson-prompt")
 
     def compose(self) -> ComposeResult:
         yield VerticalGroup(self._heading, self._scroller, id="lesson-text")
-        yield VerticalGroup(self._prompt, self.time_input, id="lesson-prompt")
+        yield self._prompt_box
 
     def on_mount(self) -> None:
         self.watch(self._scroller, "show_vertical_scrollbar", self._report_resize, init=False)
         self.watch_text()
+
+    def get_content_height(self, container: Size, viewport: Size, width: int) -> int:
+        box = self._prompt_box.styles
+        if self.screen.has_class("-wide"):
+            width //= 2
+        spacing = box.gutter + box.margin
+        rows = self._prompt.get_content_height(container, viewport, width - spacing.width)
+        return rows + max(_MIN_TEXT_HEIGHT, spacing.height)
+
+    def watch_palette(self, palette: Palette) -> None:
+        self._body.palette = self._prompt.palette = palette
 
     def _report_resize(self) -> None:
         self.post_message(LessonOverflowChanged())
@@ -144,7 +160,7 @@ class LessonPanel(Container):
             if not has_hint:
                 self._scroller.scroll_home(animate=False, immediate=True)
         self._prompt.paragraphs = text.prompt
-        self.set_class(any(paragraph.command_id for paragraph in text.prompt), "-explaining")
+        self.set_class(all(paragraph.command_id for paragraph in text.prompt), "-explaining")
         self.time_input.display = text.asks_for_time
         self.time_input.clear()
         self.screen.set_focus(self.time_input if text.asks_for_time else None)

@@ -17,6 +17,7 @@ from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.model.steps.layers import SHOW_NAMES
 from totemviz.tui.commands.table import COMMANDS, Keymap
 from totemviz.tui.faults.catalog import ALL_FAULTS
+from totemviz.tui.lesson.markup import COLORED_TERM, OBJECT_TONES
 from totemviz.views.names import PAGES_BY_NAME
 
 SHOWABLE_NAMES = (*SHOW_NAMES, *PAGES_BY_NAME)
@@ -122,6 +123,9 @@ def _find_problems(tree: object) -> Iterator[tuple[str, str]]:
     elif isinstance(tree, str):
         yield from _find_unknown_placeholders(tree)
         yield from _find_hard_coded_names(tree)
+        for match in COLORED_TERM.finditer(tree):
+            if match["object"] not in OBJECT_TONES:
+                yield f"unknown object; {suggest_names(OBJECT_TONES, match['object'])}", match[0]
 
 
 def _find_unknown_placeholders(text: str) -> Iterator[tuple[str, str]]:

@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterator
 from typing import Literal, NamedTuple
 
-from totemviz.lessons.catalog import find_level
 from totemviz.lessons.challenges import is_challenge
 from totemviz.lessons.paper_scenarios import PAPER_LESSON
 from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED, GLYPH_STARTED
@@ -29,7 +28,7 @@ class Paragraph(NamedTuple):
         mark: The glyph or the answer letter in front of the text, or "".
         kind: The purpose, which determines the style: `text`, `hint`, `question`, `choice`, feedback (`right` or
             `wrong`), or a task that is current (`task`), `done`, or for `later`.
-        has_gap: Whether an empty line separates the paragraph from the previous one.
+        has_gap: Whether an empty line separates the paragraph from the previous one, if there is room.
         command_id: The ID of the command that a click runs, or "".
     """
 
@@ -38,6 +37,14 @@ class Paragraph(NamedTuple):
     kind: Literal["text", "hint", "right", "wrong", "task", "done", "later", "question", "choice"] = "text"
     has_gap: bool = False
     command_id: str = ""
+
+
+def _offer_enter(purpose: str) -> Paragraph:
+    return Paragraph(f"Press {{key:lesson.next}} {purpose}.", GLYPH_STARTED, "task", command_id="lesson.next")
+
+
+CONTINUE = _offer_enter("to continue")
+TEST_PREDICTION = Paragraph("Now test your prediction.", " ")
 
 
 class LessonText(NamedTuple):
@@ -69,10 +76,10 @@ def build_lesson_text(run: LessonRun, keymap: Keymap, next_lesson: Lesson | None
 
     def fill(paragraphs: Iterator[Paragraph], *, spaced: bool) -> tuple[Paragraph, ...]:
         filled = (each._replace(text=fill_ui_placeholders(run.render_text(each.text), keymap)) for each in paragraphs)
-        return tuple(part for each in filled for part in _split(each._replace(has_gap=spaced)))
+        return tuple(part for each in filled for part in split_paragraph(each._replace(has_gap=spaced)))
 
     return LessonText(
-        run.step.title if run.step is not None else run.lesson.title,
+        run.step.title if run.step is not None else run.lesson.summary,
         "step {} of {}".format(*run.step_counter) if run.step is not None else "finished",
         fill(_iter_body(run), spaced=True),
         fill(_iter_prompt(run, next_lesson), spaced=False),
@@ -80,7 +87,7 @@ def build_lesson_text(run: LessonRun, keymap: Keymap, next_lesson: Lesson | None
     )
 
 
-def _split(paragraph: Paragraph) -> Iterator[Paragraph]:
+def split_paragraph(paragraph: Paragraph) -> Iterator[Paragraph]:
     """Split a text at empty lines and list items. Only the first part keeps the mark."""
     mark = paragraph.mark
     for block in re.split(r"\n\s*\n", paragraph.text.strip()):
@@ -94,53 +101,44 @@ def _split(paragraph: Paragraph) -> Iterator[Paragraph]:
 def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
     step = run.step
     if step is None:
-        yield from _iter_conclusion(run.lesson)
+        yield from iter_conclusion(run.lesson)
     elif run.required_recording:
         yield Paragraph("The next step uses a recording of a real cluster.")
     elif run.required_host_model is not None:
         model = list_model_labels(run.required_host_model.value)[0]
         yield Paragraph(f"The next step runs the same cluster again in the **{model}**.")
     elif run.phase is Phase.EXPLAIN:
-        if run.prediction_result is False and step.saw is None:  # A follow-up question ends with a correct answer.
-            yield Paragraph(run.explanation, GLYPH_WRONG, "wrong")
-        else:
-            yield Paragraph(run.explanation, GLYPH_FINISHED, "right")
-    elif run.phase is Phase.OBSERVE and run.retry_feedback:
-        yield Paragraph(run.retry_feedback, GLYPH_WRONG, "wrong")
-    elif run.offers_dial:
-        yield Paragraph("The task is complete. Use the dial to answer the question.", GLYPH_FINISHED, "right")
-    elif run.phase is Phase.OBSERVE and run.has_performed_task:
-        yield Paragraph("The task is complete. Look at the screen to answer the question.", GLYPH_FINISHED, "right")
+        # A question after the task always ends with a correct answer.
+        yield _mark_feedback(run.explanation, is_wrong=run.prediction_result is False and step.saw is None)
+    elif mistake := run.retry_feedback or run.near_miss_text:
+        yield Paragraph(mistake, GLYPH_WRONG, "wrong")
+    elif run.phase is Phase.OBSERVE and run.verdict:
+        yield _mark_feedback(run.verdict, is_wrong=run.prediction_result is False)
     else:
         yield Paragraph(step.text)
         yield from (Paragraph(f"**Hint:** {hint}", kind="hint") for hint in run.hints if run.phase is Phase.TASK)
 
 
-def _iter_conclusion(lesson: Lesson) -> Iterator[Paragraph]:
+def _mark_feedback(text: str, *, is_wrong: bool) -> Paragraph:
+    return Paragraph(text, GLYPH_WRONG, "wrong") if is_wrong else Paragraph(text, GLYPH_FINISHED, "right")
+
+
+def iter_conclusion(lesson: Lesson) -> Iterator[Paragraph]:
+    """Yield the answer to the lesson's question, and what to try on a real cluster."""
     if is_challenge(lesson):
         yield Paragraph(f"You solved {lesson.title.lower()}.", GLYPH_FINISHED, "right")
     else:
-        yield Paragraph(f"**{lesson.summary}** {lesson.answer}", GLYPH_FINISHED, "right")
+        yield Paragraph(lesson.answer)
         if lesson.home:
-            yield Paragraph(f"**On your own cluster:** {lesson.home}", " ")
+            yield Paragraph(f"**On your cluster:** {lesson.home}")
 
 
-def _offer_enter(purpose: str) -> Paragraph:
-    return Paragraph(f"Press {{key:lesson.next}} {purpose}.", GLYPH_STARTED, "task", command_id="lesson.next")
-
-
-def _iter_final_prompt(lesson: Lesson, next_lesson: Lesson | None) -> Iterator[Paragraph]:
-    """Yield what the user can do after a lesson, and say so if the lesson is the last one of its track."""
-    track = find_track(lesson.name)
-    if track is not None and lesson.name == track.lessons[-1]:
-        yield Paragraph(f"You have reached the end of the track “{track.title}.”", GLYPH_FINISHED, "right")
+def iter_final_prompt(lesson: Lesson, next_lesson: Lesson | None) -> Iterator[Paragraph]:
+    """Yield what the user can do after a lesson. `next_lesson` is None at the end of the course."""
     yield _offer_enter(_describe_what_follows(lesson, next_lesson))
     if lesson.levels:
-        titles = "” and “".join(level.title for level in map(find_level, lesson.levels) if level is not None)
-        text = f"To break the protocol yourself, press {{key:lesson.level}} to play “{titles}.”"
+        text = "To break the protocol yourself, press {key:lesson.level} for a puzzle."
         yield Paragraph(text, GLYPH_NOT_STARTED, "later", command_id="lesson.level")
-    text = "To experiment with this cluster, press {key:lesson.free}."
-    yield Paragraph(text, GLYPH_NOT_STARTED, "later", command_id="lesson.free")
 
 
 def _describe_what_follows(lesson: Lesson, next_lesson: Lesson | None) -> str:
@@ -157,23 +155,21 @@ def _describe_what_follows(lesson: Lesson, next_lesson: Lesson | None) -> str:
     next_track = find_track(next_lesson.name)
     if track and next_track and next_track != track:
         return f"to continue with the “{next_track.title}” track"
-    return f"for the next lesson, “{next_lesson.title}” ({next_lesson.minutes} minutes)"
+    return f"to start “{next_lesson.title}” ({next_lesson.minutes} minutes)"
 
 
 def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragraph]:
     if run.step is None:
-        yield from _iter_final_prompt(run.lesson, next_lesson)
+        yield from iter_final_prompt(run.lesson, next_lesson)
     elif run.needs_new_session or run.phase is Phase.EXPLAIN:
-        yield _offer_enter("to continue")
+        yield CONTINUE
     elif run.question is not None:
         if run.offers_dial:
             yield _offer_enter("to open the dial")
-        yield from _iter_question(run.question, run.partial_order)
+        yield from iter_question(run.question, run.partial_order)
     else:
-        if run.near_miss_text:
-            yield Paragraph(run.near_miss_text, GLYPH_WRONG, "wrong")
-        elif run.index in run.predictions:
-            yield Paragraph("Now test your prediction.", " ")
+        if run.index in run.predictions:
+            yield TEST_PREDICTION
         current = next(index for index, (_, is_done) in enumerate(run.tasks) if not is_done)
         for index, (text, is_done) in enumerate(run.tasks):
             if is_done:
@@ -184,7 +180,8 @@ def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragra
                 yield Paragraph(text, GLYPH_NOT_STARTED, "later")
 
 
-def _iter_question(question: Question, ordered_choices: tuple[int, ...]) -> Iterator[Paragraph]:
+def iter_question(question: Question, ordered_choices: tuple[int, ...]) -> Iterator[Paragraph]:
+    """Yield a question and its choices. `ordered_choices` has the indexes that the user has put in order so far."""
     instruction = " Press the letters in the right order." if question.is_ordering else ""
     instruction += " Type a time, and then press {key:lesson.next}." if question.span else ""
     yield Paragraph(question.question + instruction, "?", "question")

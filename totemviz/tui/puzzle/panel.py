@@ -14,7 +14,7 @@ from textual.style import Style
 from textual.widget import Widget
 
 from totemviz.tui.commands.table import format_key
-from totemviz.tui.lesson.panel import CODE_STYLE, render_inline_markup
+from totemviz.tui.lesson.markup import CODE_STYLE, render_inline_markup
 from totemviz.tui.puzzle.text import Button, Mood, PuzzleText
 
 LABEL_WIDTH = 11
@@ -51,11 +51,8 @@ def _wrap(text: Content, width: int) -> list[Content]:
 class PuzzleCaptions(_PuzzleWidget):
     """The latest captions, above the headline. The style sheet sets the height, so that the picture holds still."""
 
-    def watch_text(self, text: PuzzleText) -> None:
-        self.display = text.captions is not None
-
     def draw_lines(self, width: int) -> Iterator[Content]:
-        captions = self.text.captions or ()
+        captions = self.text.captions
         # The caption of the decisive moment stays, however many others follow it.
         by_priority = sorted(range(len(captions)), key=lambda index: (captions[index].mood == "dim", -index))
         free_rows = self.size.height

@@ -71,7 +71,7 @@ class PuzzleText(NamedTuple):
         prompt: The sentence above the buttons, or "".
         targets: The packets or nodes to choose from.
         actions: What the learner can do now.
-        captions: What happened before the headline, oldest first, or None if the screen has no such list.
+        captions: What happened before the headline, oldest first.
     """
 
     headline: str
@@ -81,7 +81,7 @@ class PuzzleText(NamedTuple):
     prompt: str = ""
     targets: tuple[Button, ...] = ()
     actions: tuple[Button, ...] = ()
-    captions: tuple[Caption, ...] | None = None
+    captions: tuple[Caption, ...] = ()
 
 
 def build_puzzle_text(game: Game, keymap: Keymap, *, is_playing: bool = False, next_title: str = "") -> PuzzleText:

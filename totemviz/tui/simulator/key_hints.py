@@ -26,6 +26,7 @@ _PAGE_KEYS = {
     Page.NODE: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down", "scroll")),
 }
 _DEFAULT_PAGE_KEYS = (KeyHint("tab.next"), KeyHint("down", "scroll"))
+_COMMANDS_ON_ANSWER_KEYS = ("compare.next", "timeline.steps")
 
 
 def _describe_play_key(context: RenderContext) -> str:
@@ -40,8 +41,10 @@ def choose_lesson_footer_hints(context: RenderContext, page: Page, command_ids: 
         page: The visible view or page. Its own keys are added, unless it is the Cluster view.
         command_ids: The IDs of the commands that the lesson's step needs, which come first.
     """
-    hints = [KeyHint(each, _describe_play_key(context) if each == "play" else "") for each in command_ids]
+    captions = {"play": _describe_play_key(context), "step.back": "look back"}
+    hints = [KeyHint(each, captions.get(each, "")) for each in command_ids]
     hints += _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS) if page is not Page.CLUSTER else ()
+    hints = [hint for hint in hints if hint.command_id not in _COMMANDS_ON_ANSWER_KEYS]
     return tuple({hint.command_ids: hint for hint in (*hints, KeyHint("back"))}.values())
 
 

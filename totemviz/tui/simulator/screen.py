@@ -57,15 +57,18 @@ class SimulatorScreen(WorkspaceScreen):
     # What is allowed now
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
-        """Return whether Textual can run an action for a key. `parameters` is ignored.
+        """Return whether Textual can run an action for a key.
 
-        All actions are enabled except `answer`, which requires that a multiple-choice question is open and no text
-        field has the focus. Otherwise, the letters keep their other bindings.
+        All actions are enabled except `answer`. A letter that answers a question has no other meaning throughout that
+        step of the lesson, unless a text field has the focus.
         """
         if action != "answer":
             return True
-        run = self.workspace.lesson
-        return run is not None and run.question is not None and bool(run.question.choices) and self.focused is None
+        run = self.workspace.guiding_lesson
+        if run is None or run.step is None or self.focused is not None:
+            return False
+        questions = filter(None, (run.step.predict, run.step.saw))
+        return any(parameters[0] in range(len(question.choices)) for question in questions)
 
     def _allow(self, objection: str) -> bool:
         """Return whether there is no objection to a command. If there is one, show it."""
@@ -330,11 +333,11 @@ class SimulatorScreen(WorkspaceScreen):
             self.interventions.send_message(self.selected_node)
 
     def action_write(self) -> None:
-        if self._can_change():
+        if self._can_change() and not self.interventions.apply_requested("write"):
             self.interventions.prompt_for_write(self.selected_node)
 
     def action_inject_fault(self, search: str = "") -> None:
-        if self._can_change():
+        if self._can_change() and (search or not self.interventions.apply_requested("fault")):
             self.interventions.show_fault_menu(self.selected_node, search)
 
     def action_select_packet(self) -> None:

@@ -197,6 +197,7 @@ class WorkspaceScreen(Screen[None]):
 
             self.lesson_panel = LessonPanel()
             self.mount(self.lesson_panel, before=self.footer)
+        self.lesson_panel.set_class(run.lesson.variant is not None, "-challenge")
         self.lesson_panel.text = self.lessons.text
         if self._lesson_step != (run, run.index, run.session):
             self._lesson_step = run, run.index, run.session
@@ -249,6 +250,8 @@ class WorkspaceScreen(Screen[None]):
         run = workspace.guiding_lesson
         self.header.lesson_title = run.lesson.title if run is not None else ""
         self.header.palette = self.scrubber.palette = self._tabs.palette = self.palette
+        if self.lesson_panel is not None:
+            self.lesson_panel.palette = self.palette
         self._tabs.render_context = context
         if not context.only_stage_changed:
             self.header.render_context = self.scrubber.render_context = context

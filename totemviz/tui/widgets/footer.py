@@ -63,8 +63,8 @@ class KeyFooter(Widget):
     def _draw_hint(self, hint: KeyHint, gap: int) -> Iterator[tuple[Content, str]]:
         """Yield the parts of a hint, each with the command that a click on it runs."""
         for command_id in hint.command_ids:
-            if label := self._keymap[command_id].key_label:
-                yield Content.styled(f" {label}", "bold $foreground"), command_id
+            label = self._keymap[command_id].key_label or f"{self._keymap['palette'].key_label} ▸"
+            yield Content.styled(f" {label}", "bold $foreground"), command_id
         yield Content(f" {self.get_caption(hint)}{' ' * gap}"), hint.command_ids[-1]
 
     def _choose_hints(self, room: int, max_keys: int, gap: int) -> list[KeyHint]:

@@ -1,0 +1,101 @@
+"""The check that every text of a lesson fits into the lesson panel of an 80×24 terminal."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from totemviz.lessons.placeholders import RUN_PLACEHOLDERS
+from totemviz.lessons.quiz import Question
+from totemviz.lessons.schema import Lesson, LessonStep
+from totemviz.lessons.step_explanation import format_step_explanation, format_verdict
+from totemviz.tui.commands.table import Keymap
+from totemviz.tui.lesson.panel import wrap_paragraph
+from totemviz.tui.lesson.placeholders import fill_ui_placeholders
+from totemviz.tui.lesson.text import (
+    CONTINUE,
+    TEST_PREDICTION,
+    Paragraph,
+    iter_conclusion,
+    iter_final_prompt,
+    iter_question,
+    split_paragraph,
+)
+from totemviz.units import SECOND
+
+# The space under the panel's heading, as `app.tcss` defines it.
+TEXT_COLUMNS = 76
+TEXT_ROWS = 7
+
+_RUN_VALUE = re.compile(rf"\{{({'|'.join(RUN_PLACEHOLDERS)}):[^}}]*\}}")
+_TYPICAL_VALUE = "3125 ms"
+_TIME_INPUT = Paragraph("5 s")
+
+
+def find_overflows(lesson: Lesson) -> Iterator[str]:
+    """Yield a message for each text that the learner would have to scroll, whichever answers the learner gives.
+
+    Nothing is simulated. Hints aren't checked. Neither is a lesson with variants, which has a taller panel.
+    """
+    if lesson.variants:
+        return
+    screens = [
+        (f"step {number} “{step.title}”: {name}", paragraphs)
+        for number, step in enumerate(lesson.steps, start=1)
+        for name, paragraphs in _iter_screens(step)
+    ]
+    screens.append(("The conclusion (answer and home)", [*iter_conclusion(lesson), *iter_final_prompt(lesson, None)]))
+    keymap = Keymap()
+    for name, paragraphs in screens:
+        rows = sum(_count_rows(paragraph, keymap) for paragraph in paragraphs)
+        if rows > TEXT_ROWS:
+            yield f"{name} needs {rows} rows at 80×24, but only {TEXT_ROWS} fit. Shorten it."
+
+
+def _count_rows(paragraph: Paragraph, keymap: Keymap) -> int:
+    text = fill_ui_placeholders(_RUN_VALUE.sub(_TYPICAL_VALUE, paragraph.text), keymap)
+    return sum(len(wrap_paragraph(part, TEXT_COLUMNS)) for part in split_paragraph(paragraph._replace(text=text)))
+
+
+def _indent(text: str) -> Paragraph:
+    return Paragraph(text, mark=" ")
+
+
+def _iter_screens(step: LessonStep) -> Iterator[tuple[str, list[Paragraph]]]:
+    """Yield a description and the paragraphs of everything that the panel can show during a step."""
+    text = Paragraph(step.text)
+    tasks = [_indent(each) for each in (*(check.task for check in step.check), step.task) if each]
+    verdicts = [""]
+    if step.predict is not None:
+        yield "The text with its prediction", [text, *_list_question(step.predict)]
+        tasks.append(TEST_PREDICTION)
+        verdicts = _list_verdicts(step.predict)
+    yield "The text with its tasks", [text, *tasks]
+    for number, mistake in enumerate(step.near, start=1):
+        yield f"Near miss {number} with the tasks", [_indent(mistake.say), *tasks]
+    if step.saw is not None:
+        question = _list_question(step.saw)
+        yield "The text with its question", [text, *question]
+        for reply in filter(None, (*verdicts, step.saw.because, *(choice.because for choice in step.saw.choices))):
+            yield f"The reply {_quote_start(reply)} with the question", [_indent(reply), *question]
+    for verdict in verdicts:
+        explanation = format_step_explanation(step, verdict)
+        yield f"The explanation {_quote_start(explanation)}", [_indent(explanation), CONTINUE]
+
+
+def _quote_start(text: str) -> str:
+    return f"“{' '.join(text.split()[:6])}…”"
+
+
+def _list_question(question: Question) -> list[Paragraph]:
+    return [*iter_question(question, ()), *([_TIME_INPUT] if question.span else [])]
+
+
+def _list_verdicts(question: Question) -> list[str]:
+    """Return the feedback on each choice, or on a wrong answer if the question asks for a duration or an order."""
+    numbers = tuple(range(len(question.choices)))
+    if question.check_names:
+        answer = numbers or 10 * SECOND
+        return [format_verdict(question, answer, answer, is_right=False)]
+    correct = question.get_correct_answer({})
+    return [format_verdict(question, number, correct, is_right=question.choices[number].right) for number in numbers]
