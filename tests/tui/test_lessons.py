@@ -278,7 +278,7 @@ async def test_learner_can_look_back_during_a_question_and_answer_keys_do_nothin
 def test_term_has_the_color_of_its_object() -> None:
     palette = create_palette(LIGHT)
     (line,) = wrap_paragraph(Paragraph("**[token](token)** and [message](C)"), 40, palette)
-    colors = {segment.text: segment.style.color for segment in line.render_segments()}
+    colors = {segment.text: segment.style.color for segment in line.render_segments() if segment.style}
     assert colors["token"].triplet == palette.color(Tone.TOKEN).triplet
     assert colors["message"].triplet == palette.color(Tone.SENDER_C).triplet
 

@@ -131,15 +131,11 @@ class LessonPanel(Container):
 
     def on_mount(self) -> None:
         self.watch(self._scroller, "show_vertical_scrollbar", self._report_resize, init=False)
+        self.watch(self._prompt_box, "virtual_size", self._make_room_for_prompt, init=False)
         self.watch_text()
 
-    def get_content_height(self, container: Size, viewport: Size, width: int) -> int:
-        box = self._prompt_box.styles
-        if self.screen.has_class("-wide"):
-            width //= 2
-        spacing = box.gutter + box.margin
-        rows = self._prompt.get_content_height(container, viewport, width - spacing.width)
-        return rows + max(_MIN_TEXT_HEIGHT, spacing.height)
+    def _make_room_for_prompt(self) -> None:
+        self.styles.min_height = self._prompt_box.virtual_size.height + _MIN_TEXT_HEIGHT
 
     def watch_palette(self, palette: Palette) -> None:
         self._body.palette = self._prompt.palette = palette
