@@ -76,7 +76,7 @@ async def test_simulator(size: tuple[int, int], snapshot: SnapshotAssertion) -> 
 @ALL_SIZES
 async def test_lesson(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
     async with drive(open_lesson("four-stages"), size) as user:
-        await user.press("w", "enter", "right")
+        await user.press("w", "right")
         assert matches(user, snapshot, "task"), user.text
 
 
