@@ -85,6 +85,10 @@ def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_byte
         page.tap("#dialog >> text=close")
         page.wait_for_selector("#dialog", state="hidden")
         assert "pve4" in page.evaluate(READ_TERMINAL_JS)
+        page.go_back()
+        page.tap("#example")
+        page.wait_for_selector("#report figure >> text=pve4", state="detached")
+        page.wait_for_selector("#report h2 >> text=pve3")
 
 
 def test_lesson_can_be_read_before_python_has_loaded(site: Path) -> None:

@@ -14,6 +14,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from totemviz.errors import UserError
 from totemviz.lessons.catalog import load_all_lessons, load_all_levels
 from totemviz.lessons.lessons_directory import find_lessons_dir
+from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.tracks import COURSE_ORDER, TRACKS
 from totemviz.tui.lesson.markup import OBJECT_TONES
 from totemviz.views.drawing.theme import DARK, LIGHT
@@ -105,7 +106,9 @@ def render_shared_css() -> str:
 
 def read_page_assets() -> dict[str, bytes]:
     """Return the files that the pages need besides those in `site/`, by name."""
-    return {"shared.css": render_shared_css().encode()} | {name: _read_picture(name) for name in OVERVIEW_PICTURES}
+    logs = sorted(find_recording("hung-disk").directory.glob("*.log"))
+    assets = {"shared.css": render_shared_css().encode(), "example.log": b"".join(map(Path.read_bytes, logs))}
+    return assets | {name: _read_picture(name) for name in OVERVIEW_PICTURES}
 
 
 def _read_picture(name: str) -> bytes:

@@ -73,6 +73,12 @@ async function openFiles(fileList) {
     (await loadAnalyzer()).analyze(files, openInSimulator);
 }
 
+async function analyzeExample() {
+    const response = await fetch(new URL("example.log", import.meta.url)).catch(() => null);
+    if (response?.ok) openFiles([new File([await response.blob()], "example.log")]);
+    else showStatus("The example couldn't be downloaded. Reload the page to try again.");
+}
+
 function handleFileInput() {
     addEventListener("change", ({ target }) => {
         if (target.type !== "file" || !target.files.length) return;
@@ -138,6 +144,7 @@ if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function"
     handleFileInput();
     const textArea = document.getElementById("pasted");
     if (textArea) handlePastedText(textArea);
+    document.getElementById("example")?.addEventListener("click", analyzeExample);
 
     // Preload the simulator while the pointer rests on the start button.
     const startButton = document.getElementById("start");
