@@ -1,25 +1,77 @@
-"""Text is readable in every theme."""
+"""Text is readable in every theme and at every color depth, and the hues can be told apart."""
 
 from __future__ import annotations
 
+from itertools import combinations, product
+from math import dist
+from operator import mul
+
 import pytest
-from rich.color import Color
+from rich.color import Color, ColorSystem
+from rich.segment import Segment
+from rich.style import Style
 from textual.theme import BUILTIN_THEMES
 
+from totemviz.tui.terminal.line_filters import NearestColorFilter
 from totemviz.tui.themes import build_textual_theme, read_palette
-from totemviz.views.drawing.palette import CURSOR_BACKGROUND, HUES, TINT, Blend, Tone, create_palette
-from totemviz.views.drawing.theme import THEMES
+from totemviz.views.drawing.palette import (
+    CURSOR_BACKGROUND,
+    HUES,
+    SENDER_TONES,
+    TINT,
+    Blend,
+    Palette,
+    Tone,
+    create_palette,
+)
+from totemviz.views.drawing.theme import THEMES, ColorDepth, build_themes
 
 TEXT_TONES = [Tone.HEAD, Tone.TEXT, Tone.DIM, Tone.FAINT, *sorted(HUES)]
 TINTS = [Blend(Tone.PAGE, tone, TINT) for tone in (Tone.PROBLEM, Tone.MEMBERSHIP)]
 BACKGROUNDS = [Tone.PAGE, Tone.CARD, Tone.BLOCK, CURSOR_BACKGROUND, *TINTS]
+BARS = [Blend(Tone.CARD, hue, 0.4) for hue in sorted(HUES)]
+PAIRS = [*product(TEXT_TONES, BACKGROUNDS), *product([Tone.INK], [*HUES, *SENDER_TONES]), *product([Tone.HEAD], BARS)]
+
+COLOR_VISION = {
+    "normal": ((1, 0, 0), (0, 1, 0), (0, 0, 1)),
+    "protanopia": ((0.152, 1.053, -0.205), (0.115, 0.786, 0.099), (-0.004, -0.048, 1.052)),
+    "deuteranopia": ((0.367, 0.861, -0.228), (0.280, 0.673, 0.047), (-0.012, 0.043, 0.969)),
+    "tritanopia": ((1.256, -0.077, -0.179), (-0.078, 0.931, 0.148), (0.005, 0.691, 0.304)),
+}
+"""Matrices for linear RGB, from Machado, Oliveira, and Fernandes (2009)."""
+
+RGB_TO_XYZ = ((0.4339, 0.3762, 0.1899), (0.2126, 0.7152, 0.0722), (0.0177, 0.1095, 0.8728))
+"""The conversion from linear RGB to CIE XYZ, relative to white."""
+
+
+def list_palettes(depth: ColorDepth) -> dict[str, Palette]:
+    flat = depth is ColorDepth.ANSI
+    return {theme.name: read_palette(build_textual_theme(theme), flat=flat) for theme in build_themes(depth)}
+
+
+def display(style: Style, depth: ColorDepth) -> Style:
+    """Return a style as it reaches the terminal."""
+    if depth is ColorDepth.EIGHT_BIT:
+        return NearestColorFilter().apply([Segment("", style)], None)[0].style
+    return style
+
+
+def to_xyz(color: Color, vision: str = "normal") -> list[float]:
+    parts = color.get_truecolor().normalized
+    parts = [part / 12.92 if part <= 0.03928 else ((part + 0.055) / 1.055) ** 2.4 for part in parts]
+    for matrix in (COLOR_VISION[vision], RGB_TO_XYZ):
+        parts = [min(1, max(0, sum(map(mul, row, parts)))) for row in matrix]
+    return parts
+
+
+def to_lab(color: Color, vision: str) -> tuple[float, float, float]:
+    x, y, z = (part ** (1 / 3) if part > 0.008856 else 7.787 * part + 16 / 116 for part in to_xyz(color, vision))
+    return 116 * y - 16, 500 * (x - y), 200 * (y - z)
 
 
 def luminance(color: Color) -> float:
     """Return the relative luminance as defined by WCAG 2."""
-    parts = [part / 255 for part in color.get_truecolor()]
-    linear = [part / 12.92 if part <= 0.03928 else ((part + 0.055) / 1.055) ** 2.4 for part in parts]
-    return 0.2126 * linear[0] + 0.7152 * linear[1] + 0.0722 * linear[2]
+    return to_xyz(color)[1]
 
 
 def contrast(one: Color, other: Color) -> float:
@@ -27,21 +79,47 @@ def contrast(one: Color, other: Color) -> float:
     return (light + 0.05) / (dark + 0.05)
 
 
-@pytest.mark.parametrize("theme", [*THEMES, *BUILTIN_THEMES.values()], ids=lambda theme: theme.name)
-def test_every_tone_has_enough_contrast(theme):
-    palette = create_palette(theme) if theme in THEMES else read_palette(theme)
-    pairs = [*((tone, ground) for tone in TEXT_TONES for ground in BACKGROUNDS), *((Tone.INK, hue) for hue in HUES)]
-    for tone, ground in pairs:
-        style = palette.style(tone, ground)
-        assert style.color is not None
-        if theme in THEMES:  # Faint text is used only for marks, which need less contrast.
-            assert contrast(style.color, style.bgcolor) >= (3.0 if tone is Tone.FAINT else 4.5), (tone, ground)
+@pytest.mark.parametrize("depth", ColorDepth)
+def test_every_tone_has_enough_contrast(depth):
+    too_weak = []
+    for (name, palette), (tone, ground) in product(list_palettes(depth).items(), PAIRS):
+        style = display(palette.style(tone, ground), depth)
+        minimum = 3.0 if tone is Tone.FAINT else 4.5  # Faint text is used only for marks.
+        if (ratio := contrast(style.color, style.bgcolor)) < minimum:
+            too_weak.append((name, tone, ground, ratio))
+    assert not too_weak
 
 
-@pytest.mark.parametrize("theme", THEMES, ids=lambda theme: theme.name)
-def test_token_problem_and_data_have_different_colors(theme):
-    palette = create_palette(theme)
-    assert len({palette.color(tone) for tone in (Tone.TOKEN, Tone.PROBLEM, Tone.DATA)}) == 3
+def test_themes_of_textual_have_every_tone():
+    for palette in map(read_palette, BUILTIN_THEMES.values()):
+        assert all(palette.style(*pair).color for pair in PAIRS)
+
+
+@pytest.mark.parametrize("depth", ColorDepth)
+def test_hues_differ_with_every_type_of_color_vision(depth):
+    too_close = []
+    for (name, palette), vision in product(list_palettes(depth).items(), COLOR_VISION):
+        minimum = 18 if "safe" in name and depth is not ColorDepth.ANSI else 8
+        for hues in combinations(sorted(HUES), 2):
+            delta_e = dist(*(to_lab(palette.color(hue), vision) for hue in hues))
+            if delta_e < minimum:
+                too_close.append((name, vision, hues, delta_e))
+    assert not too_close
+
+
+def test_each_hue_has_its_ansi_color():
+    expected = {Tone.TOKEN: 11, Tone.DATA: 14, Tone.PROBLEM: 9, Tone.SUCCESS: 2, Tone.MEMBERSHIP: 13}
+    for palette in list_palettes(ColorDepth.ANSI).values():
+        assert {hue: palette.color(hue).downgrade(ColorSystem.STANDARD).number for hue in HUES} == expected
+
+
+def test_256_colors_keep_one_page_color_and_red_cards():
+    for palette in list_palettes(ColorDepth.EIGHT_BIT).values():
+        style = palette.style(Blend(Tone.CARD, Tone.PROBLEM, 0.26))
+        shown = display(style, ColorDepth.EIGHT_BIT)
+        assert shown.bgcolor.number == style.bgcolor.downgrade(ColorSystem.EIGHT_BIT).number, "margins aren't filtered"
+        red, green, blue = shown.color.get_truecolor()
+        assert red > green == blue
 
 
 @pytest.mark.parametrize("theme", THEMES, ids=lambda theme: theme.name)

@@ -66,7 +66,9 @@ def explain(
         report = _add_picture_hint(report, _list_replay_arguments(files, example, conf, authkeys))
     print_report(report, output_format)
     if example is not None and output_format is None:
-        warn(f"Note: This recording comes from a test cluster. {' '.join(example.limitations)}")
+        note = f"Note: This recording comes from a test cluster. {' '.join(example.limitations)}"
+        for line in click.wrap_text(note).splitlines():
+            warn(line)
     return 0
 
 

@@ -24,9 +24,6 @@ if TYPE_CHECKING:
     from totemviz.report.document import Report
     from totemviz.report.renderers import ReportLineType
 
-HIGHLIGHT_STYLES = {r"\b\d\d:\d\d:\d\d(?:\.\d)?": "cyan", r"`[^`]+`": "green"}
-"""The Rich styles for times and commands in a report, by regular expression."""
-
 
 def print_line(line: str = "") -> None:
     """Print one line to standard output, with control characters and line breaks escaped."""
@@ -130,13 +127,18 @@ def print_report(report: Report, output_format: str | None) -> None:
 
 
 def _print_colored(lines: Iterable[tuple[ReportLineType, str]], host_names: Iterable[str]) -> None:
-    """Print report lines with highlighted host names, times, and commands. Log lines are cut to the terminal width."""
+    """Print report lines with bold host names and commands. Log lines are cut to the terminal width."""
     from rich.console import Console
     from rich.text import Text
 
     from totemviz.report.renderers import ReportLineType
 
-    line_styles = {ReportLineType.HEADLINE: "bold", ReportLineType.TITLE: "bold cyan", ReportLineType.EVIDENCE: "dim"}
+    # The terminal's background is unknown, and no ANSI color is readable on all of them.
+    line_styles = {
+        ReportLineType.HEADLINE: "bold",
+        ReportLineType.TITLE: "bold underline",
+        ReportLineType.EVIDENCE: "dim",
+    }
     console = Console(file=getattr(sys.stdout, "unfiltered", sys.stdout), highlight=False)
     host_pattern = rf"(?<![\w.-])(?:{'|'.join(map(re.escape, host_names)) or '(?!)'})(?![\w-])"
     for line_type, line in lines:
@@ -144,6 +146,5 @@ def _print_colored(lines: Iterable[tuple[ReportLineType, str]], host_names: Iter
         if line_type is ReportLineType.EVIDENCE:
             text.truncate(console.width, overflow="ellipsis")
         else:
-            for pattern, style in {host_pattern: "yellow", **HIGHLIGHT_STYLES}.items():
-                text.highlight_regex(pattern, style)
+            text.highlight_regex(f"{host_pattern}|`[^`]+`", "bold")
         console.print(text, soft_wrap=True)

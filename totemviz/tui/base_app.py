@@ -32,11 +32,12 @@ from totemviz.tui.terminal.line_filters import (
 from totemviz.tui.themes import build_textual_theme, read_palette
 from totemviz.tui.widgets.dialogs import PromptDialog
 from totemviz.views.drawing.palette import Palette
-from totemviz.views.drawing.theme import THEMES
+from totemviz.views.drawing.theme import ColorDepth, build_themes
 
 MAX_PASTE_CHARS = 1_000
 """Maximum number of characters accepted from a paste, unless the field sets its own `max_length`."""
 
+_COLOR_DEPTHS = {"256": ColorDepth.EIGHT_BIT, "standard": ColorDepth.ANSI, "windows": ColorDepth.ANSI}
 _ORDERED_EVENTS = (events.Key, events.Paste, events.MouseDown, events.MouseUp)
 
 
@@ -60,15 +61,21 @@ class BaseApp(App[None]):
         self.error_console = create_error_console()
         self._output_filters = [SanitizingFilter(), *create_linux_console_filters()]
         self._color_filter = NearestColorFilter()
+        self.color_depth = ColorDepth.TRUECOLOR
         self._colors: dict[str, str] = {}
         self.set_keymap({name: keys for name, keys in settings.keys.items() if keys})
-        for theme in THEMES:
-            self.register_theme(build_textual_theme(theme))
 
     # Appearance
 
+    async def run_async(self, **options: Any) -> None:
+        """Run the app with the colors that its terminal has. Exports and tests don't call this, and keep all colors."""
+        self.color_depth = _COLOR_DEPTHS.get(str(self.console.color_system), ColorDepth.TRUECOLOR)
+        await super().run_async(**options)
+
     def on_load(self) -> None:
         """Apply the theme before the first frame, so that the stylesheet is parsed only once."""
+        for theme in build_themes(self.color_depth):
+            self.register_theme(build_textual_theme(theme))
         self.theme = self.settings.theme
         self._colors = self.get_css_variables()
         self.stylesheet.set_variables(self._colors)
@@ -89,7 +96,7 @@ class BaseApp(App[None]):
 
     def create_palette(self) -> Palette:
         """Return the color palette for drawings, based on the current theme and on the colors that the terminal has."""
-        has_few_colors = not self.is_headless and self.console.color_system in ("standard", "windows")
+        has_few_colors = self.color_depth is ColorDepth.ANSI
         return read_palette(self.current_theme, flat=has_few_colors, monochrome=self.no_color)
 
     def action_save_svg(self) -> None:
@@ -135,7 +142,7 @@ class BaseApp(App[None]):
 
         They escape control characters, and replace the glyphs and colors that the terminal lacks.
         """
-        color_filters = [self._color_filter] if self.console.color_system == "256" and not self.is_headless else []
+        color_filters = [self._color_filter] if self.color_depth is ColorDepth.EIGHT_BIT else []
         return [*self._output_filters, *super().get_line_filters(), *color_filters]
 
     def copy_to_clipboard(self, text: str) -> None:

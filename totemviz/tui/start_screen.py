@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from functools import cache
 from typing import ClassVar
@@ -21,6 +22,7 @@ from totemviz.session.jobs import Job
 from totemviz.session.simulation import Simulation
 from totemviz.tui.commands.table import Command, Keymap
 from totemviz.tui.pages.cluster import ClusterView
+from totemviz.tui.terminal.line_filters import LINUX_CONSOLE_TERM
 from totemviz.tui.widgets.delayed_call import call_after_delay
 from totemviz.tui.widgets.dialogs import JobRunner, MenuItem, build_menu_options
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
@@ -112,8 +114,10 @@ class StartScreen(Screen[None]):
         self._frame_count = 0
 
     def compose(self) -> ComposeResult:
-        yield Static(_draw_logo(LOGO), id="logo")
-        yield Static(_draw_logo([("totem", "viz")]), id="name")
+        name = _draw_logo([("totem", "viz")])
+        has_half_blocks = os.environ.get("TERM") != LINUX_CONSOLE_TERM
+        yield Static(_draw_logo(LOGO) if has_half_blocks else name, id="logo")
+        yield Static(name, id="name")
         yield Static(TAGLINE, id="tagline")
         yield self._picture
         yield self._caption

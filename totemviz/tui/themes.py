@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from rich.color import Color as RichColor
 from textual.color import Color
 from textual.theme import Theme as TextualTheme
 
@@ -77,4 +78,9 @@ def read_palette(theme: TextualTheme, *, flat: bool = False, monochrome: bool = 
     if monochrome:  # Converted to gray, red would be darker than ordinary text.
         colors |= dict.fromkeys((*HUES, *SENDER_TONES), colors[Tone.HEAD])
     rich_colors = {tone: color.rich_color for tone, color in colors.items()}
-    return Palette(rich_colors, flat=flat or monochrome or bool(theme.ansi))
+    tints = {
+        hue: (RichColor.parse(theme.variables[f"{hue}-tint"]), RichColor.parse(theme.variables[f"{hue}-bar"]))
+        for hue in HUES
+        if f"{hue}-tint" in theme.variables
+    }
+    return Palette(rich_colors, flat=flat or monochrome or bool(theme.ansi), tints=tints)

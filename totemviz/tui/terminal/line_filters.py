@@ -6,8 +6,9 @@ the width of each line by truncating the end.
 `LinuxConsoleGlyphFilter` is for the Linux virtual console, which draws all glyphs that its font lacks as the same
 symbol. The replacements come from the character tables of Debian's console fonts.
 
-`NearestColorFilter` is for terminals with 256 colors, which is the default in tmux and over SSH. Rich's own conversion
-turns dark tints into saturated colors, so a healthy node would look red.
+`NearestColorFilter` is for terminals with 256 colors, which is the default in tmux and over SSH. The built-in themes
+name their colors for it, but Textual mixes others, such as those behind a dialog. Rich's own conversion would turn
+these dark tints into saturated colors.
 """
 
 from __future__ import annotations

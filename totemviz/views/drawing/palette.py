@@ -6,6 +6,7 @@ is success. Everything else is gray. No meaning depends on color alone.
 
 from __future__ import annotations
 
+from bisect import bisect
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple, TypeAlias
@@ -23,7 +24,7 @@ class Tone(StrEnum):
     `TEXT`, `DIM`, and `FAINT` are text colors, from the strongest to the weakest. `LINE` is for lines and is too faint
     for text, and `INK` is for text on a colored background. By default, `TOKEN` is amber, `DATA` (writes and messages)
     is blue, `PROBLEM` is red, `SUCCESS` is green, and `MEMBERSHIP` (a membership change) is violet. The `SENDER`
-    tones are further blues, which tell the data of the second to the fourth node apart.
+    tones tell the data of the second to the fifth node apart.
     """
 
     PAGE = "page"
@@ -43,16 +44,22 @@ class Tone(StrEnum):
     SENDER_B = "sender-b"
     SENDER_C = "sender-c"
     SENDER_D = "sender-d"
+    SENDER_E = "sender-e"
 
 
 HUES = frozenset({Tone.TOKEN, Tone.DATA, Tone.PROBLEM, Tone.SUCCESS, Tone.MEMBERSHIP})
 """The tones that have a meaning, as opposed to the grays."""
 
-SENDER_TONES = (Tone.DATA, Tone.SENDER_B, Tone.SENDER_C, Tone.SENDER_D)
-"""The blues for the first four nodes. A theme that doesn't define them uses `DATA` for all."""
+SENDER_TONES = (Tone.DATA, Tone.SENDER_B, Tone.SENDER_C, Tone.SENDER_D, Tone.SENDER_E)
+"""The colors for the data of the first five nodes. A theme that doesn't define them uses `DATA` for all."""
 
 TINT = 0.15
 """The share of a hue in a tinted background. With more, dim text would be hard to read."""
+
+_MIN_TINT_SHARE = 0.11
+_MIN_BAR_SHARE = 0.3
+_MIN_SOLID_SHARE = 0.55
+"""The shares from which a blend becomes its hue's named tint, its named bar color, and the hue itself."""
 
 
 class Blend(NamedTuple):
@@ -76,9 +83,13 @@ class Palette:
         colors: The color of each role.
         flat: Whether the terminal can't show shaded backgrounds. Drawings then use borders instead, and text on a
             colored background is shown in reverse video.
+        tints: For each hue, the weak and the strong background to use instead of mixing colors.
     """
 
-    def __init__(self, colors: Mapping[Tone, Color], *, flat: bool) -> None:
+    def __init__(
+        self, colors: Mapping[Tone, Color], *, flat: bool, tints: Mapping[Tone, tuple[Color, Color]] | None = None
+    ) -> None:
+        self._tints = tints or {}
         self.flat = flat
         self._colors = colors
         self._styles: dict[tuple[Paint, Paint, bool], Style] = {}
@@ -94,6 +105,9 @@ class Palette:
         if self.flat:
             return tint
         base = self._colors[paint.base]
+        if paint.tint in self._tints:
+            choices = (base, *self._tints[paint.tint], tint)
+            return choices[bisect((_MIN_TINT_SHARE, _MIN_BAR_SHARE, _MIN_SOLID_SHARE), paint.share)]
         share = min(1.0, max(0.0, paint.share))
         return Color.from_triplet(blend_rgb(base.get_truecolor(), tint.get_truecolor(), share))
 

@@ -1,18 +1,29 @@
 """The built-in color themes.
 
 Each theme has one color for each meaning in `totemviz.views.drawing.palette`. Shapes, bold, and underline carry the
-same information, so the UI also works with `NO_COLOR` and on monochrome terminals. The `safe` themes use colors that
-people with any type of color blindness can distinguish (yellow, orange, sky blue, bluish green, and reddish purple).
+same information, so the UI also works with `NO_COLOR` and on monochrome terminals. The `safe` themes keep the hues
+further apart for people with protanopia, deuteranopia, or tritanopia.
 """
 
 from __future__ import annotations
 
 import tomllib
 from collections.abc import Mapping
+from enum import StrEnum
 from pathlib import Path
 from typing import NamedTuple
 
+from rich.color import Color
+
 _COLORS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+
+
+class ColorDepth(StrEnum):
+    """The number of colors that a terminal has. Each value is the name of a table in `theme.toml`."""
+
+    TRUECOLOR = "truecolor"
+    EIGHT_BIT = "256"
+    ANSI = "16"
 
 
 class Theme(NamedTuple):
@@ -23,13 +34,23 @@ class Theme(NamedTuple):
     colors: Mapping[str, str]
 
 
-def _build_theme(name: str) -> Theme:
-    """Collect the colors of a theme. A name that ends in "light" selects the light grays."""
+def build_themes(depth: ColorDepth) -> tuple[Theme, ...]:
+    """Return the built-in themes, with only such colors as a terminal of this depth has."""
+    return tuple(_build_theme(name, depth) for name in _COLORS[ColorDepth.TRUECOLOR]["hues"])
+
+
+def _build_theme(name: str, depth: ColorDepth) -> Theme:
+    """Collect the colors of a theme. A name that ends in "light" selects the light shades."""
+    table = _COLORS[depth]
+    if depth is ColorDepth.ANSI:
+        return Theme(f"totemviz-{name}", False, table)
     is_light = name.endswith("light")
-    grays = {gray: shades[is_light] for gray, shades in _COLORS["grays"].items()}
-    senders = _COLORS["senders"].get(name, {})
-    return Theme(f"totemviz-{name}", is_light, grays | senders | _COLORS["themes"][name])
+    colors = {role: values[is_light] for role, values in table["shades"].items()}
+    colors |= table["senders"].get(name, {}) | table["hues"][name]
+    if depth is ColorDepth.EIGHT_BIT:
+        colors = {role: Color.from_ansi(number).get_truecolor().hex for role, number in colors.items()}
+    return Theme(f"totemviz-{name}", is_light, colors)
 
 
-THEMES = tuple(_build_theme(name) for name in _COLORS["themes"])
+THEMES = build_themes(ColorDepth.TRUECOLOR)
 DARK, LIGHT, *_ = THEMES

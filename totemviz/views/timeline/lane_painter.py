@@ -109,7 +109,10 @@ def _label_inside(surface: RunCanvas, y: int, segment: Segment, labels: list[str
     """Draw a label in the first part of a segment that has room for one, and return whether there was room."""
     for room in surface.list_rooms(y, segment.columns[1:]):
         if text := choose_label((f" {label} " for label in labels), len(room)):
-            surface.put(room.start, y, text, color)
+            if surface.canvas.flat and not segment.span.is_neutral:  # Plain text would erase the start of the bar.
+                surface.put(room.start, y, text, Tone.INK, choose_tone(segment.span))
+            else:
+                surface.put(room.start, y, text, color)
             return True
     return False
 
