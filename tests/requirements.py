@@ -1,10 +1,14 @@
-"""The things outside Python that some tests need. A test names one with `pytest.mark.needs`."""
+"""The things outside Python that some tests need. A test names one with `pytest.mark.needs`.
+
+CI runs this module, which fails if a test would be left out.
+"""
 
 from __future__ import annotations
 
 import os
 import shutil
 import subprocess
+import sys
 import tempfile
 from functools import cache
 from importlib.util import find_spec
@@ -53,8 +57,17 @@ REQUIREMENTS = {
     "vqsim": lambda: _has_programs("corosync-vqsim") and _succeeds("unshare", "--mount", "--map-root-user", "true"),
 }
 
+NIGHTLY_REQUIREMENTS = {"two-cpus", "upstream"}
+"""What only the nightly workflow provides, for the benchmarks and for the citations of upstream sources."""
+
 
 @cache
 def is_available(name: str) -> bool:
     """Return whether this computer meets one of the `REQUIREMENTS`."""
     return REQUIREMENTS[name]()
+
+
+if __name__ == "__main__":
+    missing = [name for name in REQUIREMENTS if name not in NIGHTLY_REQUIREMENTS and not is_available(name)]
+    if missing:
+        sys.exit(f"Tests would be left out, because this computer lacks: {', '.join(missing)}")

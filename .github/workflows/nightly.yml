@@ -23,6 +23,13 @@ jobs:
             command: python -m tests.oracle --varied --seeds 100 --first-seed ${{ github.run_number }}00
           - name: Fuzzing
             command: python -m tests.untrusted_input.fuzz --count 500 --seed ${{ github.run_number }} --keep failures
+          - name: Citations of upstream sources
+            command: |
+              export TOTEMVIZ_UPSTREAM=$(mktemp -d)
+              for name in corosync/corosync proxmox/pve-{cluster,docs,ha-manager}; do
+                git -C "$TOTEMVIZ_UPSTREAM" clone --quiet --depth 1 "https://github.com/$name"
+              done
+              pytest -n 0 -m needs tests/claims
           - name: Benchmarks
             command: pytest -n 0 tests/bench
     env:

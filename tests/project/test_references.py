@@ -96,7 +96,7 @@ def test_readme_journalctl_command_includes_all_services_and_boots(tmp_path: Pat
     entries = ""
     for number, (program, text) in enumerate(messages):
         fields = {
-            "__REALTIME_TIMESTAMP": now_us + number * 1_000_000 - 60_000_000,
+            "__REALTIME_TIMESTAMP": now_us + (number - len(messages)) * 20_000_000,
             "__MONOTONIC_TIMESTAMP": number + 1,
             "_BOOT_ID": "ab"[number > 5] * 32,
             "_TRANSPORT": "kernel" if program == "kernel" else "syslog",
@@ -116,7 +116,8 @@ def test_readme_journalctl_command_includes_all_services_and_boots(tmp_path: Pat
     assert [text for _, text in messages if text not in log] == []
     (tmp_path / "pve1.log").write_text(log, encoding="utf-8")
     report = json.loads(run_totemviz("explain", "--json", tmp_path / "pve1.log").stdout)
-    assert {"fenced_by_watchdog", "nic_down"} <= {finding["kind"] for finding in report["findings"]}
+    assert list(report["outcome"]["fenced"]) == ["pve1"]
+    assert "nic_down" in report["outcome"]["states_s"]
 
 
 def test_only_exports_and_the_browser_use_private_names_of_textual():

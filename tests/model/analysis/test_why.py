@@ -70,3 +70,10 @@ def test_changes_that_share_a_packet_lead_to_their_own_writes():
     assert len({timeline[event.cause].body.seq for event in changes}) < len(changes)
     for event in changes:
         assert event.body.path.startswith(trace_causes(timeline, event.id)[0].body.arguments["path"])
+
+
+def test_a_late_symptom_is_explained_by_the_state_of_its_own_part():
+    history = run_demo(1)
+    warning = history.timeline[find_last_event(history.timeline, "watchdog_warned")]
+    span = find_topic(history, warning).span
+    assert (span.node, span.state) == (warning.node, "watchdog_overdue")

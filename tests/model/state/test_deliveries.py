@@ -21,7 +21,7 @@ from totemviz.model.state.guarantees import Guarantee, Status, Verdict, check_gu
 from totemviz.model.state.order_table import Absence, OrderTable, list_order_blocks
 from totemviz.model.state.watched_line import Presence, WatchedValue, choose_line
 from totemviz.model.state.watched_values import read_watched_value
-from totemviz.protocols.totem.effects import PacketDelivered, RingId
+from totemviz.protocols.totem.effects import ConfigurationChange, PacketDelivered, RingId
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, WatchSpec
 
@@ -256,3 +256,14 @@ def test_an_update_is_uncertain_only_if_the_mode_of_pmxcfs_is_unknown() -> None:
     assert not sync.might_have_updated(node)
     node.dcdb_mode = ""
     assert sync.might_have_updated(node)
+
+
+def test_only_the_messages_of_an_abandoned_ring_are_forgotten():
+    deliveries = ClusterState().deliveries
+    rings = {nodeid: RingId(nodeid, 4) for nodeid in (1, 2)}
+    for nodeid, ring_id in rings.items():
+        deliveries.record_configuration(nodeid, nodeid, ConfigurationChange(False, ring_id, (nodeid,), (), ()))
+        deliveries.record_delivered(nodeid, PacketDelivered(ring_id, 1, nodeid, 0, 0), has_receiver=True)
+    deliveries.remove_node(2)
+    assert deliveries.find_message(rings[1], 1).sender == 1
+    assert deliveries.find_message(rings[2], 1) is None

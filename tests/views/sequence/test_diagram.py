@@ -64,16 +64,15 @@ def read_lines(canvas: Canvas) -> list[str]:
     return [canvas.get_text(y).rstrip() for y in range(canvas.height)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "size"),
     [
         ("lost-message", (80, 20)),
         ("lost-message", (120, 34)),
         ("lost-message", (200, 54)),
-        ("lost-message-8-nodes", (120, 34)),
-        ("recovery", (120, 34)),
-        ("capture", (120, 34)),
+        pytest.param("lost-message-8-nodes", (120, 34), marks=pytest.mark.slow),
+        pytest.param("recovery", (120, 34), marks=pytest.mark.slow),
+        pytest.param("capture", (120, 34), marks=pytest.mark.slow),
     ],
     ids=str,
 )

@@ -21,11 +21,10 @@ from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.sim.host.threads import HostModel
 from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.palette import Tone
 from totemviz.views.timeline.scene_renderer import draw_timeline
 from totemviz.views.timeline.time_axis import TimeAxis, fit_axis_to_incident
 from totemviz.views.timeline.viewport import Viewport
-
-pytestmark = pytest.mark.slow
 
 LARGE = (120, 35)
 SMALL = (80, 20)
@@ -34,7 +33,12 @@ PHONE = (45, 24)
 
 @pytest.mark.parametrize(
     ("situation", "size"),
-    [*((situation, LARGE) for situation in SITUATIONS), ("two-models", SMALL), ("hung-disk", PHONE)],
+    [
+        ("hung-disk", LARGE),
+        ("hung-disk", PHONE),
+        pytest.param("two-models", SMALL, marks=pytest.mark.slow),
+        *(pytest.param(name, LARGE, marks=pytest.mark.slow) for name in SITUATIONS if name != "hung-disk"),
+    ],
     ids=lambda value: "x".join(map(str, value)) if isinstance(value, tuple) else value,
 )
 def test_picture(situation, size, snapshot):
@@ -42,12 +46,14 @@ def test_picture(situation, size, snapshot):
     assert f"{get_text(canvas)}\n{get_tints(canvas)}" == snapshot(extension_class=TextSnapshot)
 
 
+@pytest.mark.slow
 def test_picture_without_color(snapshot):
     canvas = draw_timeline(get_scene("two-models"), *LARGE, flat=True).canvas
     assert get_text(canvas) == snapshot(extension_class=TextSnapshot)
 
 
 @pytest.mark.parametrize("situation", SITUATIONS)
+@pytest.mark.slow
 def test_every_size_keeps_the_ruler_and_has_no_overlapping_cards(situation):
     for width, height in ((45, 12), (60, 16), (80, 9), (100, 26), (200, 60)):
         picture = draw_timeline(get_scene(situation), width, height)
@@ -65,12 +71,14 @@ def test_every_size_keeps_the_ruler_and_has_no_overlapping_cards(situation):
 
 
 @pytest.mark.parametrize("size", [(1, 1), (12, 3), (20, 2), (300, 1)])
+@pytest.mark.slow
 def test_a_tiny_size_is_no_error(size):
     for situation in ("two-models", "healthy", "logs-switch-outage"):
         assert draw_timeline(get_scene(situation), *size).canvas.height == size[1]
 
 
 @pytest.mark.parametrize("situation", [*SITUATIONS, "long-names"])
+@pytest.mark.slow
 def test_no_text_touches_or_covers_other_text(situation, monkeypatch):
     """Follow each word onto the canvas, and check that it arrives whole and with a gap on each side."""
     pieces: list[tuple[Canvas, int, int, str]] = []
@@ -92,6 +100,7 @@ def test_no_text_touches_or_covers_other_text(situation, monkeypatch):
             assert not re.search(r"[\w│┊◂≈]", row[x] + row[x + 1 + len(text)]), f"{text!r} touches something in {row}"
 
 
+@pytest.mark.slow
 def test_a_run_that_has_not_started_has_an_axis():
     scene = replace(get_scene("healthy"), cursor_ns=0, planned_end_ns=0)
     (run,) = scene.runs
@@ -99,18 +108,21 @@ def test_a_run_that_has_not_started_has_an_axis():
     assert fit_axis_to_incident(scene, 80).column_ns > 0
 
 
+@pytest.mark.slow
 def test_columns_and_times_are_inverse_across_compressed_waits():
     axis = fit_axis_to_incident(get_scene("failover"), 60).scroll(7)
     assert axis.waits
     assert [axis.to_column(axis.to_time_ns(column + 0.5)) for column in range(-20, 120)] == list(range(-20, 120))
 
 
+@pytest.mark.slow
 def test_zooming_keeps_the_anchor_in_its_column():
     axis = fit_axis_to_incident(get_scene("failover"), 100)
     anchor_ns = 140 * SECOND
     assert axis.zoom(4, anchor_ns).to_column(anchor_ns) == axis.to_column(anchor_ns)
 
 
+@pytest.mark.slow
 def test_during_playback_the_axis_only_scrolls_and_only_at_its_edge():
     world = start_demo(1)
     viewport = Viewport()
@@ -126,11 +138,13 @@ def test_during_playback_the_axis_only_scrolls_and_only_at_its_edge():
     assert axes[85 - 4].offset == 0  # The whole cascade fits before any scrolling.
 
 
+@pytest.mark.slow
 def test_a_second_run_that_lags_behind_has_no_verdict():
     scene = show(run_demo(1), run_demo(1, 7, HostModel.ARTICLE), at_s=90)
     assert "Still simulating…" in get_text(draw_timeline(scene, *LARGE).canvas)
 
 
+@pytest.mark.slow
 def test_lines_to_different_times_never_merge():
     for height in range(30, 38):
         rows = get_text(draw_timeline(get_scene("two-models"), 120, height).canvas).splitlines()
@@ -139,10 +153,12 @@ def test_lines_to_different_times_never_merge():
 
 
 @pytest.mark.parametrize("situation", ["hung-disk", "seven-nodes", "healthy"])
+@pytest.mark.slow
 def test_a_simulation_fills_a_tall_screen(situation):
     assert len(get_text(draw_timeline(get_scene(situation), 200, 56).canvas).splitlines()) >= 55
 
 
+@pytest.mark.slow
 def test_a_lesson_gives_the_steps_so_far_most_of_the_axis():
     scene = replace(show(run_demo(1, 13, HostModel.ARTICLE), can_grow=True), in_lesson=True)
     axis = fit_axis_to_incident(scene, 100)
@@ -155,6 +171,7 @@ def list_card_hotspots(canvas):
 
 
 @pytest.mark.parametrize("size", [LARGE, SMALL])
+@pytest.mark.slow
 def test_the_dominoes_of_the_article_are_one_row_above_the_measured_chain(size):
     article = run_demo(1, 90, HostModel.ARTICLE)
     hotspots = list_card_hotspots(draw_timeline(show(run_demo(1), article, at_s=90), *size).canvas)
@@ -165,6 +182,7 @@ def test_the_dominoes_of_the_article_are_one_row_above_the_measured_chain(size):
     assert hotspots[len(upper)].event_id == run_demo(1).cards[0].event_id
 
 
+@pytest.mark.slow
 def test_the_card_at_the_cursor_is_always_drawn():
     whole = show(run_demo(5))
     assert len(whole.list_stops()) > MAX_MAIN_CARDS
@@ -175,6 +193,7 @@ def test_the_card_at_the_cursor_is_always_drawn():
         assert len(event_ids) <= MAX_MAIN_CARDS
 
 
+@pytest.mark.slow
 def test_every_log_case_is_drawn_with_its_cards():
     cases = sorted(CASES.glob("log-*.txt"))
     assert cases
@@ -182,3 +201,9 @@ def test_every_log_case_is_drawn_with_its_cards():
         history = read_files([case])
         canvas = draw_timeline(show(history, at_s=0), *SMALL).canvas
         assert bool(history.cards) == bool(list_card_hotspots(canvas)), case.name
+
+
+def test_without_shades_a_label_leaves_no_gap_in_its_bar():
+    canvas = draw_timeline(get_scene("hung-disk"), *LARGE, flat=True).canvas
+    y, bar = next((y, bar) for y in range(canvas.height) if (bar := re.search(r"─\d(.*\w.*?)█", canvas.get_text(y))))
+    assert {canvas.get_cell(x, y)[1] for x in range(*bar.span(1))} == {Tone.PROBLEM}
