@@ -117,7 +117,7 @@ def test_readme_journalctl_command_includes_all_services_and_boots(tmp_path: Pat
     (tmp_path / "pve1.log").write_text(log, encoding="utf-8")
     report = json.loads(run_totemviz("explain", "--json", tmp_path / "pve1.log").stdout)
     assert list(report["outcome"]["fenced"]) == ["pve1"]
-    assert "nic_down" in report["outcome"]["states_s"]
+    assert "host_problem" in report["outcome"]["states_s"], "the kernel has logged the NIC hang"
 
 
 def test_only_exports_and_the_browser_use_private_names_of_textual():
