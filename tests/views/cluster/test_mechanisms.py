@@ -31,7 +31,7 @@ def get_context(situation: str) -> RenderContext:
 
 
 def draw(situation: str, size: tuple[int, int]) -> str:
-    return render(get_context(situation), size, resolve_layers(["token" if "copy" in situation else "membership"]))
+    return render(get_context(situation), size, resolve_layers(["copies" if "copy" in situation else "membership"]))
 
 
 @pytest.mark.slow
@@ -58,7 +58,7 @@ def test_an_aru_that_covers_a_missing_message_is_attributed_to_the_token():
 
     session = go_to(mechanism_runs.lose_a_message(), covers_a_gap)
     assert "token aru" in render(
-        RenderContext(session, session.cursor.state.time_ns), (120, 30), resolve_layers(["token"])
+        RenderContext(session, session.cursor.state.time_ns), (120, 30), resolve_layers(["copies"])
     )
 
 

@@ -100,7 +100,7 @@ def test_round_ring_shows_every_node_the_stages_and_each_copy_of_a_multicast(cou
         seek(session, totem.MessagesMulticast, lambda body: body.count)
         scene = build_scene(RenderContext(session, session.cursor_time_ns), SUBJECT_LAYERS[Subject.TOKEN])
         canvas = draw_scene(scene, *SMALL)
-        for spot in filter(lambda spot: spot.nodeid, canvas.hotspots):
+        for spot in filter(lambda spot: spot.nodeid and spot.event_id < 0, canvas.hotspots):
             name = canvas.get_text(spot.region.y)[spot.region.x : spot.region.right]
             assert name.split()[0] == scene.nodes[spot.nodeid].short_name
         assert sum(spot.term.endswith(" stage") for spot in canvas.hotspots) == 4
@@ -209,7 +209,7 @@ def test_token_of_an_idle_ring_keeps_turning_during_playback():
     context = RenderContext(session, session.cursor_time_ns, playing=True)
     scenes = [build_scene(context, phase=phase) for phase in (0.1, 0.5, 0.9)]
     canvases = [draw_scene(scene, *LARGE) for scene in scenes]
-    positions = {(y, c.get_text(y).index("◆")) for c in canvases for y in range(c.height) if "◆" in c.get_text(y)}
+    positions = {spot.region for canvas in canvases for spot in canvas.hotspots if spot.token_node}
     assert len(positions) == 3
     assert not any(node.stop for node in scenes[0].nodes.values()), "no card claims a token that is only symbolic"
 

@@ -151,6 +151,11 @@ class NodeSnapshot(msgspec.Struct):
         return self.members if self.state == OPERATIONAL else ()
 
     @property
+    def unanswered(self) -> frozenset[int]:
+        """In the gather state, the nodes that have neither agreed nor been counted as failed."""
+        return frozenset(self.proc).difference(self.failed, self.answered)
+
+    @property
     def replicates_files(self) -> bool:
         """Whether pmxcfs is in its CPG group, so that it gets the changes to /etc/pve."""
         return self.corosync_alive and self.dcdb_mode in JOINED_MODES

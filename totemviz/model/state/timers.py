@@ -15,7 +15,7 @@ from totemviz.events.timeline import Timeline
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import DaemonState, NodeSnapshot
 from totemviz.protocols.totem import effects as totem
-from totemviz.protocols.totem.config import STARTUP_DELAY_MS
+from totemviz.protocols.totem.config import STARTUP_DELAY_MS, ProtocolRule
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL, RECOVERY
 from totemviz.units import MS
 
@@ -35,6 +35,21 @@ class RunningTimer(NamedTuple):
     name: str
     length_ns: int
     deadline_ns: int
+
+
+def find_timeout(node: NodeSnapshot, state: ClusterState) -> RunningTimer | None:
+    """Return a gathering node's consensus timer, or else its token timer. Return None if it isn't known to run."""
+    if node.state == GATHER:
+        name = totem.TotemTimer.CONSENSUS
+        since_ns = node.state_since_ns
+        deadline_ns = node.consensus_deadline_ns
+    else:
+        name = totem.TotemTimer.TOKEN_LOSS
+        since_ns = node.token_armed_ns
+        deadline_ns = -1 if ProtocolRule.TOKEN_TIMEOUT in state.missing_rules else node.token_deadline_ns
+    if deadline_ns <= since_ns or state.are_timeouts_assumed:
+        return None
+    return RunningTimer(name.value, deadline_ns - since_ns, deadline_ns)
 
 
 def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> tuple[RunningTimer, ...]:

@@ -55,6 +55,15 @@ class TokenVisit(msgspec.Struct):
         """The number of messages that the node has sent or resent so far. Flow control counts both."""
         return (len(self.checked.resent) if self.checked else 0) + (self.multicast.count if self.multicast else 0)
 
+    def apply_stages(self, token: totem.TokenReceived) -> totem.TokenReceived:
+        """Return the received token with the changes that stages 2 and 3 have made to its rtr and its seq so far."""
+        if self.checked:
+            unanswered = (seq for seq in token.rtr if seq not in self.checked.resent)
+            token = msgspec.structs.replace(token, rtr=(*unanswered, *self.checked.requested))
+        if self.multicast:
+            token = msgspec.structs.replace(token, seq=token.seq + self.multicast.count)
+        return token
+
 
 class TokenPosition(msgspec.Struct, frozen=True):
     """The current position of a token.

@@ -14,9 +14,12 @@ class Layer(StrEnum):
 
     Attributes:
         MESSAGES: The messages that each node has queued, and those on the network.
+        SLOTS: The latest messages inside each node of the round ring.
+        TIMERS: The bar that drains toward each node's token timeout or consensus timeout.
         SEQ: The token's seq and its retransmit list.
         ARU: The token's aru.
         STAGES: The four stages of a token visit.
+        PHASES: A membership change on the round ring: its phases, the join messages, and who has agreed.
         ORDER: The table of the order in which the nodes deliver messages.
         CONFIGURATIONS: Totem's transitional and regular configurations in that table.
         COPIES: The last two aru readings, and the copies of messages that each node keeps.
@@ -35,9 +38,12 @@ class Layer(StrEnum):
 
     COROSYNC = "corosync"
     MESSAGES = "messages"
+    SLOTS = "slots"
+    TIMERS = "timers"
     SEQ = "seq"
     ARU = "aru"
     STAGES = "stages"
+    PHASES = "phases"
     ORDER = "order"
     CONFIGURATIONS = "configurations"
     COPIES = "copies"
@@ -73,17 +79,19 @@ def _parse(names: str) -> frozenset[Layer]:
 
 
 SUBJECT_LAYERS = {
-    Subject.TOKEN: _parse("corosync messages stages seq aru copies"),
+    Subject.TOKEN: _parse("corosync messages slots timers stages phases seq aru"),
     Subject.WRITE: _parse("client fuse pmxcfs file disk corosync messages stages seq order"),
-    Subject.MEMBERSHIP: _parse("corosync messages quorum membership sync"),
-    Subject.FAULT: _parse("guests watchdog lock fuse pmxcfs disk wal corosync quorum"),
+    Subject.MEMBERSHIP: _parse("corosync messages slots timers stages phases seq aru"),
+    Subject.FAULT: _parse("guests watchdog lock fuse pmxcfs disk wal corosync timers quorum"),
 }
 """The rows of each subject, followed by its panel. A fault has no panel, because the cards show its whole chain."""
 
 ALL_LAYERS = frozenset(Layer)
 HA_LAYERS = _parse("guests watchdog lock")
-ROUND_RING_LAYERS = SUBJECT_LAYERS[Subject.TOKEN] | _parse("order configurations quorum guarantees")
+ROUND_RING_LAYERS = SUBJECT_LAYERS[Subject.TOKEN] | _parse("copies order configurations quorum guarantees")
 """The layers that the round ring can show. All other layers require cards."""
+NODE_DETAIL_LAYERS = _parse("slots timers phases")
+"""The layers that the round ring draws inside its nodes."""
 VALUE_ONLY = _parse("pmxcfs file messages")
 """The layers for `show = ["value"]`: the watched line and the messages, without corosync, the ring, or the token."""
 
@@ -93,6 +101,8 @@ _LAYERS_BY_NAME: dict[str, frozenset[Layer]] = {
     "ring": frozenset(),
     "value": VALUE_ONLY,
     "aru": _parse("aru seq"),
+    "slots": _parse("slots messages seq"),
+    "membership": _parse("membership messages quorum sync"),
     "stages": _parse("stages messages seq"),
     "order": _parse("order messages seq"),
     "configurations": _parse("configurations order"),

@@ -10,7 +10,7 @@ from collections import defaultdict
 from functools import lru_cache
 from typing import NamedTuple, TypeAlias
 
-from totemviz.views.drawing.geometry import Offset
+from totemviz.views.drawing.geometry import Offset, Region
 
 CELL_ASPECT = 2
 """A terminal cell is about twice as tall as it is wide."""
@@ -20,6 +20,8 @@ _BRAILLE_BITS = ((0x01, 0x02, 0x04, 0x40), (0x08, 0x10, 0x20, 0x80))
 """The bit of each dot in a cell, by column and then by row."""
 _SAMPLES_PER_CURVE = 240
 _LONE_RING_SCALE = 0.3
+_BULGE = 0.8
+_MAX_PLACES_WITH_STRAIGHT_ROUTES = 4
 
 
 class Point(NamedTuple):
@@ -82,9 +84,30 @@ def trace_hop(circle: Circle, source: int, target: int) -> Curve:
         )
     if 2 * distance <= circle.place_count:
         return trace_line(start, end)
-    inward = trace_line(start, circle.center)
-    outward = trace_line(circle.center, end)
-    return tuple(map(Point.move_toward, inward, outward, _SHARES))  # A quadratic Bézier curve.
+    # If only one node is left out, the loop can bulge toward it without crossing another loop.
+    bulge = _BULGE if distance == 2 else 0
+    return _trace_bend(start, circle.center.move_toward(circle.locate(source + 1), bulge), end)
+
+
+@lru_cache(maxsize=128)
+def trace_route(circle: Circle, source: int, target: int) -> Curve:
+    """Return a message's path between two places. On a crowded circle, it bends inward, away from the token's path."""
+    start = circle.locate(source)
+    end = circle.locate(target)
+    if circle.place_count <= _MAX_PLACES_WITH_STRAIGHT_ROUTES:
+        return trace_line(start, end)
+    return _trace_bend(start, circle.center, end)
+
+
+def _trace_bend(start: Point, control: Point, end: Point) -> Curve:
+    """Return a quadratic Bézier curve."""
+    return tuple(map(Point.move_toward, trace_line(start, control), trace_line(control, end), _SHARES))
+
+
+@lru_cache(maxsize=256)
+def clip(curve: Curve, *boxes: Region) -> Curve:
+    """Return the part of a curve that is outside the boxes, or the whole curve if they cover it."""
+    return tuple(point for point in curve if not any(box.contains(*point.cell) for box in boxes)) or curve
 
 
 def find_point(curve: Curve, share: float) -> Point:

@@ -34,6 +34,7 @@ CARD_ROWS: tuple[CardRow, ...] = (
     pmxcfs.CPG,
     corosync.HEADER,
     gather_sets.SETS,
+    corosync.TIMEOUT,
     corosync.ACTIVITY,
     corosync.QUEUE,
     window_share.SHARE,

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from totemviz.events.events import UNKNOWN
 from totemviz.events.status import Part
-from totemviz.formatting import format_count
-from totemviz.model.narration.formatting import format_node, format_seqs, get_miss_count, get_window_size
+from totemviz.formatting import format_count, pluralize
+from totemviz.model.narration.formatting import format_seqs, get_window_size
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import NO_ARU
 from totemviz.model.state.node import FORMING_STATES, DaemonState, NodeSnapshot
 from totemviz.model.state.rings import RingGroup, RingStatus
-from totemviz.model.state.token import TokenPosition, TokenVisit
+from totemviz.model.state.timers import find_timeout
+from totemviz.model.state.token import TokenPosition
 from totemviz.model.steps.layers import Layer
-from totemviz.protocols.totem.config import ProtocolRule
-from totemviz.protocols.totem.states import COMMIT, OPERATIONAL, RECOVERY
+from totemviz.protocols.totem.states import COMMIT, GATHER, RECOVERY
 from totemviz.units import MS
-from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, create_label, format_countdown
+from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, create_label, format_countdown, join_labels
+from totemviz.views.cluster.stage_labels import TURN_IS_OVER, label_stages
 from totemviz.views.cluster.status_labels import StatusLabels
 from totemviz.views.drawing.palette import Tone
 
@@ -25,9 +25,6 @@ STAGE_NAMES = ("receive", "retransmit", "multicast", "pass")
 MAX_VOTE_DOTS = 7
 MIN_STOP_NS = 250 * MS
 """How long the token must have stopped for the nodes to show their token timers."""
-_TURN_IS_OVER = create_label(
-    "turn_over", Tone.DATA, "its turn is over: sends next lap", "sends on the next lap", "sends next lap"
-)
 
 
 class CorosyncLabels:
@@ -42,6 +39,7 @@ class CorosyncLabels:
 
     Attributes:
         stop: The current stage of the token visit or of the membership change, from 1, or 0.
+        gap: The messages that the node is missing, or `NO_LABEL`.
     """
 
     def __init__(
@@ -57,6 +55,7 @@ class CorosyncLabels:
         self._nodeid = node.info.nodeid
         self._now_ns = now_ns
         self._layers = layers
+        self.gap = self._label_gap()
         token_status = position.status if position and position.node == self._nodeid else ""
         self._visit = state.visit if token_status == "at" and state.visit and state.visit.node == self._nodeid else None
         if node.state in FORMING_STATES:
@@ -71,28 +70,37 @@ class CorosyncLabels:
         queue = self._label_queue()
         if problem := statuses.label(Part.COROSYNC):
             return LayerLabels(problem, NO_LABEL, queue)
+        timeout = self.label_timeout(statuses)
+        timer = NO_LABEL if timeout.tone is Tone.FAINT else timeout
         if self._node.state in FORMING_STATES:
-            return LayerLabels(
-                self._label_phase(), self._label_forming(), queue if Layer.FILE in self._layers else NO_LABEL
-            )
+            shows_queue = Layer.FILE in self._layers or Layer.SLOTS in self._layers
+            return LayerLabels(self._label_phase(), self._label_forming(timer), queue if shows_queue else NO_LABEL)
         problem = statuses.label(Part.TOKEN) or statuses.label_if_unknown(Part.COROSYNC)
-        timer = self._label_token_timer()
         if problem or timer:
             return LayerLabels(problem, timer, queue)
         return self._label_operational(queue)
 
-    def _label_token_timer(self) -> Label:
-        node = self._node
-        position = self._state.tokens.get(node.ring_id) if node.ring_id and node.state == OPERATIONAL else None
-        if position is None or position.status not in ("lost", "waiting"):
+    def label_timeout(self, statuses: StatusLabels) -> Label:
+        """Return the countdown to the node's timeout, which is faint while the token moves, or else `NO_LABEL`."""
+        timer = find_timeout(self._node, self._state)
+        if timer is None or timer.deadline_ns < self._now_ns or statuses.find(Part.COROSYNC):
             return NO_LABEL
-        left_ns = node.token_deadline_ns - self._now_ns
-        is_running = left_ns > 0 and ProtocolRule.TOKEN_TIMEOUT not in self._state.missing_rules
-        if not is_running or self._state.are_timeouts_assumed or self._now_ns - node.token_armed_ns < MIN_STOP_NS:
-            return NO_LABEL
+        left_ns = timer.deadline_ns - self._now_ns
+        if self._node.state == GATHER:
+            term = "consensus timeout"
+            tone = Tone.MEMBERSHIP
+        else:
+            term = "token timeout"
+            tone = Tone.TOKEN if self._has_token_stopped(statuses) else Tone.FAINT
         left = format_countdown(left_ns)
-        wordings = f"token timeout in {left}", f"timeout in {left}", left
-        return create_label("token_timer", Tone.TOKEN, *wordings, term="token timeout")
+        wordings = f"{term} in {left}", f"timeout in {left}", f"timeout {left}", left
+        return Label("timeout", tone, wordings, term=term, share=1 - left_ns / timer.length_ns)
+
+    def _has_token_stopped(self, statuses: StatusLabels) -> bool:
+        node = self._node
+        status = self._state.tokens.get(node.ring_id, TokenPosition()).status if node.ring_id else ""
+        is_overdue = status == "waiting" or node.state in FORMING_STATES or statuses.find(Part.TOKEN) is not None
+        return status == "lost" or (is_overdue and self._now_ns - node.token_armed_ns >= MIN_STOP_NS)
 
     def _label_operational(self, queue: Label) -> LayerLabels:
         if self._layers and Layer.MESSAGES not in self._layers:
@@ -102,7 +110,7 @@ class CorosyncLabels:
         status = create_label("holds_token", Tone.TOKEN, "has the token", "has token", "token")
         if self._visit is None:
             return LayerLabels(status, self._label_hold(), queue)
-        activity = self._label_stage(self._visit)
+        activity = join_labels(label_stages(self._state, self._visit, self._layers)[self.stop - 1])
         if Layer.STAGES not in self._layers and activity.tone in (Tone.TEXT, Tone.DIM):
             activity = NO_LABEL if self._visit.multicast else create_label("can_send", Tone.TOKEN, "can send")
         return LayerLabels(status._replace(kind="has_token", solid=True), activity, queue)
@@ -112,7 +120,7 @@ class CorosyncLabels:
         is_acting = event is not None and event.node == self._nodeid and self._node.state_since_ns == self._now_ns
         return create_label("corosync_forming", Tone.MEMBERSHIP, self._node.state.lower(), solid=is_acting)
 
-    def _label_forming(self) -> Label:
+    def _label_forming(self, timer: Label) -> Label:
         node = self._node
         tone = Tone.MEMBERSHIP
         if node.state == COMMIT:
@@ -123,84 +131,49 @@ class CorosyncLabels:
                 return NO_LABEL
             seqs = format_seqs(resent)
             return create_label("recovers", tone, f"resends old message {seqs}", f"resends {seqs}")
-        left_ns = node.consensus_deadline_ns - self._now_ns
-        unanswered = set(node.proc) - set(node.failed) - node.answered
-        if unanswered and left_ns > 0 and self._now_ns > node.state_since_ns:
-            left = format_countdown(left_ns)
-            wordings = f"consensus timeout in {left}", f"timeout in {left}", left
-            return create_label("consensus_timeout", tone, *wordings, term="consensus timeout")
+        if timer and node.unanswered and self._now_ns > node.state_since_ns:
+            return timer
         return create_label("sends_joins", tone, "sends join messages", "sends joins", term="join message")
 
     def _label_hold(self) -> Label:
         if self._node.queue > 0:
-            return _TURN_IS_OVER
+            return TURN_IS_OVER
         if Layer.STAGES not in self._layers or any(node.queue > 0 for node in self._state.nodes.values()):
             return NO_LABEL
         return create_label("idle", Tone.DIM, "holds it while idle", "idle")
 
+    def _label_gap(self) -> Label:
+        missing, held = self._state.multicasts.find_gaps(self._nodeid)
+        if not missing:
+            return NO_LABEL
+        wordings = [f"missing {format_seqs(missing)}"]
+        if held:
+            wordings.insert(0, f"{format_seqs(held)} {pluralize(held, 'waits', 'wait')} for {format_seqs(missing)}")
+        return create_label("missing", Tone.PROBLEM, *wordings, term="total order")
+
     def _label_between_visits(self) -> Label:
-        missing, buffered = self._state.multicasts.find_gaps(self._nodeid)
-        if missing:
-            short = f"missing {format_seqs(missing)}"
-            long = f"{short}, so {format_seqs(buffered)} must wait" if buffered else short
-            return create_label("missing", Tone.PROBLEM, long, short)
+        if self.gap:
+            return self.gap
         if self._label_queue():
             return create_label("awaits_token", Tone.DATA, "needs the token to send", "needs the token", "needs token")
         return NO_LABEL
-
-    def _label_stage(self, visit: TokenVisit) -> Label:
-        if visit.passed:
-            name = format_node(self._state, visit.passed.successor)
-            wordings = [f"passes it to {name}", f"passes to {name}"]
-            return create_label("passes", Tone.TEXT, *wordings)
-        if visit.multicast and visit.multicast.count:
-            seqs = format_seqs(visit.multicast.seqs)
-            wordings = [f"sends {seqs} to all", f"sends {seqs}"]
-            return create_label("sends", Tone.DATA, *wordings)
-        if visit.multicast and visit.multicast.queued > 0:
-            return create_label("window_full", Tone.TEXT, "can't send: the window is full", "window is full")
-        if visit.multicast and self._node.queue > 0:  # The message came too late for this visit.
-            return _TURN_IS_OVER
-        if visit.multicast:
-            return create_label("sends", Tone.DIM, "nothing to send")
-        if visit.checked:
-            return self._label_retransmit_check(visit)
-        if visit.received and visit.received.is_behind:
-            aru = visit.received.my_aru
-            return create_label("sees_gap", Tone.PROBLEM, f"sees a gap after message {aru}", "sees a gap")
-        return create_label("reads_token", Tone.TEXT, "reads the token")
-
-    def _label_retransmit_check(self, visit: TokenVisit) -> Label:
-        check = visit.checked
-        if check and check.resent:
-            seqs = format_seqs(check.resent)
-            return create_label("resends", Tone.DATA, f"resends message {seqs}", f"resends {seqs}")
-        if check and check.requested:
-            seqs = format_seqs(check.requested)
-            wordings = [f"requests message {seqs}", f"requests {seqs}"]
-            return create_label("missing", Tone.PROBLEM, *wordings)
-        if check and check.missing:
-            seq, visits = check.missing[0]
-            laps = format_count(max(1, get_miss_count(self._state) - visits), "lap")
-            short = f"missing {seq}"
-            will_request = visits != UNKNOWN and ProtocolRule.RETRANSMIT_LIST not in self._state.missing_rules
-            wordings = [f"{short}, requests in {laps}", short] if will_request else [short]
-            return create_label("missing", Tone.PROBLEM, *wordings)
-        return create_label("resends", Tone.DIM, "nothing to resend")
 
     def _label_queue(self) -> Label:
         count = self._node.queue
         if count <= 0 or not self._node.corosync_alive:
             return NO_LABEL
-        wordings = f"send queue {'■' * min(count, 6)} {count}", f"■ {count} queued"
+        wordings = f"send queue {'■' * min(count, 6)} {count}", f"■ {count} queued", f"■ {count}"
         return create_label("send_queue", Tone.DATA, *wordings, term="send queue")
 
 
-def label_token_fields(ring: RingGroup, layers: Collection[Layer]) -> tuple[Label, ...]:
+def label_token_fields(state: ClusterState, ring: RingGroup, layers: Collection[Layer]) -> tuple[Label, ...]:
     """Return the labels for the visible fields of a ring's token. Without any, the only label is the word "token"."""
     token = ring.token
     if token is None or Layer.SEQ not in layers:
         return (create_label("token", Tone.TOKEN, "token", term="token"),)
+    visit = state.visit
+    if visit and visit.received and token is visit.received:
+        token = visit.apply_stages(visit.received)
     fields = [create_label("seq", Tone.TOKEN, f"seq {token.seq}", term="seq")]
     if Layer.ARU in layers and token.aru != NO_ARU:
         fields.append(create_label("aru", Tone.TOKEN, f"aru {token.aru}", term="aru"))

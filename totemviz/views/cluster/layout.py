@@ -13,6 +13,7 @@ from typing import NamedTuple, TypeAlias
 from totemviz.model.steps.layers import ROUND_RING_LAYERS, Layer
 from totemviz.views.cluster.contents import CARD_ROWS, PANELS
 from totemviz.views.cluster.parts import CardRow, Panel
+from totemviz.views.cluster.ring_layout import measure_panel_below
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.geometry import Region
 
@@ -205,7 +206,7 @@ def _has_round_ring(scene: ClusterScene, width: int) -> bool:
 
 def lay_out_round_ring(scene: ClusterScene, width: int, height: int) -> RoundLayout | None:
     """Return the layout of a round ring in `width` × `height` cells, or None if the scene needs another picture."""
-    min_height = max(6, len(scene.nodes) + 2)
+    min_height = max(6, len(scene.nodes) + 2) + measure_panel_below(scene.layers, width)
     if not _has_round_ring(scene, width) or height < min_height:
         return None
     candidates = [_Candidate(LayoutRow.RING, 0, min_height), *_list_panels(scene), _Candidate(LayoutRow.GUARANTEES, 8)]
@@ -265,6 +266,6 @@ def measure_ideal_height(scene: ClusterScene, width: int) -> int:
     """Return the number of rows that the Cluster view needs to show all of a scene at `width` columns."""
     panels_height = sum(row.height for row in _list_panels(scene))
     if _has_round_ring(scene, width):
-        return GOOD_ROUND_RING_HEIGHT + panels_height
+        return GOOD_ROUND_RING_HEIGHT + measure_panel_below(scene.layers, width) + panels_height
     cards_height = sum(row.height for row in _list_all_rows(scene))
     return cards_height if _measure_card_width(scene, width) else cards_height + len(scene.nodes)

@@ -17,7 +17,7 @@ from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.units import MS
 from totemviz.views.cluster.scene import NO_LABEL, Label, PacketScene, create_label
 from totemviz.views.cluster.status_labels import LINK_PARTS, StatusLabels, label_span
-from totemviz.views.cluster.value_labels import list_line_wordings
+from totemviz.views.cluster.value_labels import choose_message_tone, list_line_wordings
 from totemviz.views.drawing.palette import Tone
 
 MAX_PACKETS = 3
@@ -33,9 +33,23 @@ def measure_progress(state: ClusterState, source: int, target: int, age_ns: int)
 def list_packets(state: ClusterState, now_ns: int, layers: Collection[Layer]) -> tuple[PacketScene, ...]:
     """Return the latest in-flight packets that belong to the visible layers, oldest first."""
     packets = [*_list_multicasts(state, now_ns, layers)] if Layer.MESSAGES in layers else []
-    if Layer.MEMBERSHIP in layers:
+    if Layer.MEMBERSHIP in layers or Layer.PHASES in layers:
         packets += _list_latest_join(state, now_ns)
     return tuple(packets[-MAX_PACKETS:])
+
+
+def iter_lost_packets(state: ClusterState, layers: Collection[Layer]) -> Iterator[PacketScene]:
+    """Yield the latest lost multicast, until the token has made two hops or the membership changes."""
+    lost = [message for message in state.multicasts.messages.values() if message.lost]
+    for message in lost[-1:] if Layer.MESSAGES in layers else ():
+        source = state.nodes[message.source]
+        is_current = source.state == OPERATIONAL and source.ring_id == message.ring_id
+        if is_current and state.multicasts.count_hops_since_sent(message) <= 1:
+            yield PacketScene(message.source, tuple(sorted(message.lost)), _label_loss(message), 0, -1)
+
+
+def _label_loss(message: MulticastProgress) -> Label:
+    return create_label("packet_lost", Tone.PROBLEM, f"✕ message {message.seq} lost", f"✕ {message.seq} lost")
 
 
 def _list_multicasts(state: ClusterState, now_ns: int, layers: Collection[Layer]) -> Iterator[PacketScene]:
@@ -59,10 +73,11 @@ def _label_message(state: ClusterState, progress: MulticastProgress, layers: Col
         return NO_LABEL
     contents = label_message(state, message.contents) if message else ()
     number = f"{progress.seq} again" if len(progress.send_event_ids) > 1 else str(progress.seq)
-    wordings = *(f"{number}: {content}" for content in contents), number, str(progress.seq)
+    wordings = *(f"{number}: {content}" for content in contents), f"message {number}", number, str(progress.seq)
     if layers == VALUE_ONLY and contents:
         wordings = *contents, *list_line_wordings(contents[-1])
-    return create_label("packet", Tone.MEMBERSHIP if progress.recovery_seq else Tone.DATA, *wordings, term="multicast")
+    tone = choose_message_tone(state, message) if Layer.SLOTS in layers else Tone.DATA
+    return create_label("packet", Tone.MEMBERSHIP if progress.recovery_seq else tone, *wordings, term="multicast")
 
 
 def _list_latest_join(state: ClusterState, now_ns: int) -> Iterator[PacketScene]:
@@ -97,7 +112,7 @@ def label_link(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels) 
         return statuses.label(*LINK_PARTS).add_prefix("✕ ")._replace(link=link)
     for message in state.multicasts.messages.values():
         if nodeid in message.lost and message.ring_id == node.ring_id and node.state == OPERATIONAL:
-            return create_label("packet_lost", Tone.PROBLEM, f"✕ message {message.seq} lost", f"✕ {message.seq} lost")
+            return _label_loss(message)
     return NO_LABEL
 
 

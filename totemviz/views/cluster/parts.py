@@ -80,6 +80,17 @@ class Panel:
     draw: Callable[[Canvas, ClusterScene, Region], None]
 
 
+def draw_timeout_bar(canvas: Canvas, timeout: Label, line: Region) -> None:
+    """Draw a bar in `line` that drains as a node's timeout approaches. `NO_LABEL` has no bar."""
+    if timeout.share is None:
+        return
+    length = round(line.width * (1 - timeout.share))
+    stroke, tone = ("─", Tone.LINE) if timeout.tone is Tone.FAINT else ("━", timeout.tone)
+    end = canvas.put(line.x, line.y, stroke * length, tone)
+    canvas.put(end, line.y, "┄" * (line.width - length), Tone.LINE)
+    canvas.hotspots.append(timeout.create_hotspot(line))
+
+
 class Card:
     """One node's card while it is drawn, with the methods that give all rows the same look.
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
@@ -74,6 +74,14 @@ def create_label(kind: str, tone: Tone, *wordings: str, solid: bool = False, ter
     return Label(kind, tone, wordings, solid, term)
 
 
+def join_labels(labels: Sequence[Label]) -> Label:
+    """Return one label that says what all the labels say if there is room, and otherwise what the first one says."""
+    if not labels:
+        return NO_LABEL
+    joined = (", ".join(label.wordings[index] for label in labels) for index in (0, -1) if labels[1:])
+    return labels[0]._replace(wordings=(*joined, *labels[0].wordings))
+
+
 def format_countdown(duration_ns: int) -> str:
     """Format a duration with few digits, so that it doesn't flicker: `315 µs`, `2.2 s`, `41 s`."""
     if duration_ns < SECOND:
@@ -109,6 +117,8 @@ class NodeScene:
         pmxcfs: Its status, what it has just applied, and what it waits for.
         disk: Its status, its type, and how far the latest change has come in config.db.
         corosync: Its status, what it is doing, and its send queue.
+        timeout: The running token timeout or consensus timeout, which is faint while the ring is healthy.
+        gap: The messages that the node is missing, and those that wait for them.
         stop: The current stage of the token visit or of the membership change, from 1. It is 0 if there is none.
         value: The watched line on the node. `writer` names the node that wrote it, and `value_notice` says whether it
             is outdated, differs, or was lost.
@@ -133,6 +143,8 @@ class NodeScene:
     disk: LayerLabels
     cpg: Label
     corosync: LayerLabels
+    timeout: Label
+    gap: Label
     stop: int
     value: Label
     writer: Label
@@ -247,17 +259,21 @@ class RingScene:
     Attributes:
         nodeids: The IDs of the nodes, in the order in which they are drawn.
         status: Whether the ring is operational or still forming, or whether these nodes have no ring.
+        witness: The ID of the node whose view of the membership is the most recent.
         is_stalled: Whether the token is overdue.
         might_have_more_nodes: Whether the token might visit unknown nodes between those that are drawn.
         token: The ring's token, or None if it has none or its position is unknown.
+        token_fields: The visible fields of that token, such as its seq.
         captions: What is written on the ring, with the most important label first.
     """
 
     nodeids: tuple[int, ...]
     status: RingStatus
+    witness: int
     is_stalled: bool
     might_have_more_nodes: bool
     token: TokenScene | None
+    token_fields: tuple[Label, ...]
     captions: tuple[Label, ...]
 
 
@@ -274,7 +290,9 @@ class ClusterScene:
         is_lesson: Whether a lesson has chosen the layers, so that healthy parts show their details too.
         nodes: The nodes by ID, in the order in which they are drawn.
         rings: The nodes, grouped by ring.
+        active_ring: The entry in `rings` that the stage panel describes, or None if there are no nodes.
         packets: The packets in flight, with the oldest first.
+        lost_packets: The copies of messages that have just been lost.
         splits: The pairs of neighboring nodes between which the network is cut in two.
         qdevice: The state of the QDevice, or `NO_LABEL` if none is shown.
         write: The write whose progress is shown, or None.
@@ -290,7 +308,9 @@ class ClusterScene:
     is_lesson: bool
     nodes: dict[int, NodeScene]
     rings: tuple[RingScene, ...]
+    active_ring: RingScene | None
     packets: tuple[PacketScene, ...] = ()
+    lost_packets: tuple[PacketScene, ...] = ()
     splits: tuple[tuple[int, int], ...] = ()
     qdevice: Label = NO_LABEL
     write: WriteProgress | None = None

@@ -113,14 +113,17 @@ class _SceneBuilder:
         order = _order_nodes(self._rings)
         qdevice = network_labels.label_qdevice(state, self._problems, self._now_ns)
         is_fast = is_too_fast_to_follow(self._context)
+        ring_scenes = tuple(map(self._build_ring, self._rings))
         return ClusterScene(
             state=state,
             now_ns=self._now_ns,
             layers=self._layers,
             is_lesson=self._is_lesson,
             nodes={nodeid: self._build_node(state.nodes[nodeid], rings[nodeid]) for nodeid in order},
-            rings=tuple(map(self._build_ring, self._rings)),
+            rings=ring_scenes,
+            active_ring=max(ring_scenes, key=self._rank_ring, default=None),
             packets=() if is_fast else network_labels.list_packets(state, self._now_ns, self._layers),
+            lost_packets=() if is_fast else tuple(network_labels.iter_lost_packets(state, self._layers)),
             splits=network_labels.find_splits(self._problems, order),
             qdevice=qdevice if Layer.QUORUM in self._layers else NO_LABEL,
             write=self._write,
@@ -161,6 +164,8 @@ class _SceneBuilder:
             disk=LayerLabels(disk, label_disk_type(node), write.label_database()),
             cpg=statuses.label_wait("▲", [Part.COROSYNC], [Part.PMXCFS, Part.DISK]) or write.label_cpg(),
             corosync=corosync.label(statuses),
+            timeout=corosync.label_timeout(statuses),
+            gap=corosync.gap,
             stop=corosync.stop,
             value=value.value,
             writer=value.writer,
@@ -217,28 +222,41 @@ class _SceneBuilder:
             return False
         return ring.position.status in ("at", "held", "flying") and is_too_fast_to_follow(self._context)
 
+    def _rank_ring(self, ring: RingScene) -> tuple[bool, bool, int]:
+        """Rank the ring that acted last highest. During fast playback, that would flicker, so the size decides."""
+        event = None if is_too_fast_to_follow(self._context) else self._state.last_event
+        return ring.status is not RingStatus.NONE, event is not None and event.node in ring.nodeids, len(ring.nodeids)
+
     def _build_ring(self, ring: RingGroup) -> RingScene:
         is_stalled = self._is_stalled(ring)
         members = self._state.nodes[ring.witness].members
         is_unidentified = len(ring.nodeids) == 1 and members and ring.witness not in members  # Its ID is unknown.
+        fields = label_token_fields(self._state, ring, self._layers)
         return RingScene(
             nodeids=ring.nodeids,
             status=RingStatus.NONE if is_unidentified else ring.status,
+            witness=ring.witness,
             is_stalled=is_stalled,
             might_have_more_nodes=ring.might_have_more_nodes,
-            token=self._build_token(ring),
+            token=self._build_token(ring, fields),
+            token_fields=fields,
             captions=tuple(label_ring(self._state, ring, self._layers, is_stalled=is_stalled)),
         )
 
     def _build_commit_token(self, ring: RingGroup) -> TokenScene | None:
         # A node enters commit and recovery when the commit token reaches it, so the latest one has that token.
         witness = self._state.nodes[ring.witness]
-        if witness.state not in (COMMIT, RECOVERY) or self._now_ns - witness.state_since_ns > MAX_UNSEEN_HOP_NS:
+        age_ns = self._now_ns - witness.state_since_ns
+        tags = (create_label("commit_token", Tone.MEMBERSHIP, "commit token", "commit", term="commit token"),)
+        for packet in self._state.packets_in_flight.values():
+            if (packet.kind, packet.source) == ("memb_commit_token", ring.witness):
+                progress = network_labels.measure_progress(self._state, packet.source, packet.target, age_ns)
+                return TokenScene(TokenMotion.IN_FLIGHT, ring.witness, tags, progress, Tone.MEMBERSHIP)
+        if witness.state not in (COMMIT, RECOVERY) or age_ns > MAX_UNSEEN_HOP_NS:
             return None
-        tag = create_label("commit_token", Tone.MEMBERSHIP, "commit token", "commit", term="commit token")
-        return TokenScene(TokenMotion.VISITING, ring.witness, (tag,), tone=Tone.MEMBERSHIP)
+        return TokenScene(TokenMotion.VISITING, ring.witness, tags, tone=Tone.MEMBERSHIP)
 
-    def _build_token(self, ring: RingGroup) -> TokenScene | None:
+    def _build_token(self, ring: RingGroup, tags: tuple[Label, ...]) -> TokenScene | None:
         position = ring.position
         if position is None or position.node not in ring.nodeids:
             return self._build_commit_token(ring)
@@ -248,7 +266,6 @@ class _SceneBuilder:
         if position.status == "waiting":
             tag = create_label("token_unread", Tone.TOKEN, "token unread", "unread")
             return TokenScene(TokenMotion.UNREAD, position.node, (tag,))
-        tags = label_token_fields(ring, self._layers)
         if self._is_circling(ring):
             return TokenScene(TokenMotion.CIRCLING, position.node, (), self._phase / CIRCLING_LAP_S % 1)
         if position.status != "flying":

@@ -23,6 +23,8 @@ LINK_PARTS = (Part.NETWORK, Part.KNET)
 
 _NAMED_PARTS = (Part.DISK, Part.PMXCFS, Part.COROSYNC, Part.WATCHDOG)
 """The parts whose labels, such as "blocked", need the part's name if they stand alone."""
+_SUMMARIZED_PARTS = [part for part in Part if part not in (Part.KNET, Part.TOKEN)]
+"""A healthy node also has a link that is down, or a token that is late, if another node fails."""
 
 
 def label_span(state: ClusterState, span: Span, now_ns: int) -> Label:
@@ -84,7 +86,7 @@ class StatusLabels:
 
     def summarize(self) -> Label:
         """Return one label for the whole node, which describes the part where its problems originate."""
-        span = self.find(*(part for part in Part if part is not Part.KNET))  # A link is down at its healthy end too.
+        span = self.find(*_SUMMARIZED_PARTS)
         if span is None:
             return NO_LABEL
         label = label_span(self._state, span, self._now_ns)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from totemviz.events.message_contents import Purpose
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.watched_value_text import format_value, list_absence_wordings
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.deliveries import Message
 from totemviz.model.state.files import StoredWrite
 from totemviz.model.state.guarantees import Status, Verdict
 from totemviz.model.state.watched_line import Presence, WatchedLine, has_line
@@ -30,6 +32,14 @@ class NodeValue(NamedTuple):
 def choose_sender_tones(state: ClusterState) -> dict[int, Tone]:
     """Return a shade of blue for each node ID. If there are too many nodes to tell apart, the result is empty."""
     return dict(zip(sorted(state.nodes), SENDER_TONES, strict=False)) if len(state.nodes) <= len(SENDER_TONES) else {}
+
+
+def choose_message_tone(state: ClusterState, message: Message | None) -> Tone:
+    """Return the color of a message's sender, or gray for the cluster's own traffic and for an unknown message."""
+    purposes = Purpose.FILE_CHANGE, Purpose.TEST_MESSAGE, Purpose.OTHER_PROGRAM
+    if message is None or not any(content.purpose in purposes for content in message.contents):
+        return Tone.DIM
+    return choose_sender_tones(state).get(message.sender, Tone.DATA)
 
 
 def list_line_wordings(line: str) -> tuple[str, ...]:

@@ -7,9 +7,10 @@ from typing import NamedTuple
 from totemviz.model.state.node import FORMING_STATES
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.corosync_labels import STAGE_NAMES
-from totemviz.views.cluster.parts import Card, CardRow, Column, Space
+from totemviz.views.cluster.parts import Card, CardRow, Column, Space, draw_timeout_bar
 from totemviz.views.cluster.rows.pmxcfs import CPG
-from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, create_label
+from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
+from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
 
 
@@ -73,9 +74,15 @@ def _draw_activity(card: Card) -> None:
     state, activity, queue = card.node.corosync
     if queue and QUEUE not in card.rows and Layer.MESSAGES in card.scene.layers and not card.node.stop:
         activity = queue
-    card.put_line(activity, state, activity.term)
-    if not activity:
-        card.put_timer(state)
+    bar_width = 0
+    if Layer.TIMERS in card.scene.layers and TIMEOUT not in card.rows and activity in (NO_LABEL, card.node.timeout):
+        bar_width = card.width // 3
+        draw_timeout_bar(card.canvas, card.node.timeout, Region(card.x + 1, card.y, bar_width - 1, 1))
+    card.put_line(activity, state, activity.term, indent=bar_width)
+
+
+def _draw_timeout(card: Card) -> None:
+    draw_timeout_bar(card.canvas, card.node.timeout, Region(card.x + 1, card.y, card.width - 2, 1))
 
 
 def _draw_queue(card: Card) -> None:
@@ -100,6 +107,7 @@ def _draw_stage_names(card: Card) -> None:
 
 HEADER = CardRow({Layer.COROSYNC}, [Space(0)], _draw_header, Column("status", 14, 0, _summarize, "corosync"))
 ACTIVITY = CardRow({Layer.COROSYNC}, [Space(2)], _draw_activity)
+TIMEOUT = CardRow({Layer.TIMERS}, [Space(5)], _draw_timeout)
 QUEUE = CardRow({Layer.COROSYNC, Layer.MESSAGES}, [Space(3)], _draw_queue)
 STAGES = CardRow({Layer.STAGES}, [Space(2)], _draw_stage_names)
 PHASES = CardRow({Layer.MEMBERSHIP}, [Space(3)], _draw_stage_names)

@@ -1,0 +1,91 @@
+"""Places the circle, the nodes, and the stage panel of the round ring. Nothing here depends on the time."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from itertools import combinations
+from typing import NamedTuple
+
+from totemviz.model.steps.layers import NODE_DETAIL_LAYERS, Layer
+from totemviz.views.cluster.circle import CELL_ASPECT, Circle, Point
+from totemviz.views.drawing.geometry import Region
+
+PANEL_HEIGHTS = (19, 14, 10, 6)
+"""The heights of the stage panel at which a stage gets four, three, two, or one line."""
+
+_PANEL_LAYERS = frozenset({Layer.STAGES, Layer.PHASES})
+_MIN_PANEL_WIDTH = 29
+_MAX_PANEL_WIDTH = 32
+_MIN_WIDTH_FOR_SIDE_PANEL = 68
+_MAX_WIDTH = 112
+_GOOD_RADIUS = 24
+"""In a low area, the circle becomes an ellipse with this horizontal radius, so that labels still fit inside it."""
+_DETAILED_NODE_SIZES = ((21, 3), (17, 3), (17, 2), (12, 2), (12, 1), (7, 1))
+_PLAIN_NODE_SIZES = ((12, 3), (12, 1), (7, 1))
+"""The (width, height) that a node can have, from the best to the smallest."""
+_NODE_MARGIN = (1, 3, 1, 3)
+_MAX_NODE_SHARE = 0.4
+"""The largest fraction of the ring's width or height that one node can take."""
+
+
+class RingLayout(NamedTuple):
+    """The fixed parts of the round ring.
+
+    Attributes:
+        area: The region for the ring and its labels.
+        boxes: The region of the node at each place of the circle.
+        panel: The region of the stage panel, which is empty if there is none.
+    """
+
+    area: Region
+    circle: Circle
+    boxes: tuple[Region, ...]
+    panel: Region
+
+
+def measure_panel_below(layers: frozenset[Layer], width: int) -> int:
+    """Return the number of rows that the stage panel takes below the ring, which is 0 unless the screen is narrow."""
+    return PANEL_HEIGHTS[-1] if layers & _PANEL_LAYERS and width < _MIN_WIDTH_FOR_SIDE_PANEL else 0
+
+
+@lru_cache(maxsize=32)
+def lay_out_ring(region: Region, node_count: int, layers: frozenset[Layer]) -> RingLayout:
+    """Return the layout with the largest nodes that keep their distance from each other in `region`."""
+    area, panel = _split_off_panel(region, layers)
+    for width, height in _DETAILED_NODE_SIZES if layers & NODE_DETAIL_LAYERS else _PLAIN_NODE_SIZES:
+        circle = _fit_circle(area, node_count, width, height)
+        middles = (circle.locate(place) for place in range(node_count))
+        boxes = tuple(
+            Region(round(x - width / 2), round(y - height / 2), width, height).translate_inside(area)
+            for x, y in middles
+        )
+        is_crowded = any(first.grow(_NODE_MARGIN).overlaps(second) for first, second in combinations(boxes, 2))
+        if not is_crowded and max(width / area.width, (height + 1) / area.height) <= _MAX_NODE_SHARE:
+            break
+    return RingLayout(area, circle, boxes, panel)
+
+
+def _split_off_panel(region: Region, layers: frozenset[Layer]) -> tuple[Region, Region]:
+    """Return the regions of the ring and of the stage panel."""
+    if not layers & _PANEL_LAYERS:
+        return region, Region()
+    if height := measure_panel_below(layers, region.width):
+        return region.shrink((0, 0, height, 0)), region.shrink((region.height - height, 0, 0, 0))
+    margin = max(0, (region.width - _MAX_WIDTH) // 2)
+    width = max(_MIN_PANEL_WIDTH, min(_MAX_PANEL_WIDTH, region.width // 3))
+    height = next((height for height in PANEL_HEIGHTS if height < region.height), PANEL_HEIGHTS[-1])
+    panel = Region(region.right - margin - width, region.y + (region.height - height) // 2, width, height)
+    return Region.from_corners(region.x + margin, region.y, panel.x - 2, region.bottom), panel
+
+
+def _fit_circle(area: Region, node_count: int, node_width: int, node_height: int) -> Circle:
+    unit_circle = Circle(Point(0, 0), 1, 1, node_count)
+    reach = max(0.5, *(unit_circle.locate(place).x for place in range(node_count)))
+    max_radius_x = min(area.width / 2 - 1, (area.width - node_width) / 2 / reach)
+    overhang = (node_height - 1) / 2 * (node_count % 2)  # With an odd count, a node is at the very bottom.
+    max_radius_y = (area.height - 1 - overhang) / 2
+    radius_x = min(max_radius_x, max(_GOOD_RADIUS, max_radius_y * CELL_ASPECT, node_count * node_width / 4))
+    radius_y = min(max_radius_y, radius_x / CELL_ASPECT)
+    center = Point(area.x + area.width / 2, area.y + (area.height - overhang) / 2)
+    # On a whole number, the outermost point would stick out as a single dot.
+    return Circle(center, radius_x - 0.01, radius_y - 0.01, node_count)

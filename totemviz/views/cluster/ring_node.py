@@ -1,0 +1,137 @@
+"""Draws one node of the round ring: its name, its latest messages, and the bar of its timeout."""
+
+from __future__ import annotations
+
+from totemviz.model.narration.formatting import format_node
+from totemviz.model.narration.message_text import describe_message
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.slots import Slot, SlotStatus, list_slots
+from totemviz.model.steps.layers import NODE_DETAIL_LAYERS, Layer
+from totemviz.protocols.totem.states import GATHER
+from totemviz.views.cluster.parts import draw_timeout_bar
+from totemviz.views.cluster.scene import ClusterScene, NodeScene
+from totemviz.views.cluster.value_labels import choose_message_tone
+from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.node_glyphs import get_short_label
+from totemviz.views.drawing.palette import TINT, Blend, Paint, Tone
+from totemviz.views.drawing.text import choose_fitting_wording, choose_label
+
+MAX_SLOTS = 4
+_GOOD_SLOT_COUNT = 3
+"""A gap needs this many slots: a delivered message, the missing one, and one that is held back."""
+_BACKGROUND = Blend(Tone.BLOCK, Tone.TEXT, 0.04)
+_ROUTINE_SLOT_BACKGROUND = Blend(Tone.BLOCK, Tone.TEXT, 0.16)
+_SLOT_TEXTS = {
+    SlotStatus.DELIVERED: ("{}", "Message {} was delivered"),
+    SlotStatus.HELD: ("({})", "Message {} is here, but isn't delivered yet"),
+    SlotStatus.MISSING: ("✕ {}", "Message {} is missing"),
+    SlotStatus.AWAITED: ("··", "Message {} hasn't been received yet"),
+    SlotStatus.UNKNOWN: ("{}?", "The recording doesn't show whether message {} was delivered"),
+    SlotStatus.NEW_RING: ("┃new", "In a new membership, the sequence numbers start again"),
+}
+"""The text and the tooltip of a slot, in which `{}` stands for the sequence number."""
+_SLOT_TONES = {
+    SlotStatus.MISSING: Tone.PROBLEM,
+    SlotStatus.AWAITED: Tone.FAINT,
+    SlotStatus.UNKNOWN: Tone.FAINT,
+    SlotStatus.NEW_RING: Tone.MEMBERSHIP,
+}
+"""The other slots have the color of their message."""
+
+
+def find_title(scene: ClusterScene, box: Region) -> Region:
+    """Return the line of a node's box that has its name."""
+    y = box.y if scene.layers & NODE_DETAIL_LAYERS else box.y + box.height // 2
+    return Region(box.x, y, box.width, 1)
+
+
+def draw_ring_node(canvas: Canvas, scene: ClusterScene, node: NodeScene, box: Region, *, is_selected: bool) -> None:
+    """Draw a node in a box of one to three lines. With fewer than three, the bar shares the line of the name."""
+    canvas.fill(box, _choose_background(node))
+    canvas.hotspots.append(Hotspot(box, nodeid=node.nodeid))
+    for y in box.line_range if canvas.flat else ():
+        canvas.put(box.x, y, f"│{' ' * (box.width - 2)}│", Tone.FAINT)
+    spare = _draw_title(canvas, scene, node, box, is_selected)
+    lines = [Region(box.x + 1, y, box.width - 2, 1) for y in box.line_range[1:]]
+    if Layer.TIMERS in scene.layers:
+        draw_timeout_bar(canvas, node.timeout, lines[1] if lines[1:] else spare)
+    if not lines:
+        return
+    snapshot = scene.state.nodes[node.nodeid]
+    if Layer.PHASES in scene.layers and snapshot.state == GATHER:
+        _draw_agreement(canvas, scene, snapshot, lines[0])
+    elif Layer.SLOTS in scene.layers:
+        _draw_slots(canvas, scene, node.nodeid, lines[0])
+
+
+def _choose_background(node: NodeScene) -> Paint:
+    if node.problem.tone is Tone.PROBLEM:
+        return Blend(Tone.PAGE, Tone.PROBLEM, TINT)
+    return Blend(Tone.PAGE, Tone.MEMBERSHIP, TINT) if node.is_forming else _BACKGROUND
+
+
+def _draw_title(canvas: Canvas, scene: ClusterScene, node: NodeScene, box: Region, is_selected: bool) -> Region:
+    """Draw a node's name and its phase of a membership change. Return the space that is left for a bar."""
+    title = find_title(scene, box)
+    phase = node.corosync.state
+    is_acting = node.has_turn or (node.is_forming and phase.solid)
+    tones = scene.get_sender_tone(node.nodeid), Tone.DIM, phase.tone
+    name_tone, host_tone, phase_tone = (Tone.INK,) * 3 if is_acting else tones
+    if is_acting:
+        for y in range(box.y, title.bottom + title.y - box.y):
+            canvas.put(box.x, y, " " * box.width, Tone.INK, phase.tone if node.is_forming else Tone.TOKEN)
+    name = choose_fitting_wording(title.width - 4, node.short_name, f"node {node.nodeid}", str(node.nodeid))
+    x = canvas.put(title.x + 1, title.y, name, name_tone, bold=True) + 1
+    if is_selected:
+        canvas.put(title.x, title.y, f"[{name}]", name_tone, bold=True)
+    end = title.right - len(" ◆ ")
+    if node.is_forming:
+        text = choose_label(phase.wordings, end - x)
+        canvas.put_right(end, title.y, text, phase_tone, bold=True)
+        end -= len(text) + 1
+    has_bar = Layer.TIMERS in scene.layers and box.height < 3
+    if node.host_name != node.short_name and not has_bar:
+        canvas.put(x, title.y, choose_label([node.host_name], end - x), host_tone)
+    return Region() if is_acting else Region(x, title.y, end - x, 1)
+
+
+def _draw_agreement(canvas: Canvas, scene: ClusterScene, node: NodeSnapshot, line: Region) -> None:
+    """Draw a mark for each other node that a gathering node knows: it agrees, hasn't answered, or counts as failed."""
+    marks = dict.fromkeys(sorted(node.proc), ("✓", Tone.SUCCESS))
+    marks |= dict.fromkeys(node.unanswered, ("?", Tone.TEXT))
+    marks |= dict.fromkeys(node.failed, ("✕", Tone.PROBLEM))
+    marks.pop(node.info.nodeid, None)
+    width = min(len("A ✓  "), (line.width + 1) // max(1, len(marks)))
+    space = " " if width == len("A ✓  ") else ""
+    spans = [
+        (f"{get_short_label(scene.state, nodeid)}{space}{mark}".ljust(width), tone)
+        for nodeid, (mark, tone) in marks.items()
+    ]
+    canvas.put_line(line.x, line.y, spans, line.right + 1)
+    canvas.hotspots.append(Hotspot(line, "consensus"))
+
+
+def _draw_slots(canvas: Canvas, scene: ClusterScene, nodeid: int, line: Region) -> None:
+    widths = (len(f"({slot.seq})") for slot in list_slots(scene.state, nodeid, MAX_SLOTS))
+    width = max((len("(10)"), *widths))
+    gap = 1 if _GOOD_SLOT_COUNT * (width + 1) <= line.width + 1 else 0
+    count = min(MAX_SLOTS, (line.width + gap) // (width + gap))
+    for index, slot in enumerate(list_slots(scene.state, nodeid, count)):
+        _draw_slot(canvas, scene, slot, Region(line.x + index * (width + gap), line.y, width, 1))
+
+
+def _draw_slot(canvas: Canvas, scene: ClusterScene, slot: Slot, region: Region) -> None:
+    text, tooltip = (template.format(slot.seq) for template in _SLOT_TEXTS[slot.status])
+    text = text.center(region.width)
+    tone = _SLOT_TONES.get(slot.status) or choose_message_tone(scene.state, slot.message)
+    if slot.status is not SlotStatus.DELIVERED:
+        canvas.put(region.x, region.y, text, tone, bold=True)
+    elif tone is Tone.DIM:
+        canvas.put(region.x, region.y, text, Tone.TEXT, _ROUTINE_SLOT_BACKGROUND)
+    else:
+        canvas.put(region.x, region.y, text, Tone.INK, tone, bold=True)
+    if message := slot.message:
+        sender = format_node(scene.state, message.sender)
+        tooltip += f"\nIt is from {sender}, and carries {describe_message(message.contents)}."
+    canvas.hotspots.append(Hotspot(region, tooltip=tooltip))

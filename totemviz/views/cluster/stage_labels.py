@@ -1,0 +1,150 @@
+"""The labels that say what each stage of a token visit and each phase of a membership change did.
+
+Each stage or phase has up to two labels. The first one makes sense alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+
+from totemviz.events.events import UNKNOWN
+from totemviz.formatting import format_count, pluralize
+from totemviz.model.narration.formatting import format_aru, format_node, format_nodes, format_seqs, get_miss_count
+from totemviz.model.narration.token_text import name_messages
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.token import TokenVisit
+from totemviz.model.steps.layers import Layer
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.config import ProtocolRule
+from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL
+from totemviz.views.cluster.scene import Label, create_label
+from totemviz.views.drawing.node_glyphs import format_node_set, get_short_label
+from totemviz.views.drawing.palette import Tone
+
+TURN_IS_OVER = create_label(
+    "turn_over", Tone.DATA, "its turn is over: sends next lap", "sends on the next lap", "sends next lap"
+)
+
+
+def label_stages(state: ClusterState, visit: TokenVisit, layers: Collection[Layer]) -> list[list[Label]]:
+    """Return the labels of each of the four stages. A stage has none until the node has completed it."""
+    stages = (
+        visit.received and _label_receive(visit.received),
+        visit.checked and _label_retransmit_check(state, visit.checked),
+        visit.multicast and _label_multicast(state, visit.node, visit.multicast),
+        visit.passed and _label_pass(state, visit, visit.passed, layers),
+    )
+    return [list(labels or ()) for labels in stages]
+
+
+def _label_messages(kind: str, tone: Tone, verb: str, seqs: Sequence[int]) -> Label:
+    return create_label(kind, tone, f"{verb} {name_messages(seqs)}", f"{verb} {format_seqs(seqs)}")
+
+
+def _label_receive(token: totem.TokenReceived) -> Iterator[Label]:
+    aru = token.my_aru
+    if token.is_behind:
+        yield create_label("sees_gap", Tone.PROBLEM, f"sees a gap after {aru}", "sees a gap")
+    elif aru > 0:
+        yield create_label(
+            "reads_token", Tone.TEXT, f"has everything up to {aru}", f"has all up to {aru}", f"has up to {aru}"
+        )
+    else:
+        yield create_label("reads_token", Tone.TEXT, "reads the token")
+
+
+def _label_retransmit_check(state: ClusterState, check: totem.RetransmitChecked) -> Iterator[Label]:
+    if check.resent:
+        yield _label_messages("resends", Tone.DATA, "resends", check.resent)
+    if check.requested:
+        yield _label_messages("missing", Tone.PROBLEM, "requests", check.requested)
+    elif check.missing:
+        seq, visits = check.missing[0]
+        yield _label_messages("missing", Tone.PROBLEM, "missing", [seq])
+        if visits != UNKNOWN and ProtocolRule.RETRANSMIT_LIST not in state.missing_rules:
+            laps = format_count(max(1, get_miss_count(state) - visits), "lap")
+            yield create_label("will_request", Tone.TEXT, f"requests it in {laps}", f"waits {laps}")
+    elif not check.resent:
+        yield create_label("resends", Tone.DIM, "nothing to resend", "nothing")
+
+
+def _label_multicast(state: ClusterState, nodeid: int, multicast: totem.MessagesMulticast) -> Iterator[Label]:
+    if seqs := multicast.seqs:
+        yield _label_messages("sends", Tone.DATA, "sends", seqs)
+        yield create_label("raises_seq", Tone.TEXT, f"seq {seqs[0] - 1} → {seqs[-1]}")
+    elif multicast.queued > 0:
+        yield create_label("window_full", Tone.TEXT, "can't send: the window is full", "window is full")
+    elif state.nodes[nodeid].queue > 0 and state.token.status in ("at", "held"):  # The message came too late.
+        yield TURN_IS_OVER
+    else:
+        yield create_label("sends", Tone.DIM, "nothing to send", "nothing")
+
+
+def _label_pass(
+    state: ClusterState, visit: TokenVisit, token: totem.TokenPassed, layers: Collection[Layer]
+) -> Iterator[Label]:
+    if Layer.ARU in layers and visit.received:
+        if token.aru != visit.received.aru:
+            yield create_label("changes_aru", Tone.TEXT, f"aru {format_aru(visit.received.aru)} → {token.aru}")
+        elif token.aru < token.seq:
+            yield create_label("keeps_aru", Tone.TEXT, f"aru stays {token.aru}")
+        if token.aru < token.seq and token.aru_addr == visit.node:
+            lacks = f"lacks {token.aru + 1}"
+            yield create_label("limits_aru", Tone.PROBLEM, f"because it {lacks}", lacks)
+            return
+    if token.held and state.token.status in ("at", "held"):
+        yield create_label("idle", Tone.DIM, "holds it while idle", "holds it")
+    else:
+        name = "the next node" if token.successor == UNKNOWN else format_node(state, token.successor)
+        yield create_label("passes", Tone.TEXT, f"passes it to {name}", f"passes to {name}")
+
+
+def label_phases(state: ClusterState, witness: NodeSnapshot) -> list[list[Label]]:
+    """Return the labels of gather, commit, recovery, and operational for the membership that `witness` is forming."""
+    # A node enters commit in the commit token's first lap, and recovery in its second.
+    committed = [
+        nodeid for nodeid, node in sorted(state.nodes.items()) if node.ring_members and node.ring_id == witness.ring_id
+    ]
+    if not witness.ring_members:
+        committed = []
+    recovering = [nodeid for nodeid in committed if state.nodes[nodeid].state != COMMIT]
+    operational = [nodeid for nodeid in committed if state.nodes[nodeid].state == OPERATIONAL]
+    return [
+        [*_label_gather(state, witness)],
+        [*_label_lap(state, 1, committed)],
+        [*_label_resends(state, witness), *_label_lap(state, 2, recovering)],
+        [*_label_nodes(state, "installed", Tone.TEXT, "installed on {}", operational)],
+    ]
+
+
+def _label_nodes(
+    state: ClusterState, kind: str, tone: Tone, template: str, nodeids: Collection[int]
+) -> Iterator[Label]:
+    """Yield a label with the names of the nodes in place of `{}`, unless there are no nodes."""
+    if nodeids:
+        names = format_nodes(state, sorted(nodeids)), format_node_set(state, nodeids)
+        yield create_label(kind, tone, *map(template.format, names))
+
+
+def _label_gather(state: ClusterState, node: NodeSnapshot) -> Iterator[Label]:
+    counts = pluralize(node.failed, "counts", "count")
+    yield from _label_nodes(state, "failed", Tone.PROBLEM, f"{{}} {counts} as failed", node.failed)
+    if len(node.ring_members) > 1:
+        yield from _label_nodes(state, "agreed", Tone.TEXT, "{} agree", node.ring_members)
+    elif node.state == GATHER and state.is_simulated:  # A recording might lack the answers.
+        name = get_short_label(state, node.info.nodeid)
+        yield from _label_nodes(state, "unanswered", Tone.TEXT, f"{name} waits for {{}}", node.unanswered)
+
+
+def _label_lap(state: ClusterState, lap: int, nodeids: Sequence[int]) -> Iterator[Label]:
+    if nodeids:
+        path = " → ".join(get_short_label(state, nodeid) for nodeid in nodeids)
+        wordings = f"lap {lap} of 2: {path}", f"lap {lap}: {path}", f"lap {lap}: {format_node_set(state, nodeids)}"
+        yield create_label("commit_lap", Tone.TEXT, *wordings)
+
+
+def _label_resends(state: ClusterState, witness: NodeSnapshot) -> Iterator[Label]:
+    resends = (state.multicasts.list_recovery_resends(nodeid, witness.ring_id) for nodeid in witness.ring_members)
+    if seqs := sorted(set().union(*resends)):
+        yield _label_messages("recovers", Tone.DATA, "resends old", seqs)

@@ -1,0 +1,126 @@
+"""Draws the panel beside the round ring, with the stages of a token visit or the phases of a membership change."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from totemviz.model.narration.formatting import format_node
+from totemviz.model.state.node import FORMING_STATES
+from totemviz.model.state.rings import RingStatus
+from totemviz.model.steps.layers import Layer
+from totemviz.protocols.totem.states import OPERATIONAL, GatherReason
+from totemviz.views.cluster.corosync_labels import STAGE_NAMES
+from totemviz.views.cluster.ring import draw_token_labels
+from totemviz.views.cluster.scene import ClusterScene, Label, RingScene, TokenMotion, create_label, join_labels
+from totemviz.views.cluster.stage_labels import label_phases, label_stages
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import TINT, Blend, Tone
+
+_HEADER_HEIGHT = 2
+_INDENT = len(" ▸ 1 ")
+
+_STAGES = [
+    create_label("stage", Tone.TOKEN, title, name, term=f"{name} stage")
+    for title, name in zip(("receive", "retransmit check", "multicast", "update and pass"), STAGE_NAMES, strict=True)
+]
+_PHASE_STATES = (*FORMING_STATES, OPERATIONAL)
+_PHASES = [create_label("phase", Tone.MEMBERSHIP, state.lower(), term=state.lower()) for state in _PHASE_STATES]
+_NO_RESULTS = ((),) * len(_STAGES)
+_TOKEN_TITLES = {
+    TokenMotion.VISITING: "◆ token at {}",
+    TokenMotion.IN_FLIGHT: "◆ token has left {}",
+    TokenMotion.UNREAD: "◆ token waits at {}",
+    TokenMotion.LOST: "✕ token lost, last at {}",
+    TokenMotion.CIRCLING: "◆ token",
+}
+_TIMEOUTS = {
+    GatherReason.TOKEN_LOST_OPERATIONAL.text: "token timeout",
+    GatherReason.CONSENSUS_TIMEOUT.text: "consensus timeout",
+}
+"""The timeout that has made a node gather, by the reason that corosync logs."""
+
+
+class _Contents(NamedTuple):
+    """What the panel says. `results` has the labels of each stage, and `current` counts from 1, or is 0 for none."""
+
+    title: Label
+    fields: Sequence[Label] = ()
+    stages: Sequence[Label] = _STAGES
+    results: Sequence[Sequence[Label]] = _NO_RESULTS
+    current: int = 0
+
+
+def draw_stage_panel(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
+    """Draw the panel for the scene's `active_ring` in a region that has one of the `ring_layout.PANEL_HEIGHTS`."""
+    assert scene.active_ring is not None
+    contents = _describe(scene, scene.active_ring)
+    canvas.fill(region, Tone.CARD)
+    _draw_header(canvas, contents, region)
+    stage_height, padding = divmod(region.height - _HEADER_HEIGHT, len(contents.stages))
+    for index in range(len(contents.stages)):
+        y = region.y + _HEADER_HEIGHT + padding + index * stage_height
+        _draw_stage(canvas, contents, index, Region(region.x, y, region.width, stage_height - padding))
+
+
+def _describe(scene: ClusterScene, ring: RingScene) -> _Contents:
+    state = scene.state
+    witness = state.nodes[ring.witness]
+    is_new = state.is_simulated and witness.state_since_ns == scene.now_ns
+    shows_phases = ring.status is RingStatus.FORMING or is_new or Layer.STAGES not in scene.layers
+    if shows_phases and witness.state in _PHASE_STATES:
+        return _describe_membership(scene, ring)
+    token = ring.token
+    if token is None:
+        return _Contents(create_label("no_token", Tone.FAINT, "no token" if state.is_simulated else "token not seen"))
+    title = create_label("token", token.tone, _TOKEN_TITLES[token.motion].format(format_node(state, token.node)))
+    visit = state.visit
+    if visit is None or visit.node != token.node or token.motion in (TokenMotion.CIRCLING, TokenMotion.UNREAD):
+        return _Contents(title, ring.token_fields)
+    results = label_stages(state, visit, scene.layers)
+    return _Contents(title, ring.token_fields, _STAGES, results, visit.stage * (token.motion is TokenMotion.VISITING))
+
+
+def _describe_membership(scene: ClusterScene, ring: RingScene) -> _Contents:
+    state = scene.state
+    witness = state.nodes[ring.witness]
+    text = "forming a new membership" if ring.status is RingStatus.FORMING else "the membership has formed"
+    fields = []
+    if timeout := _TIMEOUTS.get(witness.state_text):
+        wordings = f"{timeout} on {format_node(state, ring.witness)}", timeout
+        fields.append(create_label("timed_out", Tone.MEMBERSHIP, *wordings, term=timeout))
+    title = create_label("membership", Tone.MEMBERSHIP, text)
+    return _Contents(title, fields, _PHASES, label_phases(state, witness), _PHASE_STATES.index(witness.state) + 1)
+
+
+def _draw_header(canvas: Canvas, contents: _Contents, region: Region) -> None:
+    title = contents.title
+    for y in region.line_range[:_HEADER_HEIGHT]:
+        canvas.put(region.x, y, " " * region.width, Tone.INK, title.tone)
+    canvas.put_chip(region.x, region.y, title.fit(region.width - 2), title.tone)
+    fields = [field._replace(tone=title.tone) if field.tone is Tone.TOKEN else field for field in contents.fields]
+    draw_token_labels(canvas, fields, region.x, region.translate((0, 1)))
+
+
+def _draw_stage(canvas: Canvas, contents: _Contents, index: int, region: Region) -> None:
+    """Draw a stage's title, with its results below it or, if the region has only one line, beside it."""
+    stage = contents.stages[index]
+    results = contents.results[index]
+    is_current = index + 1 == contents.current
+    title_width = region.width
+    body = region.shrink((1, 0, 0, _INDENT))
+    if region.height == 1:
+        title_width = max(len("operational"), region.width * 2 // 5)
+        body = region.shrink((0, 0, 0, _INDENT + title_width + 1))
+    title = f"{index + 1} {stage.fit(title_width)}"
+    if is_current:
+        canvas.fill(region, Blend(Tone.PAGE, stage.tone, TINT))
+        canvas.put(region.x + 1, region.y, f"▸ {title}", stage.tone, bold=True)
+    else:
+        canvas.put(region.x + 3, region.y, title, Tone.TEXT if results else Tone.FAINT)
+    canvas.hotspots.append(stage.create_hotspot(region))
+    plain_tone = Tone.HEAD if is_current else Tone.DIM
+    for y, result in zip(body.line_range, results if body.height > 1 else [join_labels(results)], strict=False):
+        tone = result.tone if result.tone is Tone.PROBLEM else plain_tone
+        canvas.put(body.x, y, result.fit(body.width), tone)
