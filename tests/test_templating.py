@@ -12,6 +12,7 @@ from jinja2 import UndefinedError
 
 from tests.paths import ROOT
 from tests.session.explain.reading import open_logs
+from totemviz.events import actions
 from totemviz.events.events import BODY_BY_KIND, Event, ProcessKilled
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lint import warning as lint_warning
@@ -19,7 +20,7 @@ from totemviz.model.narration import templates as narration_templates
 from totemviz.model.narration.event_text import describe_event
 from totemviz.model.state.cluster import ClusterState
 from totemviz.session.explain.report import build_explain_report
-from totemviz.sim.interventions import INTERVENTION_TYPES, WriteFile, descriptions
+from totemviz.sim.interventions import INTERVENTION_TYPES, WriteFile
 from totemviz.templating import TemplateEngine
 
 PACKAGE = ROOT / "totemviz"
@@ -38,13 +39,13 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
         ),
         *(
             (INTERVENTION_TYPES[action], source)
-            for action, table in read_toml("sim/interventions/descriptions.toml").items()
-            for source in (table["text"], *table.get("card", ()))
+            for action, table in read_toml("events/actions.toml").items()
+            for source in (table["text"], table["past"], *table.get("card", ()))
         ),
     ]
     for subject, source in templates:
-        engine = narration_templates.ENGINE if subject in BODY_BY_KIND.values() else descriptions.ENGINE
-        variables = engine.find_variables(source) - {"cluster", "node", "label"}
+        engine = narration_templates.ENGINE if subject in BODY_BY_KIND.values() else actions.ENGINE
+        variables = engine.find_variables(source) - {"cluster", "node"}
         if subject in BODY_BY_KIND.values():
             variables -= {"packet", "is_current", "is_inferred", "is_duplicate"}  # `describe_event` supplies them.
         assert variables <= set(dir(subject)), subject
@@ -82,7 +83,7 @@ def test_jinja2_is_imported_only_when_a_template_is_rendered():
 
 @pytest.mark.parametrize("attack", ATTACKS)
 def test_text_from_a_scenario_is_not_evaluated(attack):
-    assert WriteFile(node=1, path=attack).text == f"write /etc/pve/{attack} on node 1"
+    assert WriteFile(node=1, path=attack).describe() == f"write /etc/pve/{attack} on node 1"
     assert describe_event(make_event(attack), ClusterState()) == f"{attack} on node 1 stops abruptly"
 
 

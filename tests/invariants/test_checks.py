@@ -372,7 +372,7 @@ def test_reused_ring_id_is_a_known_quirk_only_after_power_cut() -> None:
     run = TamperedRun()
     reuse_ring_id(run)
     assert {violation.quirk for violation in run.check() if violation.invariant == 13} == {""}
-    run.replace_body(run.events[5], Intervened("power_loss", ""))
+    run.replace_body(run.events[5], Intervened("power_loss"))
     run.events[5] = msgspec.structs.replace(run.events[5], node=2)
     assert {violation.quirk for violation in run.check() if violation.invariant == 13} == {"ring_id_not_synced"}
 

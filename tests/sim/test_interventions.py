@@ -236,7 +236,7 @@ def test_restart_is_accepted_if_only_an_ha_daemon_is_missing() -> None:
     session = Simulation(scenario, build_cluster_conf(scenario))
     session.advance(6 * SECOND)
     restart = do.StartNode(node=2)
-    assert session.find_intervention_error(restart) == "node 2 is already running"
+    assert session.find_intervention_error(restart) == "the node is already running"
 
     session.intervene(do.KillPermanently(node=2, process="pve-ha-crm"))
     assert session.find_intervention_error(restart) == ""
@@ -275,5 +275,5 @@ def test_a_repeated_write_is_skipped_while_its_node_is_off():
 
 
 def test_a_packet_that_is_selected_by_its_kind_is_not_promised_to_exist(snapshot) -> None:
-    assert do.DropPacket(kind="orf_token").packet_text == snapshot
-    assert do.DropPacket(kind="orf_token", sent_event=7).packet_text == snapshot
+    assert do.DropPacket(kind="orf_token").describe() == snapshot
+    assert do.DropPacket(kind="orf_token", sent_event=7).describe() == snapshot

@@ -24,7 +24,11 @@ def show_headline(player: Player) -> str:
 
 
 def show_cards(player: Player) -> str:
-    return "\n".join(f"{card.time_s:6.1f} s  {card.text}" for card in player.api.chain())
+    lines = []
+    for card in player.api.chain():
+        spread = f" (the last one at {card.time_s + card.spread_s:.1f} s)" if card.spread_s else ""
+        lines.append(f"{card.time_s:6.1f} s  {card.text}{spread}")
+    return "\n".join(lines)
 
 
 def show_why(player: Player, kind: str, node: str) -> str:

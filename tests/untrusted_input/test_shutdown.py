@@ -114,7 +114,7 @@ def test_failed_autosave_warns_and_prints_share_string(tmp_path, options):
             assert terminal.quit() == 0
         string = re.search(rb"totemviz1\.[\w-]+", terminal.output)
         assert string is not None
-        assert [action.text for action in load_scenario_from_share_string(string[0].decode())[0].interventions]
+        assert [action.describe() for action in load_scenario_from_share_string(string[0].decode())[0].interventions]
 
 
 @pytest.mark.slow

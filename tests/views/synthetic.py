@@ -173,7 +173,7 @@ class Story:
     # Write
 
     def write_queued(self, node: int, number: int, path: str) -> None:
-        self.add(0, ev.Intervened("write", f"write /etc/pve/{path} on node {node}"), cause=-1)
+        self.add(0, ev.Intervened("write", arguments={"node": node, "path": path, "count": 1}), cause=-1)
         self.add(node, ev.WriteStarted(number, path, 25))
         self.add(node, ev.SystemCallMade(number, 1, "create", path))
         self.add(node, pmxcfs.FuseCalled(1, "create", path, "", 0))
@@ -221,7 +221,7 @@ def domino() -> Story:
     story.fsync(A, 400 * US)
     story.add(A, pmxcfs.FuseReply(1, 0))
     story.add(A, ev.WriteFinished(1, 0, 2 * MS))
-    story.add(0, ev.Intervened("stall_disk", "stall the disk on node 3 for 10s"), cause=-1)
+    story.add(0, ev.Intervened("stall_disk", arguments={"node": 3, "duration": 10**10}), cause=-1)
     story.add(C, ev.DiskChanged("usb-stick", 10_000 * MS))
     stalled = story.add(C, ev.FsyncStarted("pmxcfs", "config.db-wal"))
     story.add(C, ev.ProcessBlocked(("pmxcfs", "corosync"), "fsync of config.db-wal"), cause=stalled)
@@ -258,7 +258,7 @@ def domino() -> Story:
     story.form((A, B), RingId(1, 13), left=(C,))
     story.mark("ring of two")
     story.rotate(2)
-    story.add(0, ev.Intervened("kill", "kill corosync and pmxcfs on node 3", arguments={"process": ""}), cause=-1)
+    story.add(0, ev.Intervened("kill", arguments={"node": 3, "process": ""}), cause=-1)
     story.add(C, ev.ProcessKilled("corosync"))
     story.add(C, ev.ProcessKilled("pmxcfs"))
     story.rotate(1)
@@ -290,7 +290,6 @@ class Playable(Session):
         yield 0.0
         self.commands.append(intervention)
         last = self.timeline[len(self.timeline) - 1]
-        action = str(intervention.__struct_config__.tag)
-        body = ev.Intervened(action, intervention.text, arguments=intervention.arguments)
+        body = intervention.to_event_body()
         self.timeline.append(last.time_ns, 0, -1, body)
         self.cursor.move_to(len(self.timeline) - 1)

@@ -152,21 +152,17 @@ class ClockSet(Observation, frozen=True, gc=False, tag="clock_set"):
 
 
 class Intervened(Observation, frozen=True, tag="intervened", omit_defaults=True):
-    """An intervention was applied to the cluster, or a log shows that the HA master received a command.
+    """An intervention was applied to the cluster.
 
-    `action` is the name of the intervention, and `text` describes it. `is_scripted` is true if a demo scenario or
-    lesson, and not the user, applied it. `arguments` has the fields of the intervention, with times in nanoseconds.
-    `has_no_effect` is true if there was nothing to act on, as when a process that isn't running is killed.
-    `card` has the two lines of its card in the Timeline view, in which `$node3` stands for the label of node 3. It is
-    empty for ordinary use of the cluster, such as a write.
+    `action` is the name of the intervention. `is_scripted` is true if a demo scenario or lesson, and not the user,
+    applied it. `arguments` has the fields of the intervention, with times in nanoseconds. `has_no_effect` is true if
+    there was nothing to act on, as when a process that isn't running is killed.
     """
 
     action: str
-    text: str
     is_scripted: bool = msgspec.field(default=False, name="story")
     arguments: dict[str, Any] = msgspec.field(default_factory=dict)
     has_no_effect: bool = False
-    card: tuple[str, ...] = ()
 
 
 # Packets

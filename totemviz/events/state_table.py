@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import tomllib
 from collections.abc import Iterator, Mapping
 from enum import StrEnum, auto
@@ -12,12 +11,8 @@ from pathlib import Path
 import msgspec
 
 from totemviz.events.status import Part, State
+from totemviz.events.wordings import check_wording
 from totemviz.units import Duration
-
-FIELD_PATTERN = re.compile(r"\{([^{}]*)\}")
-"""A placeholder, such as `{who}`, or a plural, such as `{is|are}`."""
-
-_PLACEHOLDERS = frozenset({"who", "peers", "links", "name", "detail", "left", "duration"})
 
 NEUTRAL_STATES = frozenset({State.OK, State.INACTIVE, State.UNKNOWN})
 """The states that tell nothing about an incident. They have no wordings and no causes."""
@@ -32,6 +27,19 @@ class Severity(StrEnum):
     HEALTHY = auto()
     INACTIVE = auto()
     UNKNOWN = auto()
+
+
+class StateSubject(StrEnum):
+    """What a state's card is about. Two spans with the same subject repeat each other.
+
+    A program is a daemon or a command on one node. For a state of the cluster, such as a token timeout, it doesn't
+    matter which node has reported it.
+    """
+
+    NODE = auto()
+    GUEST = auto()
+    PROGRAM = auto()
+    CLUSTER = auto()
 
 
 class Scope(StrEnum):
@@ -56,15 +64,19 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     Attributes:
         severity: How serious the state is.
+        subject: What the state is about.
         meaning: One sentence that teaches what the state means.
         is_moment: Whether the state has no duration. A moment doesn't replace the state of its part.
+        is_outcome: Whether the state can be the result of an incident, and not only a step toward one.
+        detail_matters: Whether reports with different details are different facts, which never share a card.
         after: How long the state must last to be notable, because a healthy cluster passes through it too.
         labels: The words on a lane or a node, from the longest to the shortest.
         card: The two lines of the card for the start. A state that only restates its cause has none.
         end_card: The two lines of the card for the recovery.
         text: A clause in the present tense, for the headline.
-        end_text: A clause for the recovery, if the two lines of `end_card` don't form one.
-        past: A clause in the past tense. Only states that have one appear in an outcome.
+        end_text: A clause for the recovery. A state with an `end_card` needs one.
+        past: A clause in the past tense, for a state that has ended.
+        near_miss: A clause that replaces `past` if the part recovered shortly before its deadline.
         timer: A sentence about the reported deadline.
         hint: What to check on a real cluster if nothing explains the state.
         causes: The states that can cause this one, in order of preference. The first entry with a match counts.
@@ -75,8 +87,11 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
 
     severity: Severity
+    subject: StateSubject
     meaning: str
     is_moment: bool = False
+    is_outcome: bool = True
+    detail_matters: bool = False
     after: Duration = Duration(0)
     labels: tuple[str, ...] = ()
     card: tuple[str, str] | None = None
@@ -84,6 +99,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     text: str = ""
     end_text: str = ""
     past: str = ""
+    near_miss: str = ""
     timer: str = ""
     hint: str = ""
     causes: tuple[StatePatterns, ...] = ()
@@ -94,8 +110,19 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def __post_init__(self) -> None:
         cards = (*(self.card or ()), *(self.end_card or ()))
-        for wording in (*self.labels, *cards, self.text, self.end_text, self.past, self.timer):
-            _check_wording(wording)
+        for wording in (
+            *self.labels,
+            *cards,
+            self.text,
+            self.end_text,
+            self.past,
+            self.near_miss,
+            self.timer,
+            self.hint,
+        ):
+            check_wording(wording)
+        if self.end_card and not self.end_text:
+            raise ValueError("an end_card needs an end_text")
 
 
 class PartRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -116,9 +143,9 @@ class StateTable(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         if missing:
             raise ValueError(f"{min(missing)} has no row")
         for state, row in self.states.items():
-            has_words = row.text and row.labels
-            if state not in NEUTRAL_STATES and not has_words:
-                raise ValueError(f"{state} needs a text and labels")
+            has_words = row.text and row.past and row.labels
+            if state not in (*NEUTRAL_STATES, State.ACTION) and not has_words:
+                raise ValueError(f"{state} needs a text, a past tense, and labels")
 
 
 def parse_table(text: str) -> StateTable:
@@ -147,13 +174,6 @@ def get_row(state: State) -> StateRow:
 def get_rank(state: State) -> int:
     """Return the position of a state in the table, which is 0 for the worst state."""
     return list(load_table().states).index(state)
-
-
-def _check_wording(wording: str) -> None:
-    for field in FIELD_PATTERN.findall(wording):
-        is_plural = field.count("|") == 1
-        if not is_plural and field not in _PLACEHOLDERS:
-            raise ValueError(f"{{{field}}} is neither a placeholder nor a plural")
 
 
 def _parse_value(groups: Mapping[str, list[State]], kind: type, text: str) -> object:

@@ -14,12 +14,7 @@ from totemviz.lessons.pacing_validator import solve_and_validate_pacing
 from totemviz.lessons.quiz import Question
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import AnticipatedMistake, Lesson, LessonStep
-from totemviz.lessons.task_solver import (
-    choose_answers,
-    complete_phase,
-    perform_actions_job,
-    wait_for_task_job,
-)
+from totemviz.lessons.task_solver import choose_answers, complete_phase, perform_actions_job, wait_for_task_job
 from totemviz.model.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
@@ -160,7 +155,7 @@ def _generate_alternatives(solution: Sequence[LessonAction]) -> Iterator[tuple[l
 
 
 def _describe_action(action: LessonAction) -> str:
-    return action.text if isinstance(action, Intervention) else ""
+    return action.describe() if isinstance(action, Intervention) else ""
 
 
 def _find_dead_end(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: int) -> str:

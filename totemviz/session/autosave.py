@@ -17,8 +17,8 @@ from typing import NamedTuple
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.events.events import NodeInfo
 from totemviz.fileio.input_streams import read_small_text
+from totemviz.model.narration.clauses import Phraser
 from totemviz.session.serialize import extract_current_branch, serialize_session
 from totemviz.session.simulation import Simulation
 from totemviz.session.storage_paths import get_autosave_dir, list_autosave_paths, write_private_file
@@ -43,7 +43,6 @@ class AutosaveSummary(NamedTuple):
         title: The title of the scenario.
         cursor_time_ns: The virtual time at which the session resumes.
         interventions: The descriptions of the current branch's interventions up to that time, latest first.
-        nodes: The nodes of the simulated cluster.
         content: The session without cursor positions, for comparison with other sessions.
     """
 
@@ -52,7 +51,6 @@ class AutosaveSummary(NamedTuple):
     title: str
     cursor_time_ns: int
     interventions: tuple[str, ...]
-    nodes: tuple[NodeInfo, ...]
     content: Scenario
 
 
@@ -70,10 +68,11 @@ def _summarize_autosave(path: Path, scenario: Scenario) -> AutosaveSummary:
     current = next((branch for branch in saved.branches if branch.name == saved.current), SavedBranch())
     time_ns = int(current.until if current.position_time is None else current.cursor_time or current.position_time)
     done = [action for action in extract_current_branch(scenario).interventions if int(action.at) <= time_ns]
-    descriptions = tuple(action.text for action in sorted(done, key=lambda action: int(action.at)))[::-1]
-    nodes = build_node_infos(build_cluster_conf(scenario))
+    letters = {node.nodeid: node.letter for node in build_node_infos(build_cluster_conf(scenario))}
+    name_nodes = Phraser(letters, time_ns).name_nodes
+    descriptions = tuple(action.describe(name_nodes) for action in sorted(done, key=lambda action: action.at))[::-1]
     content = _strip_positions(scenario)
-    return AutosaveSummary(path, path.stat().st_mtime, scenario.display_title, time_ns, descriptions, nodes, content)
+    return AutosaveSummary(path, path.stat().st_mtime, scenario.display_title, time_ns, descriptions, content)
 
 
 class Autosaver:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from totemviz.events.actions import get_action_row
 from totemviz.model.analysis.cards import Card
 from totemviz.model.analysis.history import History
 from totemviz.session.jobs import Job, run_world_job
@@ -130,6 +131,6 @@ def compare_with_scenario(scenario: Scenario, conf: CorosyncConf, fault_ns: int)
         fault_ns: The time of the fault, relative to the start of the recording. The scenario's first fault is shown at
             this time.
     """
-    faults = (action for action in scenario.interventions if action.card)
+    faults = (action for action in scenario.interventions if get_action_row(action.to_event_body()).card)
     times_ns = [int(action.at) for action in faults] or [int(action.at) for action in scenario.interventions]
     return ComparisonRun(scenario, conf, offset_ns=min(times_ns, default=0) - fault_ns)

@@ -9,11 +9,9 @@ from msgspec.structs import replace
 from totemviz.events.status import Part, State
 from totemviz.model.analysis.measurements import WriteTimes, measure_watchdog_margins_s, measure_writes
 from totemviz.model.analysis.outcome import (
-    SMALL_WATCHDOG_MARGIN_S,
     Outcome,
     build_outcome,
     describe_broken_guarantees,
-    describe_closest_watchdog,
     format_time,
     list_broken_guarantees,
 )
@@ -134,13 +132,12 @@ def _describe_pending_timer(state: ClusterState, phraser: Phraser) -> list[str]:
 
 
 def _describe_survival(outcome: Outcome) -> str:
-    """Return clauses about the failures that the cluster avoided, such as fencing, and about any near miss."""
+    """Return clauses about the failures that the cluster avoided, such as fencing."""
     clauses = list(_iter_quorum_clause(outcome))
     if outcome.has_ha and not outcome.fenced:
         # HA also calls it fencing when it takes the lock of an offline node.
         clauses.append("no watchdog reset a node" if State.OFF in outcome.states_s else "no node was fenced")
-    near_miss = describe_closest_watchdog(outcome, SMALL_WATCHDOG_MARGIN_S)
-    return ", but ".join(filter(None, (", and ".join(clauses), near_miss)))
+    return ", and ".join(clauses)
 
 
 def _iter_quorum_clause(outcome: Outcome) -> Iterator[str]:

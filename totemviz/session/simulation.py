@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,6 +13,7 @@ from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
 from totemviz.model.debugger.breakpoints import PauseReason
 from totemviz.model.debugger.cursor import StepUnit
+from totemviz.model.narration.formatting import format_nodes
 from totemviz.model.state.node import STARTUP_NS
 from totemviz.protocols.totem.effects import TokenReceived
 from totemviz.session.branches import Branch, BranchTree
@@ -243,6 +245,9 @@ class Simulation(Session):
         self.switch_branch(branch)
         return branch
 
+    def _describe(self, intervention: AnyIntervention) -> str:
+        return intervention.describe(partial(format_nodes, self.cursor.state))
+
     def find_intervention_error(self, intervention: AnyIntervention) -> str:
         world = self.world
         problem = intervention.validate(world.conf)
@@ -267,10 +272,10 @@ class Simulation(Session):
         # A packet that is in flight at the cursor can arrive later in the same instant.
         has_moved_on = world.now_ns > self.cursor.state.time_ns or intervention.explain_no_effect(world)
         if not self.cursor.at_end and has_moved_on:
-            branch = yield from self.fork_job(intervention.text)
+            branch = yield from self.fork_job(self._describe(intervention))
             branch.created_by_intervention = True
         elif self.branch.forked_at >= 0 and not (self.branch.has_own_intervention or self.branch.is_what_if):
-            self.branch.name = self.branch_tree.make_unique_name(intervention.text)
+            self.branch.name = self.branch_tree.make_unique_name(self._describe(intervention))
         self._redo_stack.clear()
         self.world.intervene(intervention)
         self.cursor.move_to(len(self.timeline) - 1)
@@ -299,12 +304,12 @@ class Simulation(Session):
         if current.created_by_intervention and current.parent is not None and current.forked_at == last.after_event:
             self.switch_branch(current.parent)
         else:
-            yield from self._fork_without_job(f"without: {last.text}", last.after_event)
+            yield from self._fork_without_job(f"without: {self._describe(last)}", last.after_event)
             if self.world.now_ns < last.at:
                 self.world.run_until(int(last.at))
         self._redo_stack.append((current, position, now_ns))
         self.seek(last.after_event, int(last.at))
-        return last.text + more
+        return self._describe(last) + more
 
     def redo(self) -> None:
         """Return to the position before the last undo or what-if run. Raise `ValueError` if there is none."""
@@ -331,7 +336,7 @@ class Simulation(Session):
         )
         if applied is None:
             raise ValueError(f"Event {event_id} isn't an intervention.")
-        name = f"without: {applied.intervention.text}"
+        name = f"without: {self._describe(applied.intervention)}"
         branch = yield from self._fork_without_job(name, event_id - 1, end_ns)
         branch.is_what_if = True
         self._redo_stack.append((current, position, end_ns))

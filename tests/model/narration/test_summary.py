@@ -45,7 +45,7 @@ def test_a_change_of_peers_does_not_split_an_outage() -> None:
 
 def test_one_effect_of_an_action_is_not_blamed_on_another() -> None:
     effects, cause = summarize_reports(
-        (10, 1, Intervened("kill", "")),
+        (10, 1, Intervened("kill", arguments={"node": 1, "process": "corosync"})),
         (10, 1, Status(Part.PMXCFS, State.PMXCFS_DOWN)),
         (10, 1, Status(Part.COROSYNC, State.COROSYNC_DOWN)),
         (17, 1, Status(Part.MEMBERSHIP, State.REMOVED, peers=(2,))),

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import re
+from functools import partial
 
-from totemviz.events.state_table import FIELD_PATTERN, get_rank, get_row
+from totemviz.events.state_table import get_rank, get_row
+from totemviz.events.wordings import fill
 from totemviz.formatting import format_duration
 from totemviz.lessons.dials.disks import describe_assumptions, describe_verdict, get_disk
 from totemviz.lessons.dials.dominoes import DialRun, Domino
@@ -23,18 +24,11 @@ def name_domino(domino: Domino, target: str) -> list[str]:
     part, _, condition = domino.state.value.replace("_", " ").rpartition(" ")
     subject, verb = get_row(domino.state).card or (part or "{who}", condition)
     who = domino.nodes or target or "nodes"
-    if who == target or not target:
-        subject = subject.removeprefix("{who} ")
-    is_plural = " " in who or who == "nodes"
-
-    def fill(field: re.Match[str]) -> str:
-        if "|" in field[1]:
-            singular, plural = field[1].split("|")
-            return plural if is_plural else singular
-        return who if field[1] == "who" else _GENERAL_WORDS.get(field[1], "")
-
-    subject = FIELD_PATTERN.sub(fill, subject)
-    return [f"node {subject}" if len(subject) == 1 else subject, FIELD_PATTERN.sub(fill, verb).strip()]
+    fill_line = partial(fill, is_plural=" " in who or who == "nodes")
+    values = _GENERAL_WORDS | {"who": who}
+    is_obvious = who == target or not target
+    subject = (is_obvious and fill_line(subject, _GENERAL_WORDS)) or fill_line(subject, values)
+    return [f"node {subject}" if len(subject) == 1 else subject, fill_line(verb, values)]
 
 
 def format_domino(domino: Domino, target: str) -> str:

@@ -6,7 +6,7 @@ to a state comes from `states.toml`.
 
 from __future__ import annotations
 
-import re
+from bisect import insort
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
@@ -16,11 +16,13 @@ from itertools import chain, filterfalse
 from operator import attrgetter
 from typing import Any
 
+from totemviz.events.actions import describe_action_card, get_action_row
 from totemviz.events.events import EventId
 from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
 from totemviz.events.timeline import Timeline
-from totemviz.model.narration.status_text import NodeFormatter, fill_wording
+from totemviz.events.wordings import NodeFormatter
+from totemviz.model.narration.status_text import SAME_TIME_NS, fill_wording
 from totemviz.model.state.causes import import_networkx
 from totemviz.model.state.spans import Span, SpanLog
 from totemviz.units import SECOND
@@ -37,7 +39,6 @@ _OUTCOME_PARTS = (Part.MEMBERSHIP, Part.CLIENT)
 """The parts whose problems are included in the outcome even if a more severe problem has occurred."""
 
 _MAX_WORST_OUTCOMES = 3
-_NODE_PLACEHOLDERS = re.compile(r"\$node\d+(?: \$node\d+)*")
 
 
 class Edge(IntEnum):
@@ -52,18 +53,18 @@ class Card:
     """One step of an incident: an action, the start of a state on some nodes, or their recovery.
 
     Attributes:
-        wording: The two lines of the card, with their placeholders. Use `describe` to fill them in.
         edge: Whether the card is about the start of its spans or about their end.
-        spans: The spans of all its nodes and of all repeats. They have the same state.
+        spans: The spans of all its nodes and of all repeats. They state the same fact.
         causes: The earlier cards that led directly to its first occurrence.
+        origin: The cards that show the `Span.roots` of each of its spans. It is empty for a root or a recovery.
         number: Its position in the incident, from 1.
         restated: The spans that have no card because they only restate this one, such as a disk that was made to hang.
     """
 
-    wording: tuple[str, ...]
     edge: Edge
     spans: list[Span]
     causes: list[Card] = field(repr=False)
+    origin: frozenset[Card] = field(default=frozenset(), repr=False)
     number: int = 0
     restated: list[Span] = field(default_factory=list, repr=False)
 
@@ -100,6 +101,12 @@ class Card:
         return locate(self.spans[-1], self.edge)[0]
 
     @property
+    def spread_ns(self) -> int:
+        """How long after `time_ns` the step had happened to all its subjects, or 0 if that was at the same time."""
+        firsts = {span.subject: span for span in reversed(self.spans)}
+        return measure_spread_ns(firsts.values(), self.edge)
+
+    @property
     def event_id(self) -> EventId:
         """The ID of the event of the first occurrence."""
         return locate(self.span, self.edge)[1]
@@ -111,7 +118,7 @@ class Card:
         For an instantaneous state that recurs, this is the total number of occurrences instead.
         """
         continuations = {span.end_id for span in self.spans}
-        counts = Counter(_get_subject(span) for span in self.spans if span.id not in continuations)
+        counts = Counter(_get_owner(span) for span in self.spans if span.id not in continuations)
         most = max(counts.values())
         return len(self.spans) if most > 1 and self.span.row.is_moment else most
 
@@ -122,18 +129,15 @@ class Card:
 
     def describe(self, format_nodes: NodeFormatter, now_ns: int) -> list[str]:
         """Return the two lines of the card, such as `C disk` and `hangs`. Durations are measured up to `now_ns`."""
-
-        def name_nodes(placeholders: re.Match[str]) -> str:
-            return format_nodes([int(word.removeprefix("$node")) for word in placeholders[0].split()])
-
-        if self.is_action:
-            return [_NODE_PLACEHOLDERS.sub(name_nodes, line) for line in self.wording]
-        lines = list(self.wording)
-        guests = {span.status.name for span in self.spans if span.status.part is Part.GUEST}
-        if len(guests) > 1:
-            lines = [line.replace("{name}", f"{len(guests)} guests") for line in lines]
-        subject, verb = (fill_wording(line, self.spans, format_nodes, now_ns) for line in lines)
-        return [subject or _get_part_title(self.span), verb or self.span.row.labels[-1]]
+        if self.span.intervention is not None:
+            return describe_action_card(self.span.intervention, format_nodes)
+        row = self.span.row
+        title = load_table().parts[self.span.status.part].title
+        lines = (row.end_card if self.edge is Edge.END else row.card) or (f"{{who}} {title}", row.labels[-1])
+        names = {span.status.name for span in self.spans}
+        overrides = {"name": f"{len(names)} guests"} if len(names) > 1 else {}
+        subject, verb = (fill_wording(line, self.spans, format_nodes, now_ns, **overrides) for line in lines)
+        return [subject or title, verb or row.labels[-1]]
 
 
 @dataclass(eq=False)
@@ -224,7 +228,7 @@ def _prefer_early_faults(card: Card) -> tuple[bool, int]:
 
 def list_outcomes(cards: Iterable[Card]) -> list[Card]:
     """Return the worst problems among some cards, followed by the worst ones of the membership and of the writes."""
-    problems = [card for card in cards if card.is_problem and card.span.row.past]
+    problems = [card for card in cards if card.is_problem and card.span.is_outcome]
     problems.sort(key=lambda card: (card.span.rank, card.spans[-1].has_recovered))
     outcomes = [card for card in problems[:_MAX_WORST_OUTCOMES] if card.span.rank == problems[0].span.rank]
     for part in _OUTCOME_PARTS:
@@ -247,6 +251,13 @@ def locate(span: Span, edge: Edge) -> tuple[int, EventId]:
     assert span.end_ns is not None
     assert span.end_id is not None
     return span.end_ns, span.end_id
+
+
+def measure_spread_ns(spans: Iterable[Span], edge: Edge) -> int:
+    """Return the time between the first and the last start or end of some spans, or 0 if it is too short to show."""
+    times_ns = [locate(span, edge)[0] for span in spans]
+    spread_ns = max(times_ns) - min(times_ns)
+    return spread_ns if spread_ns >= SAME_TIME_NS else 0
 
 
 def skip_transition(spans: SpanLog, span: Span) -> Span:
@@ -297,7 +308,7 @@ class CardBuilder:
         self._now_ns = now_ns
         if edge is Edge.END:
             self._ends[span.id] = self._add_end(span)
-        elif span.state is not State.ACTION or self._timeline[span.id].body.card:
+        elif span.state is not State.ACTION or _is_injected(span):
             self._find_cards([span.id])
         cards = (self._ends if edge is Edge.END else self._starts).get(span.id, ())
         own = (card for card in cards if card.edge is edge and span.id in map(attrgetter("id"), card.spans))
@@ -318,21 +329,15 @@ class CardBuilder:
         settled = skip_transition(self._spans, span)
         if settled is not span:
             return self._find_cards([settled.id]) or causes
-        has_ended = span.end_ns is not None and span.end_ns <= self._now_ns
-        if has_ended and not span.is_notable(self._now_ns):
+        if span.has_ended(self._now_ns) and not span.is_notable(self._now_ns):
             return causes
         if span.row.card or not causes:
-            return [self._place(Card(self._choose_wording(span), Edge.START, [span], causes))]
+            origin = frozenset(self._find_cards(span.roots))
+            return [self._place(Card(Edge.START, [span], causes, origin))]
         for cause in causes:
             if cause.is_action and self._spans[span.causes[0]].state is State.ACTION:
                 cause.restated.append(span)
         return causes
-
-    def _choose_wording(self, span: Span) -> tuple[str, ...]:
-        if span.state is State.ACTION:
-            command = span.status.name.replace("_", " ")
-            return self._timeline[span.id].body.card or (command, f"on $node{span.node}" if span.node else "requested")
-        return span.row.card or (f"{{who}} {_get_part_title(span)}", span.row.labels[-1])
 
     def _add_end(self, span: Span) -> list[Card]:
         repairs = self._find_cards(span.ended_by)
@@ -340,7 +345,7 @@ class CardBuilder:
         restates_repair = repairs and not span.row.card
         if restates_repair or not span.row.end_card:
             return causes
-        return [self._place(Card(span.row.end_card, Edge.END, [span], list(dict.fromkeys(causes))))]
+        return [self._place(Card(Edge.END, [span], list(dict.fromkeys(causes))))]
 
     def _place(self, card: Card) -> Card:
         """Add a new card to its incident, or merge it into an equivalent card. Return the card that has its span."""
@@ -363,52 +368,41 @@ class CardBuilder:
         return self.incidents[-1]
 
     def _begins_incident(self, card: Card, latest: Incident) -> bool:
-        is_injected = card.is_action and bool(self._timeline[card.span.id].body.card)
-        is_first_fault = is_injected and not latest.cards[0].is_action
+        is_first_fault = _is_injected(card.span) and not latest.cards[0].is_action
         return is_first_fault or card.time_ns - latest.end_ns > INCIDENT_GAP_NS
 
 
 def _is_same_step(earlier: Card, card: Card) -> bool:
     """Return whether a new card repeats an earlier one, or is the same step on another node."""
-    if (earlier.wording, earlier.edge) != (card.wording, card.edge):
+    if (earlier.edge, earlier.origin) != (card.edge, card.origin) or earlier.span.fact != card.span.fact:
         return False
-    words = "".join(card.wording)
-    shows_detail = card.is_action or "{detail}" in words
-    if shows_detail and earlier.span.status.detail != card.span.status.detail:
-        return False
-    if card.edge is Edge.START and not _have_same_origin(earlier, card):
-        return False
-    names_subject = "{who}" in words or "{name}" in words
-    if _is_simultaneous(earlier, card) or not names_subject:
+    if _is_simultaneous(earlier, card):
         return True
-    if card.span.status.part is Part.KNET:
+    if card.span.state is State.KNET_DOWN:
         return _collect_links(card) <= _collect_links(earlier)
-    return _get_subject(card.span) in map(_get_subject, earlier.spans)
+    return card.span.subject in map(attrgetter("subject"), earlier.spans)
 
 
 def _collect_links(card: Card) -> set[frozenset[int]]:
     return {frozenset((span.node, peer)) for span in card.spans for peer in span.status.peers}
 
 
-def _have_same_origin(earlier: Card, card: Card) -> bool:
-    return earlier.roots == card.roots or not card.roots.isdisjoint({earlier, *earlier.roots})
-
-
 def _is_simultaneous(earlier: Card, card: Card) -> bool:
-    return card.time_ns - earlier.time_ns <= SPREAD_NS
+    return -SAME_TIME_NS < card.time_ns - earlier.time_ns <= SPREAD_NS
 
 
 def _merge(earlier: Card, card: Card) -> None:
-    earlier.spans.append(card.span)
+    insort(earlier.spans, card.span, lo=1, key=lambda span: locate(span, card.edge))
     if _is_simultaneous(earlier, card):
         known = [cause for cause in card.causes if cause.number < earlier.number]
         earlier.causes = list(dict.fromkeys([*earlier.causes, *known]))
 
 
-def _get_subject(span: Span) -> int | str:
-    """Return the node or the guest that a span is about."""
+def _get_owner(span: Span) -> int | str:
+    """Return the node or the guest that has reported a span."""
     return span.node or span.status.name
 
 
-def _get_part_title(span: Span) -> str:
-    return load_table().parts[span.status.part].title
+def _is_injected(span: Span) -> bool:
+    """Return whether a span is an intervention other than ordinary use of the cluster."""
+    return span.intervention is not None and get_action_row(span.intervention).card is not None

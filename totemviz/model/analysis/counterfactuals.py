@@ -64,13 +64,7 @@ class Problem:
 
     def _list_occurrences(self, history: History) -> list[Span]:
         same = [span for span in history.spans if span.state is self.span.state]
-        return [span for span in same if self._has_same_subject(span) and span.is_notable(history.end_ns)]
-
-    def _has_same_subject(self, other: Span) -> bool:
-        """Return whether `other` matches any node or guest that is named on the problem's card."""
-        is_other_node = "{who}" in self._wording and other.node != self.span.node
-        is_other_name = "{name}" in self._wording and other.status.name != self.span.status.name
-        return not is_other_node and not is_other_name
+        return [span for span in same if span.subject == self.span.subject and span.is_notable(history.end_ns)]
 
     def _has_substitute(self, rerun: History) -> bool:
         """Return whether the part ends up in an equally serious state, such as `separated` instead of `removed`."""
@@ -92,9 +86,6 @@ class Problem:
         return ActionEffect(True, f"Without this action, “{self._label}” {predicate}.")
 
     @property
-    def _wording(self) -> str:
-        return " ".join(self.span.row.card or ()).removesuffix(" {duration}")
-
-    @property
     def _label(self) -> str:
-        return fill_wording(self._wording, [self.span], self.history.format_nodes, self.now_ns)
+        wording = " ".join(self.span.row.card or ())
+        return fill_wording(wording, [self.span], self.history.format_nodes, self.now_ns, duration="")

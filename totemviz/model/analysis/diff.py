@@ -90,7 +90,7 @@ def list_extra_actions(run: Timeline, other: Timeline, time_ns: int) -> list[Eve
     """Return the actions of the user or the scenario up to `time_ns` that are in `run` but not in `other`."""
     ours, theirs = (
         [
-            ((event.time_ns, event.body.text), event)
+            ((event.time_ns, event.body.action, repr(event.body.arguments)), event)
             for event in timeline[: timeline.position_at(time_ns) + 1]
             if isinstance(event.body, Intervened)
         ]

@@ -7,21 +7,22 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from itertools import takewhile
+from itertools import chain, takewhile
 from typing import NamedTuple, TypeAlias
 
 from totemviz.events import events as ev
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.formatting import format_duration
-from totemviz.model.analysis.cards import Card, Edge, list_outcomes, locate, skip_transition
+from totemviz.model.analysis.cards import Card, Edge, list_outcomes, locate, measure_spread_ns, skip_transition
 from totemviz.model.analysis.counterfactuals import ActionEffect
 from totemviz.model.analysis.history import History
 from totemviz.model.analysis.packet_causes import trace_causes
 from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.event_text import describe_event, is_milestone
-from totemviz.model.narration.formatting import format_collapsed_steps, format_sentence
-from totemviz.model.narration.status_text import fill_wording
+from totemviz.model.narration.formatting import format_collapsed_steps
+from totemviz.model.narration.status_text import SAME_TIME_NS
 from totemviz.model.state.causes import CauseGraph
 from totemviz.model.state.spans import Span
 from totemviz.units import MS, SECOND
@@ -37,6 +38,9 @@ SAME_LINE_NS = SECOND
 
 UNCOLLAPSED_FINAL_EVENTS = 3
 
+_PARTS_AT_STAKE = (Part.WATCHDOG, Part.GUEST, Part.HA)
+"""The parts whose open problems are explained with an outcome: a pending reset, a guest, and what it waits for."""
+
 _SYMPTOMS: dict[type, Part] = {
     ev.WatchdogWarned: Part.WATCHDOG,
     ev.LrmStateChanged: Part.LOCK,
@@ -46,10 +50,21 @@ _SYMPTOMS: dict[type, Part] = {
 
 
 class Change(NamedTuple):
-    """The start or the end of a span."""
+    """The start or the end of a span. For an incident's outcome, `related` has the other effects to explain."""
 
     span: Span
     edge: Edge = Edge.START
+    related: tuple[Span, ...] = ()
+
+    @property
+    def time_ns(self) -> int:
+        """When the change happened."""
+        return locate(self.span, self.edge)[0]
+
+    @property
+    def event_id(self) -> ev.EventId:
+        """The ID of the event that reported the change."""
+        return locate(self.span, self.edge)[1]
 
 
 Topic: TypeAlias = Change | ev.Event
@@ -63,12 +78,14 @@ class Reason(NamedTuple):
         event: The event at which it happened, or None for a remark about the previous line.
         meaning: A sentence that teaches why this matters, or "".
         card: The card that shows it, or None.
+        spread_ns: How much later it had happened to all the nodes that it names, or 0.
     """
 
     text: str
     event: ev.Event | None = None
     meaning: str = ""
     card: Card | None = None
+    spread_ns: int = 0
 
 
 # What to explain
@@ -77,8 +94,8 @@ class Reason(NamedTuple):
 def choose_topic(history: History, cursor_id: ev.EventId, now_ns: int, picked_id: ev.EventId = -1) -> Topic:
     """Return what a user who asks "why?" at the event `cursor_id` and the time `now_ns` most likely means.
 
-    This is the event that the user has picked or stepped to, or else the worst current problem, or else the result of
-    the latest incident or action. `history` must be up to date.
+    This is the event that the user has picked or stepped to, or else the worst outcome of the latest incident, or else
+    the result of the latest action. `history` must be up to date.
     """
     event: ev.Event = history.timeline[cursor_id]
     own = find_topic(history, event)
@@ -88,7 +105,7 @@ def choose_topic(history: History, cursor_id: ev.EventId, now_ns: int, picked_id
     if now_ns - _find_action_time_ns(history.timeline, event) <= DIRECT_EFFECT_NS:
         return own
     cards = [card for card in history.find_incident(now_ns).cards if card.time_ns <= now_ns]
-    return _find_current_problem(cards, now_ns) or _find_result(history, cards, event) or event
+    return _find_result(history, cards, event, now_ns)
 
 
 def find_topic(history: History, event: ev.Event) -> Topic:
@@ -96,9 +113,9 @@ def find_topic(history: History, event: ev.Event) -> Topic:
     changes = [Change(span, card.edge) for card in history.cards for span in card.spans]
     if type(event.body) in _SYMPTOMS:
         return next((change for change in reversed(changes) if _is_symptom_of(change, event)), event)
-    simultaneous = [change for change in changes if 0 <= event.time_ns - locate(*change)[0] <= SAME_MOMENT_NS]
+    simultaneous = [change for change in changes if 0 <= event.time_ns - change.time_ns <= SAME_MOMENT_NS]
     for change in simultaneous:
-        if locate(*change)[1] == event.id:
+        if change.event_id == event.id:
             return change
     related = [change for change in simultaneous if _is_report_of(change, event)]
     return min(related, key=lambda change: _measure_distance(change, event), default=event)
@@ -124,7 +141,7 @@ def _is_report_of(change: Change, event: ev.Event) -> bool:
 
 def _measure_distance(change: Change, event: ev.Event) -> tuple[bool, int]:
     """Return a sort key that puts the changes reported before `event` last, and otherwise sorts by severity."""
-    return locate(*change)[1] < event.id, change.span.rank
+    return change.event_id < event.id, change.span.rank
 
 
 def _find_action_time_ns(timeline: Timeline, event: ev.Event) -> float:
@@ -132,38 +149,21 @@ def _find_action_time_ns(timeline: Timeline, event: ev.Event) -> float:
     return root.time_ns if isinstance(root.body, ev.Intervened) else float("-inf")
 
 
-def _find_current_problem(cards: list[Card], now_ns: int) -> Change | None:
-    """Return the worst open problem, unless lasting damage, such as a lost write, is worse."""
-    problems = [span for card in cards if card.is_problem for span in card.spans if span.start_ns <= now_ns]
-    current = [span for span in problems if span.end_ns is None or span.end_ns > now_ns]
-    if not current:
-        return None
-    moments = [span for span in problems if span.row.is_moment]
-    return Change(min([*current, *moments], key=lambda span: (span.rank, -span.id)))
-
-
-def _find_result(history: History, cards: list[Card], current: ev.Event) -> Topic | None:
-    """Return the result of the latest action if nothing notable has followed it, or else the incident's outcome."""
-    actions = [span for span in history.spans if span.state is State.ACTION and span.id <= current.id]
-    if actions and all(card.last_ns < actions[-1].start_ns for card in cards):
+def _find_result(history: History, cards: list[Card], current: ev.Event, now_ns: int) -> Topic:
+    """Return the incident's outcome. If the incident was over before the latest action, return that action's result."""
+    begun = [span for span in history.spans if span.id <= current.id and span.is_notable(now_ns)]
+    ongoing = [span for span in begun if not span.has_ended(now_ns)]
+    actions = [span for span in begun if span.state is State.ACTION]
+    if actions and not ongoing and all(card.last_ns < actions[-1].start_ns for card in cards):
         return _find_reply(history.timeline, actions[-1], current)
     if not cards:
-        return None
-    card = _choose_outcome(cards)
-    spans = [span for span in card.spans if locate(span, card.edge)[0] <= current.time_ns]
-    return Change(max(spans, key=lambda span: span.get_duration_ns(current.time_ns)), card.edge)
-
-
-def _choose_outcome(cards: list[Card]) -> Card:
-    """Return the worst outcome or, if it affected the user's writes, the card for that effect.
-
-    The effect is preferred because its explanation includes the outcome.
-    """
+        return current
     worst, *others = list_outcomes(cards) or cards[-1:]
-    for card in others:
-        if card.span.status.part is Part.CLIENT and worst in card.causes:
-            return card
-    return worst
+    reached = [span for span in worst.spans if locate(span, worst.edge)[0] <= now_ns]
+    span = max(reached, key=lambda span: span.get_duration_ns(now_ns))
+    stakes = [other for other in ongoing if other.status.part in _PARTS_AT_STAKE]
+    stakes += [card.span for card in others if card.span.status.part is Part.CLIENT]
+    return Change(span, worst.edge, tuple(filter(span.shares_root_with, stakes)))
 
 
 def _find_reply(timeline: Timeline, action: Span, current: ev.Event) -> Topic:
@@ -188,7 +188,11 @@ def find_root_action(history: History, topic: Topic) -> ev.Event | None:
 
 
 def explain(
-    history: History, cursor: Cursor, topic: Topic, effects: Mapping[ev.EventId, ActionEffect] | None = None
+    history: History,
+    cursor: Cursor,
+    topic: Topic,
+    effects: Mapping[ev.EventId, ActionEffect] | None = None,
+    now_ns: int = 0,
 ) -> list[Reason]:
     """Return the causes of a topic in time order, including the topic itself.
 
@@ -197,21 +201,24 @@ def explain(
         cursor: Any cursor on the run's timeline. It doesn't move.
         topic: The result of `choose_topic` or `find_topic`.
         effects: The results of reruns, by the ID of the omitted action. An action that matters becomes a cause.
+        now_ns: The time that decides the tenses and the timers, or 0 for the end of the history.
     """
     if not isinstance(topic, Change):
         return list(_explain_event(cursor, topic))
     effects = effects or {}
     needed = [history.spans[action] for action, effect in effects.items() if effect.matters]
+    phraser = Phraser(history.names, now_ns or history.end_ns, not history.is_simulation)
     reasons = []
     for group in _group_spans([*_list_causes(history, topic), *needed]):
         first = group[0]
-        reasons.append(_describe_spans(history, cursor, group))
+        reasons.append(_describe_spans(history, cursor, group, phraser))
         if first.id in effects:
             reasons.append(Reason(effects[first.id].text))
         if not first.causes and first.state is not State.ACTION:
-            reasons.append(Reason(f"No earlier cause is known. {first.row.hint}".strip()))
+            reasons.append(Reason(f"No earlier cause is known. {phraser.fill(first.row.hint, group)}".strip()))
     if topic.edge is Edge.END:
-        reasons.append(_describe_end(history, topic))
+        text = phraser.to_sentence(phraser.describe_end([topic.span]))
+        reasons.append(Reason(text, history.timeline[topic.event_id], card=find_card(history, topic)))
     return reasons
 
 
@@ -225,52 +232,39 @@ def find_card(history: History, change: Change) -> Card | None:
 
 def _list_causes(history: History, topic: Change) -> list[Span]:
     """Return the topic's span and its causes. For the end of a span, include the repairs and their causes."""
-    targets = [topic.span]
+    targets = [topic.span, *topic.related]
     graph = CauseGraph(history.spans)
     if topic.edge is Edge.END:
         for span in (topic.span, *graph.list_ancestors(topic.span)):
-            targets += [history.spans[repair] for repair in span.ended_by if repair < locate(*topic)[1]]
+            targets += [history.spans[repair] for repair in span.ended_by if repair < topic.event_id]
     return [span for target in targets for span in (*graph.list_ancestors(target), target)]
 
 
 def _group_spans(spans: list[Span]) -> list[list[Span]]:
-    """Group the spans in which several nodes reach one state at about the same time. The groups are in time order."""
-    groups: defaultdict[State, list[list[Span]]] = defaultdict(list)
+    """Group the spans that state one fact, for the same reasons, at about one time. The groups are in time order."""
+    groups: defaultdict[object, list[list[Span]]] = defaultdict(list)
     by_id = {span.id: span for span in spans}
     for _, span in sorted(by_id.items()):
-        same = groups[span.state]
-        is_unique = "{detail}" in span.row.text
-        if is_unique or not same or span.start_ns - same[-1][0].start_ns > SAME_LINE_NS:
+        same = groups[span.fact, frozenset(span.roots) - {span.id}]
+        if span.state is State.ACTION or not same or span.start_ns - same[-1][0].start_ns > SAME_LINE_NS:
             same.append([])
         same[-1].append(span)
-    return sorted((group for same in groups.values() for group in same), key=lambda group: group[0].id)
+    return sorted(chain.from_iterable(groups.values()), key=lambda group: group[0].id)
 
 
-def _describe_spans(history: History, cursor: Cursor, spans: list[Span]) -> Reason:
+def _describe_spans(history: History, cursor: Cursor, spans: list[Span], phraser: Phraser) -> Reason:
     first = spans[0]
     event = history.timeline[first.id]
     card = find_card(history, Change(skip_transition(history.spans, first)))
     if first.state is State.ACTION:
-        return Reason(_to_sentence(history, describe_event(event, cursor.state)), event, card=card)
-    if card is not None and not first.row.is_moment:  # Otherwise, the other nodes would seem to be unaffected.
-        same = [span for span in card.spans if span.state is first.state]
-        spans = [*spans, *(span for span in same if abs(span.start_ns - first.start_ns) <= SAME_LINE_NS)]
-    text = fill_wording(first.row.text, spans, history.format_nodes, history.end_ns) or first.row.labels[-1]
-    if all(span.has_recovered for span in spans):
-        text += fill_wording(" (this lasts {duration})", spans, history.format_nodes, history.end_ns)
+        return Reason(phraser.to_sentence(describe_event(event, cursor.state)), event, card=card)
+    if card is not None and card.span.state is first.state:  # Otherwise, the other nodes would seem to be unaffected.
+        spans = [*spans, *(span for span in card.spans if abs(span.start_ns - first.start_ns) < SAME_TIME_NS)]
     mark = "≈ " if first.is_inferred else ""
-    return Reason(mark + _to_sentence(history, text), event, first.row.meaning, card)
-
-
-def _describe_end(history: History, end: Change) -> Reason:
-    time_ns, event_id = locate(*end)
-    words = fill_wording(" ".join(end.span.row.end_card or ()), [end.span], history.format_nodes, time_ns)
-    text = f"{words} after {format_duration(end.span.get_duration_ns(time_ns))}"
-    return Reason(_to_sentence(history, text), history.timeline[event_id], card=find_card(history, end))
-
-
-def _to_sentence(history: History, text: str) -> str:
-    return format_sentence(text, history.names.values())
+    text = mark + phraser.to_sentence(phraser.describe(spans))
+    if not first.has_ended(phraser.now_ns):
+        text = f"{text} {phraser.describe_timer(spans)}".strip()
+    return Reason(text, event, first.row.meaning, card, measure_spread_ns(spans, Edge.START))
 
 
 def _explain_event(cursor: Cursor, event: ev.Event) -> Iterator[Reason]:
@@ -303,5 +297,6 @@ def explain_event(timeline: Timeline, event_id: ev.EventId) -> list[str]:
     lines = []
     for reason in explain(history, cursor, find_topic(history, timeline[event_id])):
         stamp = "" if reason.event is None else f"{reason.event.time_ns / SECOND:12.6f} s"
-        lines.append(f"{stamp:14}  {reason.text}")
+        spread = f" (The last one followed {format_duration(reason.spread_ns)} later.)" if reason.spread_ns else ""
+        lines.append(f"{stamp:14}  {reason.text}{spread}")
     return lines

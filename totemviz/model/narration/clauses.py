@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from typing import Self
 
 from totemviz.events.status import State
-from totemviz.formatting import pluralize
 from totemviz.model.narration.formatting import format_sentence, name_nodes
 from totemviz.model.narration.status_text import fill_wording
 from totemviz.model.state.cluster import ClusterState
@@ -41,48 +40,51 @@ class Phraser:
         """Return a phraser that uses the nodes' host names."""
         return cls({nodeid: node.info.name for nodeid, node in state.nodes.items()}, now_ns, state.is_recorded)
 
-    def describe(self, group: Sequence[Span], *, follows: Sequence[Span] = ()) -> str:
-        """Return a clause, which is in the present tense if all spans are open.
+    def describe(self, group: Sequence[Span]) -> str:
+        """Return a clause, which is in the present tense only if no span has ended."""
+        if any(span.has_ended(self.now_ns) for span in group):
+            return self.describe_past(group)
+        return self._fill_clause(group[0].row.text, group)
 
-        `follows` is the group of the previous clause. If both clauses have the same subject, this one has a pronoun.
-        """
-        if all(span.end_ns is None for span in group):
-            return self._fill_clause(group[0].row.text, group, follows)
-        return self.describe_past(group, follows=follows)
-
-    def describe_past(self, group: Sequence[Span], *, follows: Sequence[Span] = ()) -> str:
+    def describe_past(self, group: Sequence[Span]) -> str:
         """Return a clause in the past tense. It has a duration only if the end of every span is known."""
         row = group[0].row
-        wording = row.past or row.text
-        is_instant = not any(span.get_duration_ns(self.now_ns) for span in group)
-        if is_instant or any(span.next_state in (None, State.UNKNOWN) for span in group):
-            wording = wording.replace(" for {duration}", "")
-        return self._fill_clause(wording, group, follows)
+        if not all(map(self._has_known_end, group)):
+            return self._fill_clause(row.past, group, duration="")
+        return self._fill_clause(row.near_miss if all(span.is_near_miss for span in group) else row.past, group)
 
-    def describe_fully(self, group: Sequence[Span], *, follows: Sequence[Span] = ()) -> str:
+    def describe_end(self, group: Sequence[Span]) -> str:
+        """Return a clause for the recovery from a state that has an `end_card`, such as `pmxcfs on C resumes`."""
+        return self._fill_clause(group[0].row.end_text, group)
+
+    def describe_fully(self, group: Sequence[Span]) -> str:
         """Return the clause of `describe`, with a note if the state has recurred or is only inferred."""
         notes = []
         if min(Counter(span.key for span in group).values()) > 1:
             notes.append("more than once")
         if any(span.is_inferred for span in group):
             notes.append("inferred")
-        clause = self.describe(group, follows=follows)
+        clause = self.describe(group)
         return f"{clause} ({', '.join(notes)})" if notes else clause
 
     def describe_timer(self, group: Sequence[Span]) -> str:
         """Return a sentence about the group's running timer, or "" if it has none."""
-        return fill_wording(group[0].row.timer, group, self.name_nodes, self.now_ns)
+        return self.fill(group[0].row.timer, group)
 
     def to_sentence(self, text: str) -> str:
         """Capitalize text, unless it starts with a name, and add a period."""
         return format_sentence(text, self.names.values())
 
-    def _fill_clause(self, wording: str, group: Sequence[Span], follows: Sequence[Span]) -> str:
-        nodes = {span.node for span in group}
-        has_same_subject = nodes == {span.node for span in follows} and follows[0].row.text.startswith("{who} ")
-        if has_same_subject and wording.startswith("{who} "):
-            wording = wording.replace("{who}", pluralize(nodes, "it", "they"), 1)
-        return fill_wording(wording, group, self.name_nodes, self.now_ns)
+    def fill(self, wording: str, group: Sequence[Span], **overrides: str) -> str:
+        """Fill in any wording of the group's state, as `fill_wording` does."""
+        return fill_wording(wording, group, self.name_nodes, self.now_ns, **overrides)
+
+    def _fill_clause(self, wording: str, group: Sequence[Span], **overrides: str) -> str:
+        """Fill in a wording. Fall back to the state's name if a recording lacks one of the values."""
+        return self.fill(wording, group, **overrides) or group[0].state.replace("_", " ")
+
+    def _has_known_end(self, span: Span) -> bool:
+        return span.has_ended(self.now_ns) and span.next_state not in (None, State.UNKNOWN, span.state)
 
     def name_nodes(self, nodeids: Collection[int]) -> str:
         """Return the words for some nodes, such as `pve1 and pve2`."""

@@ -10,14 +10,14 @@ writer waits only for its own node.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from posixpath import basename
 from typing import Any, Literal, NamedTuple, TypeAlias
 
 from totemviz.events import events as ev
+from totemviz.events.actions import describe_action
 from totemviz.events.labels import PACKET_LABELS
 from totemviz.events.message_contents import Purpose, read_cpg_content
 from totemviz.events.multicast_dissector import (
@@ -27,9 +27,10 @@ from totemviz.events.multicast_dissector import (
     extract_recovered_message,
     iter_file_changes,
 )
-from totemviz.events.state_table import FIELD_PATTERN, NEUTRAL_STATES, get_row, load_table
+from totemviz.events.state_table import get_row, load_table
 from totemviz.events.status import Part, Status
 from totemviz.events.timeline import Timeline
+from totemviz.events.wordings import fill
 from totemviz.formatting import format_count, format_duration, join_with_and
 from totemviz.model.narration import formatting
 from totemviz.model.narration.message_text import describe_message
@@ -142,7 +143,7 @@ def describe_intervention(event: ev.Event, state: ClusterState) -> str:
     usual description. `state` supplies the node labels.
     """
     return (
-        _label_nodes_in_intervention(event.body, state)
+        describe_action(event.body, partial(formatting.format_nodes, state))
         if isinstance(event.body, ev.Intervened)
         else describe_event(event, state)
     )
@@ -166,8 +167,7 @@ def _describe_status(body: Status, node: str, state: ClusterState) -> str:
         subject = formatting.format_guest(subject)
     if node != formatting.format_node(state, ev.WORLD):
         subject += f" on {node}"
-    labels = () if body.state in NEUTRAL_STATES else get_row(body.state).labels
-    plain_labels = (label for label in labels if not FIELD_PATTERN.search(label))
+    plain_labels = filter(None, (fill(label, {}) for label in get_row(body.state).labels))
     return f"status of {subject}: {next(plain_labels, body.state.replace('_', ' '))}"
 
 
@@ -179,12 +179,8 @@ def _describe_timeouts_changed(body: ev.TimeoutsChanged, node: str, state: Clust
     return f"the timeouts on {where} are now {values}"
 
 
-def _label_nodes_in_intervention(body: ev.Intervened, state: ClusterState) -> str:
-    return re.sub(r"node (\d+)", lambda match: formatting.format_node(state, int(match[1])), body.text)
-
-
 def _describe_intervened(body: ev.Intervened, _node: str, state: ClusterState) -> str:
-    text = _label_nodes_in_intervention(body, state)
+    text = describe_action(body, partial(formatting.format_nodes, state))
     return f"{'scenario' if body.is_scripted else 'you'}: {text}" if state.is_simulated else text
 
 

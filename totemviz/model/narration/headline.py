@@ -220,7 +220,7 @@ def _is_headline_event(event: ev.Event) -> bool:
 @lru_cache(maxsize=1)
 def _list_last_incident(state: ClusterState, version: int, parts: frozenset[Part]) -> list[Span]:
     """Return the periods of `parts` that have ended since the last intervention that had an effect."""
-    periods = [period for period in list_periods(state.spans, state.time_ns) if period.row.past]
+    periods = [period for period in list_periods(state.spans, state.time_ns) if period.is_outcome]
     roots = (state.spans[root] for root in collect_roots(periods))
     since_ns = max((root.start_ns for root in roots if root.state is State.ACTION), default=0)
     recent = (period for period in periods if period.end_ns is not None and period.end_ns >= since_ns)

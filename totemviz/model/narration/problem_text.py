@@ -5,47 +5,23 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from totemviz.events.state_table import Severity
-from totemviz.events.status import Part, State
+from totemviz.events.status import Part
+from totemviz.model.narration.cause_text import list_causes
 from totemviz.model.narration.clauses import Phraser
-from totemviz.model.state.causes import trace_wait
 from totemviz.model.state.periods import collect_roots, group_by_state, has_single_fault
 from totemviz.model.state.spans import Span, SpanLog
-
-MAX_CAUSES = 2
-"""How many kinds of faults a sentence names as causes."""
 
 
 def describe_problems(log: SpanLog, problems: Sequence[Span], phraser: Phraser) -> list[str]:
     """Describe one or more notable spans, with the most important sentence first."""
     worst, *others = group_by_state(problems)
-    causes = _find_causes(log, worst, problems, phraser.now_ns)
     text = phraser.describe_fully(worst)
-    if causes:
+    if causes := list_causes(log, worst, phraser):
         text += " because " if has_single_fault(log, problems) else ", probably because "
-        text += " and ".join(phraser.describe(cause, follows=worst) for cause in causes)
-    named = {span.id for cause in causes for span in cause}
-    others = [group for group in others if named.isdisjoint(span.id for span in group)]
+        text += " and ".join(causes)
+        roots = collect_roots(worst)
+        others = [group for group in others if collect_roots(group) - roots or not log.is_origin(group[0])]
     return [phraser.to_sentence(text), *_list_details(worst, others, phraser)]
-
-
-def _find_causes(log: SpanLog, effects: list[Span], problems: Sequence[Span], now_ns: int) -> list[list[Span]]:
-    """Return the faults behind a group of spans, grouped by state."""
-    origins = [_find_origin(log, effect, now_ns) for effect in effects]
-    # One fault, such as a failed switch, can put several nodes into the same state.
-    faults = {(origin.state, origin.roots) for origin in origins}
-    origins += [span for span in problems if (span.state, span.roots) in faults]
-    return group_by_state(origin for origin in origins if origin.state is not effects[0].state)[:MAX_CAUSES]
-
-
-def _find_origin(log: SpanLog, span: Span, now_ns: int) -> Span:
-    """Return the fault that keeps `span` in its state, or else the one that began it, or else `span` itself."""
-    if span.end_ns is None:
-        span = [span, *trace_wait(log, span, now_ns)][-1]
-    while span.causes and log[span.causes[0]].state is not State.ACTION:
-        span = log[span.causes[0]]
-        if span.row.is_moment:  # A single event, such as a failed start, is a complete reason.
-            break
-    return span
 
 
 def _list_details(worst: list[Span], others: list[list[Span]], phraser: Phraser) -> list[str]:

@@ -2,52 +2,44 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Collection, Sequence
-from typing import TypeAlias
+from collections.abc import Sequence
 
 from totemviz.events.events import WORLD
-from totemviz.events.state_table import FIELD_PATTERN, load_table
+from totemviz.events.state_table import load_table
 from totemviz.events.status import State
+from totemviz.events.wordings import NodeFormatter, fill
 from totemviz.formatting import format_duration, format_seconds, join_with_and
 from totemviz.model.narration.formatting import MAX_NAMED_GUESTS, format_guest
 from totemviz.model.state.spans import Span
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
-NodeFormatter: TypeAlias = Callable[[Collection[int]], str]
-"""Returns the words for some node IDs, such as `A and B` or `pve1 and pve2`."""
+SAME_TIME_NS = 100 * MS
+"""Times that differ by less than this are shown as one, because the screen has tenths of a second."""
 
 
-def fill_wording(wording: str, spans: Sequence[Span], format_nodes: NodeFormatter, now_ns: int) -> str:
-    """Return a wording for one or more spans of the same state, or "" if one of its placeholders has no value.
+def fill_wording(
+    wording: str, spans: Sequence[Span], format_nodes: NodeFormatter, now_ns: int, **overrides: str
+) -> str:
+    """Return a wording for one or more spans of the same state, or "" if a required placeholder has no value.
 
-    For several spans, `{left}` refers to the earliest deadline, and `{duration}` to the longest span.
+    For several spans, `{left}` refers to the earliest deadline, and `{detail}` has a value only if they agree on it.
+    `overrides` replaces the values of placeholders.
     """
     nodes = sorted({span.node for span in spans} - {WORLD})
     peers = sorted({peer for span in spans for peer in span.status.peers})
-    names = sorted({_format_name(span) for span in spans})
+    names = sorted(set(map(_format_name, spans)))
+    details = {span.status.detail for span in spans}
     values = {
         "who": format_nodes(nodes) if nodes else "",
         "peers": format_nodes(peers) if peers else "",
-        "links": _format_links(spans, format_nodes) if "{links}" in wording else "",
+        "links": _format_links(spans, format_nodes),
         "name": f"{len(names)} guests" if len(names) > MAX_NAMED_GUESTS and not nodes else join_with_and(names),
-        "detail": spans[0].status.detail,
+        "detail": details.pop() if len(details) == 1 else "",
         "left": format_time_left(spans, now_ns),
-        "duration": _format_longest(spans, now_ns),
+        "duration": _format_range([span.get_duration_ns(now_ns) for span in spans]),
+        "margin": _format_range([span.margin_ns for span in spans]),
     }
-    if not values["detail"]:
-        wording = wording.removesuffix(" ({detail})")
-    if any(values.get(field) == "" for field in FIELD_PATTERN.findall(wording)):
-        return ""
-    is_plural = len(nodes or names) > 1
-
-    def fill(field: re.Match[str]) -> str:
-        if field[1] in values:
-            return values[field[1]]
-        singular, plural = field[1].split("|")
-        return plural if is_plural else singular
-
-    return FIELD_PATTERN.sub(fill, wording)
+    return fill(wording, values | overrides, is_plural=len(nodes or names) > 1)
 
 
 def list_labels(span: Span, format_nodes: NodeFormatter, now_ns: int) -> list[str]:
@@ -70,21 +62,27 @@ def format_time_left(spans: Sequence[Span], now_ns: int) -> str:
 
 
 def _format_links(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
-    """Return `to C` if the links between the nodes and their peers have only C in common, or else `between A and B`."""
+    """Name the links between the nodes and their peers, as in `between A and B` or `from C to A and B`."""
     links = [{span.node, peer} for span in spans for peer in span.status.peers]
     if not links:
         return ""
+    ends = set.union(*links)
     shared = set.intersection(*links)
     if len(shared) == 1:
-        return f"to {format_nodes(shared)}"
-    return f"between {format_nodes(sorted(set.union(*links)))}"
+        return f"from {format_nodes(shared)} to {format_nodes(sorted(ends - shared))}"
+    return f"between {format_nodes(sorted(ends))}"
 
 
 def _format_name(span: Span) -> str:
     return format_guest(span.status.name) if span.node == WORLD else span.status.name
 
 
-def _format_longest(spans: Sequence[Span], now_ns: int) -> str:
-    durations_ns = [span.get_duration_ns(now_ns) for span in spans]
-    longest = format_duration(max(durations_ns))
-    return longest if max(durations_ns) - min(durations_ns) < SECOND else f"up to {longest}"
+def _format_range(durations_ns: Sequence[int]) -> str:
+    """Return a duration that holds for all of `durations_ns`, such as `6 s` or `6 s to 11.0 s`, or "" if one is 0."""
+    shortest_ns = min(durations_ns)
+    longest_ns = max(durations_ns)
+    if shortest_ns <= 0:
+        return ""
+    if longest_ns - shortest_ns < SAME_TIME_NS:
+        return format_duration(longest_ns)
+    return " to ".join(dict.fromkeys(map(format_duration, (shortest_ns, longest_ns))))

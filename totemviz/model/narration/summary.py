@@ -6,19 +6,18 @@ They state only what was reported. A recording can be incomplete, so they never 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import filterfalse
 
 from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
+from totemviz.model.narration.cause_text import list_causes
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.state.causes import CauseGraph
 from totemviz.model.state.periods import collect_roots, group_by_state, has_single_fault, is_part_of, is_serious
 from totemviz.model.state.spans import Span, SpanLog
 
-MAX_ORIGINS = 2
-"""How many kinds of faults a sentence names as causes."""
-
-_OBVIOUS_STEPS = (State.WATCHDOG_EXPIRED, State.SEPARATED, State.KNET_DOWN)
-"""The intermediate states that explanations omit because they only restate the fault or its effect."""
+_OBVIOUS_STEPS = (State.WATCHDOG_EXPIRED, State.SEPARATED, State.KNET_DOWN, State.JOIN_STORM)
+"""The intermediate states that explanations omit because they restate another state, or are named anyway."""
 
 _INTERNAL_PARTS = (Part.FSYNC, Part.TOKEN, Part.LOCK, Part.WATCHDOG)
 """The parts whose states can explain an effect, but aren't worth naming as a second effect."""
@@ -35,42 +34,29 @@ def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[s
     Returns:
         The sentences, or an empty list if nothing notable has happened.
     """
-    periods = [period for period in periods if period.row.past]
+    periods = [period for period in periods if period.is_outcome]
     if not periods:
         return []
     worst = group_by_state(periods)[0]
-    graph = CauseGraph(log)
-    causes = _find_causes(graph, worst, periods)
-    others = _list_other_effects(periods, worst, causes)
-    related = _select_effects_of(graph, [*_find_origins(log, causes), worst[0]], others)
-    effects = phraser.describe_fully(worst)
-    if related:
-        effects += f", and {phraser.describe_fully(group_by_state(related)[0], follows=worst)}"
-    sentences = [effects]
-    if causes := [cause for cause in causes if cause.state is not State.JOIN_STORM]:
+    steps = _find_steps(log, worst, periods)
+    others = _list_other_effects(periods, worst, steps)
+    related = _select_related(others, worst)
+    sentences = [", and ".join(map(phraser.describe_fully, [worst, *group_by_state(related)[:1]]))]
+    if causes := list_causes(log, worst, phraser, periods):
         verb = "happened" if has_single_fault(log, periods) else "probably happened"
-        sentences.append(f"this {verb} because {_explain(log, causes, phraser)}")
+        sentences.append(f"this {verb} because {_explain(log, causes, steps, phraser)}")
     if addition := _choose_addition(periods, worst, others, related):
         sentences.append(f"in addition, {phraser.describe_fully(addition)}")
     return [phraser.to_sentence(sentence) for sentence in sentences]
 
 
-def _find_causes(graph: CauseGraph, effects: Sequence[Span], periods: Sequence[Span]) -> list[Span]:
-    """Return the periods that led to `effects`.
-
-    If a part has several effects, only the open effect is used, or the first effect if none is open.
-    """
-    chosen = {effect.key: effect for effect in reversed(effects)}
-    chosen |= {effect.key: effect for effect in effects if effect.end_ns is None}
-    ancestors = {ancestor.id: ancestor for effect in chosen.values() for ancestor in graph.list_ancestors(effect)}
+def _find_steps(log: SpanLog, effects: Sequence[Span], periods: Sequence[Span]) -> list[Span]:
+    """Return the periods that led to the latest of `effects` in each part."""
+    graph = CauseGraph(log)
+    latest = {effect.key: effect for effect in effects}
+    ancestors = {ancestor.id: ancestor for effect in latest.values() for ancestor in graph.list_ancestors(effect)}
     candidates = (period for period in periods if period.state is not effects[0].state)
     return [period for period in candidates if any(is_part_of(ancestor, period) for ancestor in ancestors.values())]
-
-
-def _find_origins(log: SpanLog, causes: Sequence[Span]) -> list[Span]:
-    """Return the root faults among `causes`, keeping only the first one for each part and state."""
-    origins = {(cause.key, cause.state): cause for cause in reversed(causes) if _is_origin(log, cause)}
-    return list(origins.values() or causes[:1])
 
 
 def _list_other_effects(periods: Sequence[Span], worst: Sequence[Span], causes: Sequence[Span]) -> list[Span]:
@@ -84,10 +70,11 @@ def _list_other_effects(periods: Sequence[Span], worst: Sequence[Span], causes: 
     ]
 
 
-def _select_effects_of(graph: CauseGraph, causes: Sequence[Span], periods: Sequence[Span]) -> list[Span]:
-    """Return the faults in `periods` that resulted from `causes`, directly or indirectly."""
-    explained = {effect.id for cause in causes for effect in graph.list_effects(cause)}
-    return [period for period in periods if period.id in explained and period.row.severity is Severity.FAULT]
+def _select_related(periods: Sequence[Span], worst: Sequence[Span]) -> list[Span]:
+    """Return the faults in `periods` that the roots of `worst` explain completely."""
+    roots = collect_roots(worst)
+    effects = (period for period in periods if period.row.card and period.row.severity is Severity.FAULT)
+    return [effect for effect in effects if roots.issuperset(effect.roots)]
 
 
 def _choose_addition(
@@ -106,17 +93,9 @@ def _choose_addition(
     return []
 
 
-def _explain(log: SpanLog, causes: Sequence[Span], phraser: Phraser) -> str:
-    """Return clauses for the faults at which the `causes` begin, and for the worst step that followed from them."""
-    first_causes = _find_origins(log, causes)
-    origins = group_by_state(first_causes)[:MAX_ORIGINS]
-    text = " and ".join(map(phraser.describe_past, origins))
-    covered = {*_OBVIOUS_STEPS, *(cause.state for cause in first_causes)}
-    steps = group_by_state(cause for cause in causes if cause.state not in covered)
-    if not steps or len(origins) > 1:
-        return text
-    return f"{text}, so {phraser.describe_past(steps[0], follows=origins[0])}"
-
-
-def _is_origin(log: SpanLog, span: Span) -> bool:
-    return all(log[cause].state is State.ACTION for cause in span.causes)
+def _explain(log: SpanLog, causes: Sequence[str], steps: Sequence[Span], phraser: Phraser) -> str:
+    """Join the clauses for the root causes. After a single cause, add the worst step that followed from it."""
+    groups = group_by_state(step for step in filterfalse(log.is_origin, steps) if step.state not in _OBVIOUS_STEPS)
+    if not groups or len(causes) > 1:
+        return " and ".join(causes)
+    return f"{causes[0]}, so {phraser.describe_past(groups[0])}"

@@ -13,16 +13,19 @@ from typing import TypeAlias
 import msgspec
 from msgspec.structs import replace
 
-from totemviz.events.events import Event, EventId, Intervened
-from totemviz.events.state_table import NEUTRAL_STATES, Scope, StatePatterns, StateRow, get_rank, get_row
+from totemviz.events.events import WORLD, Event, EventId, Intervened
+from totemviz.events.state_table import NEUTRAL_STATES, Scope, StatePatterns, StateRow, StateSubject, get_rank, get_row
 from totemviz.events.status import Part, State, Status
-from totemviz.units import MS
+from totemviz.units import MS, SECOND
 
 PartKey: TypeAlias = tuple[int, Part, str]
 """The node ID, the kind of part, and the name, which together identify a part."""
 
 IMMEDIATE_NS = MS
 """How soon a change must follow an intervention to count as its direct effect."""
+
+NEAR_MISS_NS = 20 * SECOND
+"""A recovery this close to a deadline was luck, because an outage can cost one HA round of 10 s at each end."""
 
 
 class Span(msgspec.Struct, frozen=True, gc=False):
@@ -31,7 +34,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
     Attributes:
         id: The ID of the event that began the span.
         node: The ID of the node that the part belongs to, or `WORLD`.
-        status: The latest report. For an intervention, `name` is the action and `detail` is its description.
+        status: The latest report. For an intervention, `name` is the action.
         start_ns: When the state was first reported.
         is_inferred: Whether a recording only implies the state.
         intervention: The body of the event, if the state is `State.ACTION`.
@@ -85,6 +88,46 @@ class Span(msgspec.Struct, frozen=True, gc=False):
     def has_recovered(self) -> bool:
         """Whether the part was healthy afterward."""
         return self.next_state is State.OK
+
+    @property
+    def subject(self) -> tuple[int, str]:
+        """The node ID and the name of what the state is about, according to the table."""
+        match self.row.subject:
+            case StateSubject.CLUSTER:
+                return WORLD, ""
+            case StateSubject.NODE:
+                return self.node, ""
+        return self.node, self.status.name
+
+    @property
+    def fact(self) -> tuple[object, ...]:
+        """What the span says about its subject. Spans can share a card or a line only if this is equal."""
+        if self.intervention is not None:
+            return self.intervention.action, repr(self.intervention.arguments)
+        program = self.status.name if self.row.subject is StateSubject.PROGRAM else ""
+        return self.state, program, self.status.detail if self.row.detail_matters else ""
+
+    @property
+    def margin_ns(self) -> int:
+        """How long before its deadline the part recovered, or 0 if it didn't."""
+        match self.status.deadline_ns, self.end_ns, self.next_state:
+            case int(deadline_ns), int(end_ns), State.OK:
+                return max(0, deadline_ns - end_ns)
+        return 0
+
+    @property
+    def is_near_miss(self) -> bool:
+        """Whether the part recovered just in time to avoid a worse state."""
+        return bool(self.row.near_miss) and 0 < self.margin_ns < NEAR_MISS_NS
+
+    @property
+    def is_outcome(self) -> bool:
+        """Whether the span can be named as the result of an incident."""
+        return self.row.is_outcome or self.is_near_miss
+
+    def has_ended(self, now_ns: int) -> bool:
+        """Return whether the span is over at `now_ns`."""
+        return self.end_ns is not None and self.end_ns <= now_ns
 
     def get_duration_ns(self, now_ns: int) -> int:
         """Return how long the span has lasted by `now_ns`, including any wait before the report."""
@@ -162,6 +205,12 @@ class SpanLog:
         notable = [span for span in spans if span.is_notable(now_ns)]
         return sorted(notable, key=lambda span: (span.rank, span.id))
 
+    def is_origin(self, span: Span) -> bool:
+        """Return whether a span has no cause, or only restates an action, as `isolated` restates a partition."""
+        if not span.causes:
+            return True
+        return not span.row.card and self._spans[span.causes[0]].state is State.ACTION
+
     def find_matches(self, span: Span, patterns: StatePatterns, since_ns: int) -> list[Span]:
         """Return the spans that match `patterns` and didn't end before `since_ns`. Scopes are relative to `span`."""
         matches = {}
@@ -192,7 +241,7 @@ class SpanLog:
         if isinstance(body, Status):
             self._apply_report(Span(event.id, event.node, body, event.time_ns, event.inferred))
         elif isinstance(body, Intervened):
-            status = Status(Part.HOST, State.ACTION, body.action, detail=body.text)
+            status = Status(Part.HOST, State.ACTION, body.action)
             self._apply_report(Span(event.id, event.node, status, event.time_ns, event.inferred, body))
 
     def _apply_report(self, span: Span) -> None:

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from totemviz.events.events import NodeAdded, RunStarted
 from totemviz.events.state_table import get_rank
 from totemviz.events.status import Part, State, Status
 from totemviz.model.analysis.cards import Card, Edge, Incident, list_incidents, list_outcomes, locate
 from totemviz.model.narration.clauses import Phraser
-from totemviz.model.narration.status_text import fill_wording
 from totemviz.model.narration.summary import summarize
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.periods import list_periods
@@ -60,7 +57,7 @@ class RecordedIncidents:
 
     def get_time_ns(self, incident: Incident) -> int:
         """Return the local time of the step with which an incident's summary opens."""
-        cards = [card for card in incident.cards if card.edge is Edge.START and card.span.row.past]
+        cards = [card for card in incident.cards if card.edge is Edge.START and card.span.is_outcome]
         opening = min(cards, key=lambda card: card.span.rank, default=incident.cards[0])
         return self._epoch_ns + opening.time_ns
 
@@ -111,7 +108,7 @@ class RecordedIncidents:
         for card in _select_steps(incident):
             hint = card.span.row.hint
             if hint and card in firsts:
-                hints.setdefault(hint, f"Step {card.number}: {self._fill(hint, card.spans)}")
+                hints.setdefault(hint, f"Step {card.number}: {self._phraser.fill(hint, card.spans)}")
         return make_bullet_section("What to check next", list(hints.values())[:_MAX_HINTS], "hints")
 
     def build_guests_section(self, incident: Incident) -> ReportSection:
@@ -141,16 +138,15 @@ class RecordedIncidents:
         return is_brief and period.start_ns > worst.time_ns
 
     def _describe(self, card: Card) -> str:
-        wording = card.span.row.text if card.edge is Edge.START else card.span.row.end_text or " ".join(card.wording)
-        return self._fill(wording, card.spans) or " ".join(card.describe(self._phraser.name_nodes, self.end_ns))
+        if card.edge is Edge.END:
+            return self._phraser.describe_end(card.spans)
+        return self._phraser.describe(card.spans)
 
     def _describe_repeats(self, card: Card, day: str) -> str:
-        if card.count == 1:
-            return ""
-        return f" ({card.count} times, until {format_time(self._epoch_ns + card.last_ns, day)})"
-
-    def _fill(self, wording: str, spans: Sequence[Span]) -> str:
-        return fill_wording(wording, spans, self._phraser.name_nodes, self.end_ns)
+        last = format_time(self._epoch_ns + card.last_ns, day)
+        if card.count > 1:
+            return f" ({card.count} times, until {last})"
+        return f" (the last one at {last})" if card.last_ns - card.time_ns >= SECOND else ""
 
     def _find_lines(self, card: Card) -> list[LogLine]:
         lines = (self._recording.lines.get(locate(span, card.edge)[1]) for span in card.spans)

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from totemviz.events.actions import describe_action
 from totemviz.events.events import (
     DatagramSent,
     Event,
@@ -35,13 +36,12 @@ from totemviz.protocols.totem.wire import Mcast, WireError, decode
 MAX_DISPLAYED_BYTES = 16
 OMITTED_FIELDS = {
     *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
-    *((WriteStarted, "content"), (Intervened, "is_scripted"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
-    (Intervened, "arguments"),
-    *((Intervened, "has_no_effect"), (WatchdogChanged, "timeout_ns")),
+    *((WriteStarted, "content"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
+    (WatchdogChanged, "timeout_ns"),
 }
 """The (body type, field) pairs that transcripts omit.
 
-They hold file contents, the author of an intervention, or details that the line's text repeats.
+They hold file contents, or details that the line's text repeats.
 """
 
 
@@ -134,6 +134,8 @@ def _format_details(event: Event) -> str:
     body = event.body
     if isinstance(body, Log):
         return f"[{body.subsystem:<6}] {body.level:<7} {body.text}"
+    if isinstance(body, Intervened):
+        return f"action {body.action}  text {describe_action(body)}"
     if isinstance(body, DatagramSent):
         return f"to {body.target or 'all'}: {format_datagram(body.data)}"
     return "  ".join(

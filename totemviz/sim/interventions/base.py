@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING, ClassVar, Final, Literal, Self, TypeAlias
 
 import msgspec
 
-from totemviz.events.events import EventId
+from totemviz.events.actions import describe_action, format_node_ids
+from totemviz.events.events import EventId, Intervened
+from totemviz.events.wordings import NodeFormatter
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
-from totemviz.sim.interventions.descriptions import render_card, render_text
 from totemviz.sim.not_modeled import iter_address_changes
 from totemviz.sim.scenario_limits import find_limit_violation
 from totemviz.units import Duration
@@ -92,15 +93,13 @@ class Intervention(
         """
         return msgspec.structs.replace(self, after_event=-1, after_step=-1)
 
-    @property
-    def text(self) -> str:
-        """A description of the intervention for the user."""
-        return render_text(str(self.__struct_config__.tag), self)
+    def to_event_body(self, *, has_no_effect: bool = False) -> Intervened:
+        """Return the body of the event that records this intervention."""
+        return Intervened(str(self.__struct_config__.tag), self.scripted, self.arguments, has_no_effect)
 
-    @property
-    def card(self) -> tuple[str, ...]:
-        """The two lines for `Intervened.card`, or an empty tuple if this is ordinary use of the cluster."""
-        return render_card(str(self.__struct_config__.tag), self)
+    def describe(self, format_nodes: NodeFormatter = format_node_ids) -> str:
+        """Return the intervention as a command, such as `isolate node 3`."""
+        return describe_action(self.to_event_body(), format_nodes)
 
     @property
     def is_random(self) -> bool:
@@ -138,7 +137,7 @@ class Intervention(
         """
         nodeid = getattr(self, "node", 0)
         is_off = self.needs_power and not world.hosts[nodeid].processes.powered
-        return f"node {nodeid} is off; start it first" if is_off else ""
+        return "the node is off; start it first" if is_off else ""
 
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
         """Return `conf` as it is after this intervention, so that later interventions can be validated against it.

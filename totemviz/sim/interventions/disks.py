@@ -75,7 +75,7 @@ class RepairDisk(Intervention, frozen=True, kw_only=True, tag="repair_disk"):
     node: int
 
     def explain_no_effect(self, world: SimulationApi) -> str:
-        return "" if world.hosts[self.node].storage.has_fault else f"the disk of node {self.node} has no fault"
+        return "" if world.hosts[self.node].storage.has_fault else "the disk has no fault"
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.repair(event)

@@ -94,7 +94,7 @@ class StartNode(Intervention, frozen=True, kw_only=True, tag="restart"):
         if not all(map(processes.is_alive, daemons)):
             return ""
         is_stuck = any(processes.threads[name].blocked for name in (COROSYNC, PMXCFS))
-        return f"node {self.node} is already running" + ("; kill the blocked daemon first" if is_stuck else "")
+        return "the node is already running" + ("; kill the blocked daemon first" if is_stuck else "")
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].boot(event)

@@ -31,7 +31,7 @@ class SendMessage(Intervention, frozen=True, kw_only=True, tag="send"):
             return reason
         for process in COROSYNC, PMXCFS:
             if not world.hosts[self.node].processes.is_alive(process):
-                return f"{process} isn't running on node {self.node}"
+                return f"{process} isn't running on the node"
         return ""
 
     def apply(self, world: SimulationApi, event: EventId) -> None:

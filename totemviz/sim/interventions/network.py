@@ -14,10 +14,9 @@ from typing import TYPE_CHECKING
 from totemviz.events import events as ev
 from totemviz.events.events import EventId
 from totemviz.events.labels import PACKET_LABELS
-from totemviz.formatting import join_with_and
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.totem.wire import MCAST, ORF_TOKEN
-from totemviz.sim.interventions.base import QNETD, Endpoint, FieldError, Intervention
+from totemviz.sim.interventions.base import Endpoint, FieldError, Intervention
 from totemviz.sim.net.links import QNETD_ID, DropRule, LinkRule
 from totemviz.units import SECOND, US, Duration
 
@@ -50,10 +49,6 @@ def _get_link_id(endpoint: Endpoint) -> int:
     return endpoint if isinstance(endpoint, int) else QNETD_ID
 
 
-def _describe_endpoint(endpoint: Endpoint) -> str:
-    return "the QNetd host" if endpoint == QNETD else f"node {endpoint}"
-
-
 def _crosses_border(nodes: tuple[Endpoint, ...], source: int, target: int) -> bool:
     """Return whether exactly one end of the link from `source` to `target` is among `nodes`."""
     inside = [_get_link_id(endpoint) for endpoint in nodes]
@@ -76,24 +71,6 @@ class LinkIntervention(Intervention, frozen=True, kw_only=True):
     def selects_all(self) -> bool:
         """Whether this intervention applies to every link."""
         return not (self.source or self.target or self.nodes)
-
-    @property
-    def links_text(self) -> str:
-        """A phrase that describes the selected links to the user, such as "every link from node 2"."""
-        source = _describe_endpoint(self.source)
-        target = _describe_endpoint(self.target)
-        if self.nodes:
-            return f"the links to and from {join_with_and(map(_describe_endpoint, self.nodes))}"
-        if self.source and self.target:
-            return f"the link from {source} to {target}"
-        if self.source:
-            return f"every link from {source}"
-        return f"every link to {target}" if self.target else "all links"
-
-    @property
-    def packets_text(self) -> str:
-        """A phrase that describes the affected packets to the user, such as "the packets on every link from node 2"."""
-        return "all packets" if self.selects_all else f"the packets on {self.links_text}"
 
     def selects(self, source: int, target: int) -> bool:
         """Return whether this intervention applies to the link from the node ID `source` to the node ID `target`."""
@@ -275,13 +252,6 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
     sent_event: int = 0
     target: int = 0
     kind: str = ""
-
-    @property
-    def packet_text(self) -> str:
-        """A phrase that describes the selected packet and its destination to the user."""
-        label = PACKET_LABELS[self.kind] if self.kind else f"the packet of event {self.sent_event}"
-        label = f"{label} to node {self.target}" if self.target else label
-        return label if self.sent_event else f"{label} (if it is in flight)"
 
     def explain_no_effect(self, world: SimulationApi) -> str:
         is_gone = self.sent_event and not world.find_packets_in_flight(self.sent_event, self.target, self.kind)

@@ -9,6 +9,7 @@ from itertools import count
 
 import msgspec
 
+from totemviz.events.actions import apply_to_nodes, describe_action
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.headline import find_refusal
 from totemviz.model.narration.status_commands import describe_missing_response, render_ha_manager_status
@@ -40,7 +41,7 @@ from totemviz.tui.faults.menu import FaultMenu
 from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
 from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
-from totemviz.views.drawing.node_glyphs import get_node_letter, replace_node_ids
+from totemviz.views.drawing.node_glyphs import get_node_letter
 
 MEMORY_STEP_MIB = 2048
 MAX_SUGGESTED_LENGTH = 60
@@ -109,11 +110,9 @@ class InterventionController:
 
     def _describe(self, interventions: Sequence[AnyIntervention]) -> str:
         """Describe an intervention, listing all nodes if it was applied to several."""
-        text = interventions[0].text
-        if len(interventions) > 1:
-            nodeids = [int(number) for each in interventions for number in re.findall(r"\bnode (\d+)\b", each.text)]
-            text = re.sub(r"\bnode \d+\b", lambda _: format_nodes(self.workspace.state, nodeids), text, count=1)
-        return replace_node_ids(text, self.workspace.nodes)
+        nodeids = [getattr(each, "node", 0) for each in interventions]
+        action = apply_to_nodes(interventions[0].to_event_body(), nodeids)
+        return describe_action(action, partial(format_nodes, self.workspace.state))
 
     def _get_task_texts(self, command_id: str) -> list[str]:
         """Return the open tasks of the lesson, beginning with those that mention a command."""
@@ -239,7 +238,7 @@ class InterventionController:
             and intervention.command.removeprefix("ha-manager").strip() == "status"
         ):
             return self._render_ha_status(intervention.node)
-        return replace_node_ids(self.workspace.session.find_intervention_error(intervention), self.workspace.nodes)
+        return self.workspace.session.find_intervention_error(intervention)
 
     def _render_ha_status(self, nodeid: int) -> str:
         session = self.workspace.session

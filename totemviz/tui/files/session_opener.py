@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from totemviz.fileio.filetypes import FileType
-from totemviz.model.state.node import NodeSnapshot
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.autosave import AutosaveSummary, list_autosaves
 from totemviz.session.jobs import Job
@@ -28,7 +27,6 @@ from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, m
 from totemviz.tui.files.example_recordings import introduce_recording
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, PromptDialog, PromptField, TextDialog
 from totemviz.tui.workspace.state import Workspace
-from totemviz.views.drawing.node_glyphs import replace_node_ids
 from totemviz.views.names import Page
 
 if TYPE_CHECKING:
@@ -261,8 +259,7 @@ def _parse_inputs(text: str) -> list[str]:
 
 def _describe_autosave(autosave: AutosaveSummary) -> MenuItem[AutosaveSummary]:
     """Return a menu item with an autosave's date, title, virtual time, and last intervention."""
-    nodes = (NodeSnapshot(info, 0) for info in autosave.nodes)
-    last = f", after “{replace_node_ids(autosave.interventions[0], nodes)}”" if autosave.interventions else ""
+    last = f", after “{autosave.interventions[0]}”" if autosave.interventions else ""
     detail = f"{autosave.title}, at {autosave.cursor_time_ns / 1e9:.0f} s{last}"
     return MenuItem(autosave, format_relative_date(autosave.saved_at_s), detail)
 

@@ -16,7 +16,7 @@ from totemviz.session.jobs import run_world_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
 from totemviz.tui.workspace.state import Workspace
-from totemviz.views.drawing.node_glyphs import get_node_letter, replace_node_ids
+from totemviz.views.drawing.node_glyphs import get_node_letter
 from totemviz.views.drawing.text import fit_text, wrap_text
 
 HOST_MODEL_DESCRIPTIONS = {
@@ -43,7 +43,7 @@ class BranchController:
         self.workspace = workspace
 
     def _format_name(self, branch: Branch) -> str:
-        return replace_node_ids(branch.name, self.workspace.nodes)
+        return branch.name
 
     def undo(self) -> None:
         """Undo the user's last fault or write by switching to a variant of the run without it, and show a notice."""
@@ -53,7 +53,7 @@ class BranchController:
             workspace.lesson.seek_for_intervention()
         workspace.run_job(
             workspace.simulation.undo_job(),
-            lambda undone: workspace.show_notice(f"Undone: {replace_node_ids(undone, workspace.nodes)}."),
+            lambda undone: workspace.show_notice(f"Undone: {undone}."),
         )
 
     def redo(self) -> None:

@@ -16,7 +16,6 @@ from totemviz.tui.widgets.dialogs import JobRunner, MenuDialog, MenuItem
 from totemviz.tui.workspace.playback_clock import FRAME_BUDGET_S
 from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
-from totemviz.views.drawing.node_glyphs import replace_node_ids
 from totemviz.views.names import Page
 from totemviz.views.timeline.scene import DisplayedRun, KnownFault
 
@@ -64,7 +63,7 @@ class ComparisonRunController:
         """The second run as the Timeline view draws it, or None if no comparison is active."""
         if self._comparison is None:
             return None
-        label = replace_node_ids(self._comparison.label, self.workspace.nodes)
+        label = self._comparison.label
         return DisplayedRun(self._comparison.history, self._comparison.offset_ns, label)
 
     @property
@@ -116,7 +115,7 @@ class ComparisonRunController:
             options.append(_Option(f"The same run without “{action}”", create, key="root_cause"))
         for branch in session.branches:
             if branch is not session.branch:
-                name = replace_node_ids(branch.name, self.workspace.nodes)
+                name = branch.name
                 options.append(_Option(f"The branch “{name}”", partial(compare.compare_with_branch, session, branch)))
         return options
 

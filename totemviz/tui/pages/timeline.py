@@ -163,7 +163,7 @@ class TimelineView(CanvasWidget, Navigable):
         self._scrolled_rows = 0
         card = find_card(history, topic) if isinstance(topic, Change) else None
         title = "Causes of one event" if card is None else f"Causes of “{history.describe(card)}”"
-        self._explanation = Explanation(title, explain(history, session.cursor, topic))
+        self._explanation = Explanation(title, explain(history, session.cursor, topic, now_ns=context.now_ns))
         if isinstance(session, Simulation):
             self._rerun(session, topic)
         return self._explanation
@@ -172,6 +172,7 @@ class TimelineView(CanvasWidget, Navigable):
     async def _rerun(self, session: Simulation, topic: Topic) -> None:
         """Run the reruns between frames, and add their results to the explanation unless the user has moved on."""
         history = session.history
+        now_ns = session.cursor_time_ns
         runner = JobRunner(find_action_effects_job(session, topic))
         is_done = False
         while not is_done:
@@ -182,7 +183,7 @@ class TimelineView(CanvasWidget, Navigable):
             is_done = runner.run_for(RERUN_SLICE_S)
             shown_progress = self._explanation.rerun_progress
             if is_done:
-                reasons = explain(history, session.cursor, topic, runner.result)
+                reasons = explain(history, session.cursor, topic, runner.result, now_ns)
                 self._explanation = Explanation(self._explanation.title, reasons)
                 self.request_redraw()
             elif shown_progress is None or runner.progress >= shown_progress + PROGRESS_STEP:

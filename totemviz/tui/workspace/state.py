@@ -26,7 +26,6 @@ from totemviz.tui.widgets.dialogs import JobRunner, ProgressDialog, TextDialog
 from totemviz.tui.workspace.playback_clock import FRAME_BUDGET_S, FRAMES_PER_SECOND, PlaybackClock
 from totemviz.units import MS, SECOND
 from totemviz.views.drawing.host_model_labels import list_model_labels
-from totemviz.views.drawing.node_glyphs import replace_node_ids
 from totemviz.views.names import Page
 
 if TYPE_CHECKING:
@@ -349,7 +348,7 @@ class Workspace:
 
     def show_error(self, error: Exception) -> None:
         """Show an exception's message as the notice, with node letters in place of node IDs."""
-        self.show_notice(format_sentence(replace_node_ids(str(error), self.nodes)))
+        self.show_notice(format_sentence(str(error)))
 
     def show_page(self, name: str) -> None:
         """Ask the screen to show a view or a page of the Details view. `name` is a `Page` value or `details`."""

@@ -11,7 +11,6 @@ from totemviz.events.timeline import Timeline
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.session.session import Session
-from totemviz.views.drawing.node_glyphs import replace_node_ids
 
 
 class RenderContext(msgspec.Struct, frozen=True):
@@ -68,7 +67,7 @@ class RenderContext(msgspec.Struct, frozen=True):
     def branch_name(self) -> str:
         """The display name of the current branch (a variant of the simulation), or "" for the original run."""
         branch = self.session.branch
-        return "" if branch is None or branch.parent is None else replace_node_ids(branch.name, self.nodes)
+        return "" if branch is None or branch.parent is None else branch.name
 
     @property
     def is_recording(self) -> bool:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 
 from totemviz.model.narration.formatting import format_node_state
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.node import DaemonState, NodeSnapshot
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import Span
 
@@ -33,17 +33,11 @@ def get_short_label(state: ClusterState, nodeid: int) -> str:
     return (node is not None and node.info.letter) or str(nodeid)
 
 
-def replace_node_ids(text: str, nodes: Iterable[NodeSnapshot]) -> str:
-    """Replace phrases such as "node 3" in `text` with the letter of that node."""
-    letters = {str(node.info.nodeid): get_node_letter(node) for node in nodes}
-    return re.sub(r"\bnode (\d+)\b", lambda match: letters.get(match[1], match[0]), text)
-
-
 def draw_state_name(node: NodeSnapshot) -> Span:
     """Return the (text, tone) of the name of a node's state, which is dimmed if it is operational or unknown."""
     name = format_node_state(node)
-    if name in ("operational", "?"):
+    if node.state in (OPERATIONAL, DaemonState.UNKNOWN):
         return name, Tone.DIM
-    if name in ("gather", "silent", "down"):
+    if node.state in (GATHER, DaemonState.DOWN):
         return name, Tone.PROBLEM
     return name, Tone.TEXT

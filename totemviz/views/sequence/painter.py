@@ -31,7 +31,7 @@ GOOD_SPACING = 27
 MAX_SPACING = 44
 
 LINE_GLYPHS = {RowKind.MESSAGE: "━", RowKind.COMMIT_TOKEN: "═", RowKind.JOIN: "╌", RowKind.CONTROL: "┄"}
-FORMING_GLYPHS = {GATHER: "┊", COMMIT: "║", RECOVERY: "║"}
+FORMING_GLYPHS: dict[str, str] = {GATHER: "┊", COMMIT: "║", RECOVERY: "║"}
 MUTED_SHARE = 0.78
 """The share of its color that a token field keeps if it hasn't changed."""
 

@@ -17,6 +17,7 @@ from totemviz.events.labels import PACKET_LABELS
 from totemviz.events.message_contents import Purpose
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_duration
+from totemviz.model.narration.event_text import describe_intervention
 from totemviz.model.narration.formatting import format_node, format_nodes, format_seqs
 from totemviz.model.narration.message_text import label_message
 from totemviz.model.narration.watched_value_text import format_value
@@ -35,7 +36,7 @@ from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RETRANSMIT_TIMEOUT
 from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.units import MS
-from totemviz.views.drawing.node_glyphs import format_node_set, replace_node_ids
+from totemviz.views.drawing.node_glyphs import format_node_set
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import Span, choose_fitting_wording
 
@@ -243,7 +244,7 @@ class RowBuilder:
         if label is None:
             return
         mark = "≈ " if self._state.is_from_logs and event.inferred else ""
-        text = mark + replace_node_ids(label[0], self._state.nodes.values())
+        text = mark + label[0]
         row = self.rows[-1] if self.rows else None
         is_repeated = row is not None and row.text == text and event.node not in row.outcomes
         if row is None or not is_repeated or event.time_ns - row.event.time_ns >= SIMULTANEOUS_NS:
@@ -539,16 +540,23 @@ def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
     return f"≈ {text}" if event.inferred and not state.is_from_logs else text, tone
 
 
+def _label_action(state: ClusterState, event: Event) -> Span | None:
+    assert isinstance(event.body, ev.Intervened)
+    if event.body.action.startswith("write"):
+        return None
+    return f"▲ {describe_intervention(event, state)}", Tone.HEAD
+
+
 _OUTCOME_TYPES = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.DatagramQueued})
 _FAULT_TYPES = ev.NodeFenced, ev.NodePoweredOff, ev.NodeBooted, ev.HostLinkChanged
 _STATEFUL_LABELS: dict[type, Callable[[ClusterState, Event], Span | None]] = {
     **dict.fromkeys((totem.MembershipInstalled, corosync.QuorumChanged, *_FAULT_TYPES), _label_with_state),
     **dict.fromkeys((ev.FsyncStarted, ev.FsyncFinished, ev.ProcessBlocked), _label_wait),
+    ev.Intervened: _label_action,
     ev.Status: _label_silence,
     pmxcfs.DfsmModeChanged: _label_pmxcfs_mode,
 }
 _LABELS: dict[type, Callable[[Any], Span | None]] = {
-    ev.Intervened: lambda body: None if body.action.startswith("write") else (f"▲ {body.text}", Tone.HEAD),
     ev.ToolAnswered: lambda body: (f"✕ {body.command} fails", Tone.PROBLEM) if body.reason else None,
     ev.ProcessStarted: lambda body: (f"{body.process} starts", Tone.TEXT),
     ev.ProcessKilled: lambda body: (f"{body.process} stops abruptly", Tone.PROBLEM),

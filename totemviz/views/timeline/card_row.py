@@ -51,12 +51,15 @@ def choose_card_tone(card: Card) -> Tone:
     return Tone.SUCCESS if card.edge is Edge.END else choose_tone(card.span)
 
 
-def format_card_time(surface: RunCanvas, card: Card) -> str:
-    """Return the time of the fault, such as `at 5.0 s`, or of any other card relative to it, such as `+60.0 s`."""
+def format_card_time(surface: RunCanvas, card: Card, preposition: str = "") -> str:
+    """Return the time of the fault, such as `5.0 s`, or of any other card relative to it, such as `+60.0 s`.
+
+    If the times of the card's nodes differ, the result is a range. `preposition` precedes the exact time of a fault.
+    """
     mark = "≈ " if surface.history.timeline[card.event_id].inferred else ""
     if card.number > 1 or surface.run.fault is not None:
-        return mark + surface.format_delay(card.time_ns)
-    return (mark or "at ") + surface.format_time(card.time_ns)
+        return mark + surface.format_delay(card.time_ns, card.spread_ns)
+    return (mark or preposition) + surface.format_time(card.time_ns, card.spread_ns)
 
 
 def format_repeats(card: Card) -> str:
@@ -75,7 +78,7 @@ def draw_number(surface: RunCanvas, x: int, y: int, card: Card) -> None:
 
 
 def _add_hotspot(surface: RunCanvas, region: Region, card: Card) -> None:
-    lines = [f"{surface.history.describe(card)} at {surface.format_time(card.time_ns)}"]
+    lines = [f"{surface.history.describe(card)} at {surface.format_time(card.time_ns, card.spread_ns)}"]
     if card.edge is Edge.START:
         lines.append(card.span.row.meaning)
     axis_ns = card.time_ns - surface.run.origin_ns
@@ -117,7 +120,7 @@ class CardRow:
             subject = f"node {subject}"
         lines = [truncate(subject, MAX_TEXT_WIDTH), truncate(verb, MAX_TEXT_WIDTH) + format_repeats(card)]
         if self._height == FULL_HEIGHT:
-            lines.append(format_card_time(self._surface, card))
+            lines.append(format_card_time(self._surface, card, "at "))
         return CardBox(card, lines)
 
     def _arrange(self) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
+from functools import partial
 from itertools import groupby
 from typing import TypeVar
 
@@ -87,17 +88,22 @@ class RunCanvas:
         """Return the column of a time, which is negative or at least `axis.width` if the time isn't visible."""
         return self.axis.to_column(time_ns - self.run.origin_ns)
 
-    def format_time(self, time_ns: int) -> str:
-        """Format a time as the axis does, such as `5.0 s` or `03:04:05`."""
-        return self.scene.format_time(time_ns - self.run.origin_ns, 0 if self.scene.has_date else 1)
+    def format_time(self, time_ns: int, spread_ns: int = 0) -> str:
+        """Format a time as the axis does, such as `5.0 s` or `03:04:05`. With `spread_ns`, format a range."""
+        format_one = partial(self.scene.format_time, decimals=0 if self.scene.has_date else 1)
+        axis_ns = time_ns - self.run.origin_ns
+        return _join_range(format_one(axis_ns), format_one(axis_ns + spread_ns))
 
-    def format_delay(self, time_ns: int) -> str:
-        """Format a time relative to the fault of the incident, such as `+60.0 s`."""
+    def format_delay(self, time_ns: int, spread_ns: int = 0) -> str:
+        """Format a time relative to the incident's fault, such as `+60.0 s`. With `spread_ns`, format a range."""
         fault_ns = self.incident.start_ns if self.run.fault is None else self.run.fault.time_ns
-        delay_ns = time_ns - fault_ns
-        if delay_ns >= _MAX_DELAY_IN_SECONDS_NS:
-            return f"+{format_duration(delay_ns)}"
-        return f"{delay_ns / SECOND:+z.1f} s"
+        first_ns = time_ns - fault_ns
+        last_ns = first_ns + spread_ns
+        if first_ns >= _MAX_DELAY_IN_SECONDS_NS:
+            return "+" + _join_range(format_duration(first_ns), format_duration(last_ns))
+        if spread_ns:
+            return f"{first_ns / SECOND:+z.1f}–{last_ns / SECOND:z.1f} s"
+        return f"{first_ns / SECOND:+z.1f} s"
 
     def shade(self, tone: Tone, share: float, column: int) -> Blend:
         """Return `tint(tone, share)`, or a weaker color if `column` is after the cursor."""
@@ -129,3 +135,8 @@ class RunCanvas:
         room = max(self.list_rooms(y, columns, over), key=len, default=range(0))
         text = choose_label((f" {label} " for label in labels), len(room))
         self.put(room.start + (len(room) - len(text)) // 2, y, text, color)
+
+
+def _join_range(first: str, last: str) -> str:
+    """Join the ends of a range, or return one of them if they look the same."""
+    return "–".join(dict.fromkeys((first, last)))

@@ -16,7 +16,7 @@ from totemviz.views.drawing.palette import Tone
 from totemviz.views.timeline.card_row import draw_number, format_repeats
 from totemviz.views.timeline.run_canvas import RunCanvas
 
-_TIME_WIDTH = 13
+_TIME_WIDTH = 15
 _TEXT_X = _TIME_WIDTH + 4
 """The canvas column of the text, which follows the time and the number of a card."""
 
@@ -62,7 +62,7 @@ def _describe_card(surface: RunCanvas, card: Card) -> TextLine:
     remark = f" ({relation} {join_with_and(map(str, numbers))})" if numbers else ""
     event = surface.history.timeline[card.event_id]
     text = ("≈ " if event.inferred else "") + surface.history.describe(card) + format_repeats(card)
-    return TextLine(text, remark, event, surface.format_delay(card.time_ns), card)
+    return TextLine(text, remark, event, surface.format_delay(card.time_ns, card.spread_ns), card)
 
 
 def _wrap(surface: RunCanvas, reason: Reason) -> list[TextLine]:
@@ -75,7 +75,7 @@ def _wrap(surface: RunCanvas, reason: Reason) -> list[TextLine]:
     if lines and reason.event is not None:
         time_ns = reason.event.time_ns
         has_cards = bool(surface.scene.rank_cards(surface.run))
-        time = surface.format_delay(time_ns) if has_cards else surface.scene.format_time(time_ns, 3)
+        time = surface.format_delay(time_ns, reason.spread_ns) if has_cards else surface.scene.format_time(time_ns, 3)
         lines[0] = lines[0]._replace(time=time, card=reason.card)
     return lines
 

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 from rich.cells import cell_len
 
+from totemviz.events.status import State
 from totemviz.events.timeline import detect_recording_source
 from totemviz.model.analysis.cards import Card, list_outcomes
 from totemviz.units import SECOND
@@ -95,7 +96,7 @@ def _summarize(surface: RunCanvas, outcomes: list[Card]) -> str:
     phrases = []
     for card in sorted(outcomes, key=lambda card: card.number):
         phrase = surface.history.describe(card)
-        if "{duration}" not in card.wording[-1]:
-            phrase += f" at {format_card_time(surface, card).removeprefix('at ')}"
+        if card.span.state is not State.WRITE_SLOW:  # That card has its duration instead.
+            phrase += f" at {format_card_time(surface, card)}"
         phrases.append(phrase)
     return " · ".join(phrases)

@@ -1,0 +1,124 @@
+"""The words for each intervention, which are rendered from its fields with the Jinja2 templates in `actions.toml`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from totemviz.events.events import Intervened
+from totemviz.events.labels import DISK_FAULT_LABELS, PACKET_LABELS
+from totemviz.events.wordings import NodeFormatter
+from totemviz.formatting import format_clock_skew, format_count, format_duration, format_percent, join_with_and
+from totemviz.templating import TemplateEngine
+from totemviz.units import Duration
+
+
+class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The templates for one kind of intervention.
+
+    Attributes:
+        text: A command, such as "isolate C".
+        past: A clause that can follow "because", such as "C was isolated".
+        card: The two short lines of its card. Ordinary use of the cluster, such as a write, has none.
+        is_lasting: Whether `past` can be followed by the duration of the fault.
+    """
+
+    text: str = ""
+    past: str = ""
+    card: tuple[str, str] | None = None
+    is_lasting: bool = False
+
+
+@cache
+def load_actions() -> dict[str, ActionRow]:
+    """Return the rows of `actions.toml` by the name of the action."""
+    return msgspec.toml.decode(Path(__file__).with_name("actions.toml").read_bytes(), type=dict[str, ActionRow])
+
+
+def get_action_row(action: Intervened) -> ActionRow:
+    """Return the templates for an intervention. They are empty if a file names an unknown action."""
+    return load_actions().get(action.action, ActionRow())
+
+
+def format_node_ids(nodeids: Collection[int]) -> str:
+    """Name nodes whose labels aren't known, as in `node 1 and node 2`."""
+    return join_with_and(f"node {nodeid}" for nodeid in nodeids)
+
+
+def describe_action(action: Intervened, format_nodes: NodeFormatter = format_node_ids) -> str:
+    """Return an intervention as a command, such as `isolate C`."""
+    return _render(get_action_row(action).text, action, format_nodes)
+
+
+def describe_past_action(action: Intervened, format_nodes: NodeFormatter) -> str:
+    """Return an intervention as a clause in the past tense, such as `C was isolated`."""
+    return _render(get_action_row(action).past, action, format_nodes)
+
+
+def describe_action_card(action: Intervened, format_nodes: NodeFormatter) -> list[str]:
+    """Return the two lines of an intervention's card. Ordinary use needs one only if it has caused a problem."""
+    lines = get_action_row(action).card or ("", "on {{ node|nodes }}")
+    return [_render(line, action, format_nodes) for line in lines]
+
+
+def apply_to_nodes(action: Intervened, nodeids: Sequence[int]) -> Intervened:
+    """Return a copy of an intervention whose descriptions name all of `nodeids` instead of its own node."""
+    return msgspec.structs.replace(action, arguments=action.arguments | {"node": [*filter(None, nodeids)]})
+
+
+def _render(source: str, action: Intervened, format_nodes: NodeFormatter) -> str:
+    """Render a template. Fall back to the action's name, because a file of events can have any arguments."""
+    from jinja2 import TemplateError  # noqa: PLC0415 - The import is slow.
+
+    try:
+        text = ENGINE.render(source, action.arguments | {"format_nodes": format_nodes})
+    except (TemplateError, TypeError, ValueError, LookupError, ArithmeticError):
+        text = ""
+    return text or action.action.replace("_", " ")
+
+
+def _format_endpoints(fields: Any, endpoints: int | str | Sequence[int | str], qnetd: str = "the QNetd host") -> str:
+    """Name one or more nodes, which can include the QNetd host."""
+    if isinstance(endpoints, int | str):
+        endpoints = [endpoints]
+    nodeids = [endpoint for endpoint in endpoints if isinstance(endpoint, int)]
+    names = [fields["format_nodes"](nodeids)] if nodeids else []
+    if len(nodeids) < len(endpoints):
+        names.append(qnetd)
+    return " and ".join(names)
+
+
+_PHRASES = {
+    "links": (
+        "{% if nodes %}the links to and from {{ nodes|nodes }}"
+        "{% elif source and target %}the link from {{ source|nodes }} to {{ target|nodes }}"
+        "{% elif source %}every link from {{ source|nodes }}"
+        "{% elif target %}every link to {{ target|nodes }}"
+        "{% else %}all links{% endif %}"
+    ),
+    "packets": "{% if nodes or source or target %}the packets on {% include 'links' %}{% else %}all packets{% endif %}",
+    "packet": (
+        "{{ kind|packet if kind else 'the packet of event ' ~ sent_event }}"
+        "{% if target %} to {{ target|nodes }}{% endif %}"
+    ),
+    "if_in_flight": "{% if not sent_event %} (if it is in flight){% endif %}",
+}
+"""The templates that other templates can include."""
+
+ENGINE = TemplateEngine(
+    filters={
+        "clock_skew": format_clock_skew,
+        "disk_fault": DISK_FAULT_LABELS.__getitem__,
+        "duration": format_duration,
+        "exact_duration": Duration,
+        "packet": PACKET_LABELS.__getitem__,
+        "percent": format_percent,
+        "quantity": format_count,
+    },
+    context_filters={"nodes": _format_endpoints},
+    load_include=_PHRASES.__getitem__,
+)

@@ -1,0 +1,39 @@
+"""The syntax of the wordings in `states.toml`. No other module looks inside a wording."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Mapping
+from typing import TypeAlias
+
+NodeFormatter: TypeAlias = Callable[[Collection[int]], str]
+"""Returns the words for some node IDs, such as `A and B` or `pve1 and pve2`."""
+
+_PLACEHOLDERS = frozenset({"who", "peers", "links", "name", "detail", "left", "duration", "margin"})
+_PLACEHOLDER = re.compile(r"\{([^{}]*)\}")
+_PLURAL = re.compile(r"\{([^{}|]*)\|([^{}|]*)\}")
+_OPTIONAL = re.compile(r"\[([^][]*\{[^][]*)\]")
+
+
+def fill(wording: str, values: Mapping[str, str], *, is_plural: bool = False) -> str:
+    """Fill in a wording, such as `{who} {was|were} offline[ for {duration}]`.
+
+    Words in brackets are omitted if a placeholder among them has no value. If any other placeholder has no value, the
+    result is "".
+    """
+
+    def is_complete(words: str) -> bool:
+        return all(map(values.get, _PLACEHOLDER.findall(words)))
+
+    wording = _PLURAL.sub(r"\2" if is_plural else r"\1", wording)
+    wording = _OPTIONAL.sub(lambda words: words[1] if is_complete(words[1]) else "", wording)
+    if not is_complete(wording):
+        return ""
+    return _PLACEHOLDER.sub(lambda field: values[field[1]], wording)
+
+
+def check_wording(wording: str) -> None:
+    """Raise `ValueError` if a wording has an unknown placeholder."""
+    for field in _PLACEHOLDER.findall(_PLURAL.sub("", wording)):
+        if field not in _PLACEHOLDERS:
+            raise ValueError(f"{{{field}}} is neither a placeholder nor a plural")

@@ -1,0 +1,58 @@
+"""The words that follow "because". They name every root cause of an effect, or none."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from totemviz.events.actions import apply_to_nodes, describe_past_action, get_action_row
+from totemviz.events.status import State
+from totemviz.formatting import format_duration
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.state.periods import collect_roots, is_part_of
+from totemviz.model.state.spans import Span, SpanLog
+
+MAX_CAUSES = 2
+"""The most clauses that can follow "because". One clause covers the same fault on any number of nodes."""
+
+
+def list_causes(log: SpanLog, effects: Sequence[Span], phraser: Phraser, periods: Sequence[Span] = ()) -> list[str]:
+    """Return clauses for all roots of `effects`, oldest first.
+
+    The list is empty if there are too many roots, or if one of the effects has no cause that is worth naming. If the
+    roots' `periods` from `list_periods` are given, the clauses also say how long the faults lasted.
+    """
+    groups: dict[object, list[Span]] = {}
+    for root_id in sorted(collect_roots(effects)):
+        groups.setdefault(_classify(log[root_id]), []).append(log[root_id])
+    # A token timeout is only a symptom, even if a recording shows nothing before it.
+    is_unexplained = State.TOKEN_TIMEOUT in groups or any(map(log.is_origin, effects))
+    if is_unexplained or len(groups) > MAX_CAUSES:
+        return []
+    return list(dict.fromkeys(_describe_roots(roots, phraser, periods) for roots in groups.values()))
+
+
+def _classify(root: Span) -> object:
+    """Return a key that is equal for roots that differ only in their nodes."""
+    if root.intervention is None:
+        return root.state
+    return repr(apply_to_nodes(root.intervention, ())), bool(root.node)
+
+
+def _describe_roots(roots: list[Span], phraser: Phraser, periods: Sequence[Span]) -> str:
+    action = roots[0].intervention
+    if action is None:
+        whole = (next((period for period in periods if is_part_of(root, period)), root) for root in roots)
+        return phraser.describe(list(whole))
+    nodeids = sorted({root.node for root in roots})
+    clause = describe_past_action(apply_to_nodes(action, nodeids), phraser.name_nodes)
+    return clause + _describe_duration(roots, periods) if get_action_row(action).is_lasting else clause
+
+
+def _describe_duration(actions: list[Span], periods: Sequence[Span]) -> str:
+    """Return words such as ` for 20.0 s` if the states that `actions` set began and ended together, or else ""."""
+    action_ids = collect_roots(actions)
+    faults = [period for period in periods if action_ids.intersection(period.causes) and not period.row.card]
+    match [*{(fault.start_ns, fault.end_ns, fault.next_state) for fault in faults}]:
+        case [(start_ns, int(end_ns), State.OK)]:
+            return f" for {format_duration(end_ns - start_ns)}"
+    return ""
