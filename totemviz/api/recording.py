@@ -108,11 +108,11 @@ class Recording:
 
     def chain(self) -> tuple[ChainStep, ...]:
         """Return the steps that the Timeline view shows as cards, oldest first. A healthy cluster has none."""
-        return list_chain(self._session.cursor.state, self._session.cursor_time_ns, self._session.timeline)
+        return list_chain(self._session.cursor.state, self._session.cursor_time_ns)
 
     def outcome(self) -> Outcome:
         """Return the worst things that the recording shows, with their likely cause."""
-        return build_outcome(self._session.cursor.state, self._session.cursor_time_ns, self._session.timeline)
+        return build_outcome(self._session.cursor.state, self._session.cursor_time_ns)
 
     def guarantees(self) -> dict[str, str]:
         """Return the status of each guarantee of the cluster at the current time.

@@ -36,7 +36,7 @@ def measure_outcome(session: Simulation) -> Outcome:
     now_ns = session.world.now_ns
     faults_ns = [applied.intervention.at for applied in session.world.applied]
     started_ns = min([_find_end_of_startup_ns(state, now_ns), *faults_ns])
-    outcome = build_outcome(state, now_ns, session.timeline, since_ns=started_ns)
+    outcome = build_outcome(state, now_ns, since_ns=started_ns)
     outcome = _add_memberships(outcome, state, started_ns)
     outcome = _add_measurements(outcome, session, min(faults_ns, default=0) or READY_TIME)
     return replace(outcome, summary=_complete_summary(outcome, state, now_ns))

@@ -26,8 +26,8 @@ def list_kinds(history: History, topic: Topic) -> list[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("time_s", "kind"), [(9, "pmxcfs_blocked"), (40, "watchdog_overdue"), (99, "fenced")])
-def test_the_topic_is_the_worst_problem_at_the_cursor(time_s, kind):
+@pytest.mark.parametrize(("time_s", "kind"), [(9, "pmxcfs_blocked"), (40, "watchdog_overdue"), (77, "guest_down")])
+def test_the_explanation_leads_from_the_fault_to_what_is_at_stake(time_s, kind):
     kinds = list_kinds(run_demo(1), ask(run_demo(1), time_s))
     assert (kinds[0], kinds[-1]) == ("disk_fault", kind)
 

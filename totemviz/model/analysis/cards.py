@@ -20,7 +20,6 @@ from totemviz.events.actions import describe_action_card, get_action_row
 from totemviz.events.events import EventId
 from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
-from totemviz.events.timeline import Timeline
 from totemviz.events.wordings import NodeFormatter
 from totemviz.model.narration.status_text import SAME_TIME_NS, fill_wording
 from totemviz.model.state.causes import import_networkx
@@ -236,9 +235,9 @@ def list_outcomes(cards: Iterable[Card]) -> list[Card]:
     return list(dict.fromkeys(outcomes))
 
 
-def list_incidents(spans: SpanLog, timeline: Timeline, now_ns: int) -> list[Incident]:
+def list_incidents(spans: SpanLog, now_ns: int) -> list[Incident]:
     """Return the incidents that a timeline's spans show by the virtual time `now_ns`, oldest first."""
-    builder = CardBuilder(spans, timeline)
+    builder = _CardBuilder(spans)
     for time_ns, _, edge, span_id in sorted(_iter_notable_edges(spans, now_ns)):
         builder.add(spans[span_id], edge, time_ns)
     return builder.incidents
@@ -274,14 +273,14 @@ def skip_transition(spans: SpanLog, span: Span) -> Span:
 def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[tuple[int, EventId, Edge, EventId]]:
     """Yield (time, event ID, edge, span ID) for the moments at which a span became notable or its part recovered."""
     notable = [span for span in spans if span.is_notable(now_ns)]
-    for span in list(filterfalse(is_ordinary_use, notable)) or notable:
+    for span in list(filterfalse(_is_ordinary_use, notable)) or notable:
         remaining_ns = max(0, span.row.after - span.get_duration_ns(span.start_ns))
         yield span.start_ns + remaining_ns, span.id, Edge.START, span.id
         if span.has_recovered:
             yield *locate(span, Edge.END), Edge.END, span.id
 
 
-def is_ordinary_use(span: Span) -> bool:
+def _is_ordinary_use(span: Span) -> bool:
     """Return whether a span is routine client activity, such as a successful write.
 
     Such a span gets a card only if nothing else has happened.
@@ -289,13 +288,12 @@ def is_ordinary_use(span: Span) -> bool:
     return span.status.part is Part.CLIENT and span.row.severity is Severity.INFO and not span.causes
 
 
-class CardBuilder:
+class _CardBuilder:
     """Assigns each span to a new card, an existing card, or the cards of its causes."""
 
-    def __init__(self, spans: SpanLog, timeline: Timeline) -> None:
+    def __init__(self, spans: SpanLog) -> None:
         self.incidents: list[Incident] = []
         self._spans = spans
-        self._timeline = timeline
         self._now_ns = 0
         self._incident_of: dict[Card, Incident] = {}
         self._starts: dict[EventId, list[Card]] = {}
@@ -303,16 +301,12 @@ class CardBuilder:
         self._ends: dict[EventId, list[Card]] = {}
         """The cards for the end of each span."""
 
-    def add(self, span: Span, edge: Edge, now_ns: int) -> Card | None:
-        """Add the start or the end of a span at the time `now_ns`, and return its own card if it has one."""
+    def add(self, span: Span, edge: Edge, now_ns: int) -> None:
         self._now_ns = now_ns
         if edge is Edge.END:
             self._ends[span.id] = self._add_end(span)
         elif span.state is not State.ACTION or _is_injected(span):
             self._find_cards([span.id])
-        cards = (self._ends if edge is Edge.END else self._starts).get(span.id, ())
-        own = (card for card in cards if card.edge is edge and span.id in map(attrgetter("id"), card.spans))
-        return next(own, None)
 
     def _find_cards(self, span_ids: Iterable[EventId]) -> list[Card]:
         """Return the cards that represent the given spans, creating them if necessary. Causes are created first."""

@@ -94,7 +94,7 @@ class History(IncrementalIndex):
         """The incidents so far, oldest first. They and their cards are replaced whenever a state changes."""
         version = (self.spans.event_id, len(self.spans.list_problems(self.end_ns)))
         if version != self._incidents_version:
-            self._incidents = list_incidents(self.spans, self.timeline, self.end_ns)
+            self._incidents = list_incidents(self.spans, self.end_ns)
             self._incidents_version = version
         return self._incidents
 

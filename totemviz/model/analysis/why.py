@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from itertools import chain, takewhile
+from operator import attrgetter
 from typing import NamedTuple, TypeAlias
 
 from totemviz.events import events as ev
@@ -159,10 +160,13 @@ def _find_result(history: History, cards: list[Card], current: ev.Event, now_ns:
     if not cards:
         return current
     worst, *others = list_outcomes(cards) or cards[-1:]
+    writes = [card for card in others if card.span.status.part is Part.CLIENT]
+    # If the outcome has directly affected the user's write, the write's explanation includes the outcome.
+    worst = next((card for card in writes if worst in card.causes), worst)
     reached = [span for span in worst.spans if locate(span, worst.edge)[0] <= now_ns]
     span = max(reached, key=lambda span: span.get_duration_ns(now_ns))
     stakes = [other for other in ongoing if other.status.part in _PARTS_AT_STAKE]
-    stakes += [card.span for card in others if card.span.status.part is Part.CLIENT]
+    stakes += map(attrgetter("span"), writes)
     return Change(span, worst.edge, tuple(filter(span.shares_root_with, stakes)))
 
 

@@ -46,7 +46,7 @@ class RecordedIncidents:
         self._epoch_ns: int = recording.timeline[0].body.epoch_ns
         self._phraser = Phraser.with_host_names(self.state, self.end_ns)
         self._periods = list_periods(self.state.spans, self.end_ns)
-        incidents = list_incidents(self.state.spans, recording.timeline, self.end_ns)
+        incidents = list_incidents(self.state.spans, self.end_ns)
         self.ranked = sorted(incidents, key=_rank_incident)
 
     @property

@@ -142,7 +142,7 @@ def _build_json_fields(inputs: Inputs, incidents: RecordedIncidents, summary: st
     began = to_datetime(epoch_ns, inputs.merged.utc_offset_ns)
     return {
         "summary": summary,
-        "outcome": msgspec.to_builtins(build_outcome(incidents.state, incidents.end_ns, inputs.timeline)),
+        "outcome": msgspec.to_builtins(build_outcome(incidents.state, incidents.end_ns)),
         "began": began.isoformat() if has_date(epoch_ns) else None,
         **dict.fromkeys(("hints", "other_incidents", "log_messages", "unrecognized_errors"), ()),
     }
