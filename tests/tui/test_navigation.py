@@ -227,15 +227,6 @@ async def test_event_list_is_browsed_without_moving_until_enter() -> None:
         assert session.cursor.position == position - 2
 
 
-@pytest.mark.slow
-async def test_origin_of_a_value_leads_to_its_event() -> None:
-    async with drive(TotemvizApp(session := started())) as user:
-        position = session.cursor.position
-        await user.command("origins")
-        await user.press("enter")
-        assert session.cursor.position == user.workspace.picked_event_id < position
-
-
 async def test_copy_view_copies_what_is_on_the_screen() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.command("copy")

@@ -6,11 +6,10 @@ from tests.tui.harness import drive
 from totemviz.errors import UserError
 from totemviz.lessons.recordings import ExampleRecording, find_recording
 from totemviz.model.analysis.diff import compare_nodes
-from totemviz.model.analysis.value_origins import find_node_value_origins
 from totemviz.recording.input_files import InputOpener
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.simulator.origin_and_link_dialogs import format_link_status
+from totemviz.tui.simulator.link_status import format_link_status
 from totemviz.units import MS
 
 
@@ -86,10 +85,8 @@ def after_failure() -> Session:
 @pytest.mark.slow
 def test_unrecorded_values_of_a_node_are_not_shown_as_failures(after_failure: Session) -> None:
     compared = {row.label: row.second for row in compare_nodes(after_failure.cursor.state, 1, 3)}
-    traced = {origin.name: origin.value for origin in find_node_value_origins(after_failure.cursor, 3)}
-    for values in (compared, traced):
-        assert (values["pmxcfs"], values["quorum"]) == ("synced", "✓")
-        assert "token timer" not in values
+    assert (compared["pmxcfs"], compared["quorum"]) == ("synced", "✓")
+    assert "token timer" not in compared
     assert after_failure.cursor.state.nodes[1].quorate is None, "nothing shows the quorum of the dead node"
 
 

@@ -13,7 +13,7 @@ from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
 from totemviz.events.timeline import Timeline
 from totemviz.formatting import format_duration, format_seconds
-from totemviz.model.analysis.value_origins import UNKNOWN_VALUE, format_node_values
+from totemviz.model.analysis.node_values import UNKNOWN_VALUE, format_node_values
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.narration.formatting import format_guest, format_node_state, format_nodes
 from totemviz.model.narration.status_text import fill_wording

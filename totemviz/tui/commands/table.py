@@ -137,7 +137,6 @@ COMMANDS = (
         Command("tab.source", "Show the source code", "show('source')", description="The code behind this event"),
         Command("tab.files", "Show the files", "show('files')", description="/etc/pve, compared between nodes"),
         Command("tab.node", "Show the node's details", "show('node')"),
-        Command("origins", "Find where a value comes from", "show_value_origins"),
         Command("compare.choose", "Choose a run to compare with", "compare_runs(True)"),
         Command("compare", "Compare two nodes or branches", "compare"),
         Command("report", "Show the diagnosis", "show_report", description="What the logs or the capture reveal"),

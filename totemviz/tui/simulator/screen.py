@@ -262,12 +262,6 @@ class SimulatorScreen(WorkspaceScreen):
         else:
             self.post_message(CommandRequested("menu"))
 
-    def action_show_value_origins(self) -> None:
-        from totemviz.tui.simulator.origin_and_link_dialogs import show_value_origins
-
-        if self._can_inspect():
-            show_value_origins(self.workspace, choose_displayed_node(self.selected_node, self.workspace.state))
-
     def action_compare(self) -> None:
         if self._can_inspect():
             self.branches.choose_comparison(self.selected_node)
@@ -294,7 +288,7 @@ class SimulatorScreen(WorkspaceScreen):
             show_recording_description(self.workspace)
 
     def action_links(self) -> None:
-        from totemviz.tui.simulator.origin_and_link_dialogs import format_link_status
+        from totemviz.tui.simulator.link_status import format_link_status
 
         session = self.workspace.session
         if not session.can_intervene:

@@ -1,0 +1,72 @@
+"""The values of a node as text, for comparing two nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from totemviz.events.status import Part
+from totemviz.formatting import format_duration
+from totemviz.model.narration.formatting import (
+    format_node_state,
+    format_pmxcfs_mode,
+    format_votes,
+)
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.node import NodeSnapshot
+
+UNKNOWN_VALUE = "?"
+
+
+def _format_number(number: int) -> str:
+    return UNKNOWN_VALUE if number < 0 else str(number)
+
+
+def _format_token_timer(node: NodeSnapshot) -> str:
+    return f"until {node.token_deadline_ns / 1e9:.3f} s" if node.token_deadline_ns >= 0 else "not running"
+
+
+def _format_fsync(node: NodeSnapshot) -> str:
+    return (
+        "waits" if node.fsync_since_ns >= 0 else format_duration(node.last_fsync_ns) if node.last_fsync_ns >= 0 else "–"
+    )
+
+
+_NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
+    "state": format_node_state,
+    "ring id": lambda node: str(node.ring_id or "–"),
+    "aru": lambda node: _format_number(node.aru),
+    "seq": lambda node: _format_number(node.seq),
+    "token timer": _format_token_timer,
+    "fsync": _format_fsync,
+    "queue": lambda node: _format_number(node.queue),
+    "pmxcfs": lambda node: format_pmxcfs_mode(node) if node.pmxcfs_alive else "down",
+    "disk": lambda node: node.disk,
+    "quorum": lambda node: (
+        "–" if node.quorate is None else f"{format_votes(node)} {'✓' if node.quorate else '✖'}".strip()
+    ),
+    "/etc/pve": lambda node: f"version {_format_number(node.version)}" if node.pmxcfs_alive else "unavailable",
+}
+"""Functions that format each value of a node, by its label in the node table."""
+
+_RECORDED_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
+    **{name: _NODE_VALUE_FORMATTERS[name] for name in ("state", "aru", "seq")},
+    "ring id": lambda node: str(node.ring_id) if node.ring_id and node.ring_id.seq else UNKNOWN_VALUE,
+    "pmxcfs": lambda node: "down" if node.is_powered_off else format_pmxcfs_mode(node) or UNKNOWN_VALUE,
+    "quorum": lambda node: _NODE_VALUE_FORMATTERS["quorum"](node) if node.quorate is not None else UNKNOWN_VALUE,
+}
+"""Functions that format the values that a recording can show. A missing value doesn't indicate a failure."""
+
+
+def format_node_values(state: ClusterState, nodeid: int) -> dict[str, str]:
+    """Return the displayed values of a node by their labels, or no values if the node doesn't exist."""
+    formatters = _NODE_VALUE_FORMATTERS if state.is_simulated else _RECORDED_VALUE_FORMATTERS
+    if (node := state.nodes.get(nodeid)) is None:
+        return {}
+    values = {name: format_value(node) for name, format_value in formatters.items()}
+    if node.state == "DOWN":
+        values |= dict.fromkeys(values.keys() & {"ring id", "aru", "seq", "queue"}, "–")
+    for name, part in (("disk", Part.DISK), ("pmxcfs", Part.PMXCFS)):
+        span = state.spans.get_current(nodeid, part)
+        if span is not None and not span.is_neutral:
+            values[name] = span.row.labels[-1]
+    return values

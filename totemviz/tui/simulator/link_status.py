@@ -1,0 +1,43 @@
+"""The text of the dialog that shows the status of a recording's links."""
+
+from __future__ import annotations
+
+from totemviz.events.events import HostLinkChanged
+from totemviz.formatting import format_duration
+from totemviz.model.narration.formatting import format_node
+from totemviz.model.state.cluster import ClusterState
+
+
+def format_link_status(state: ClusterState, now_ns: int) -> list[str]:
+    """Return the lines of a dialog that lists a recording's knet links, with their round-trip time or downtime.
+
+    `now_ns` is the current virtual time. If the recording has no link data, the only line says so.
+    """
+    if not state.host_links:
+        return ["The recording doesn't show the status of any link at this point."]
+    lines = []
+    are_unnoticed = []
+    has_marks = False
+    is_redundant = any(link for _, _, link in state.host_links)
+    for (nodeid, host, link), event in sorted(state.host_links.items()):
+        assert isinstance(event.body, HostLinkChanged)
+        node = state.nodes[nodeid]
+        age = format_duration(now_ns - event.time_ns)
+        is_marked = False
+        status = "down" if event.body.change == "down" else "up"
+        if node.state in ("", "DOWN"):  # Only a running corosync reports the changes of its links.
+            status = f"unknown (was {status} {age} ago)"
+        elif event.body.change == "down":
+            status += f" for {age}"
+            are_unnoticed.append(host in node.members and node.state_since_ns < event.time_ns)
+        else:
+            status += f", round trip {format_duration(event.body.latency_ns)}" if event.body.latency_ns >= 0 else ""
+            is_marked = is_redundant and state.best_links.get((nodeid, host)) == link
+        has_marks |= is_marked
+        name = f"{format_node(state, nodeid)} → {format_node(state, host)} link {link}"
+        lines.append(f"{'◆' if is_marked else ' '} {name}  {status}")
+    if has_marks:
+        lines += ["", "◆ marks the link that carries the token and the messages."]
+    if are_unnoticed and all(are_unnoticed):
+        lines += ["", "The membership has not changed since the link went down."]
+    return lines
