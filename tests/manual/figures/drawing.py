@@ -78,7 +78,9 @@ def _locate_parts(scene: ClusterScene, width: int, height: int) -> dict[Part, Re
 def _find_regions(canvas: Canvas, places: dict[Part, Region], lines: list[int], focus: Focus) -> list[Region]:
     part, nodeid = focus if isinstance(focus, tuple) else (focus, 0)
     if isinstance(part, str | int):
-        regions = [hotspot.region for hotspot in canvas.hotspots if part in (hotspot.term, hotspot.nodeid)]
+        regions = [
+            spot.region for spot in canvas.hotspots if part == spot.term or (part == spot.nodeid and spot.event_id < 0)
+        ]
     else:
         regions = [places[part]] if part in places else []
     if nodeid:

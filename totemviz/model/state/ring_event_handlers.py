@@ -65,6 +65,7 @@ def on_message_ordered(state: ClusterData, event: ev.Event, body: totem.MessageO
     A message that is sent during recovery isn't tracked separately, because it only wraps a message of the old ring.
     """
     node = state.get_or_add_node(event)
+    node.queue = max(node.queue - len(body.numbers), 0)
     state.write_tracker.record_ordered(event, body, node.ring_id)
     # In recovery, a new message only wraps a message of the old ring.
     if node.ring_id is not None and node.state != RECOVERY:
@@ -94,9 +95,10 @@ def on_packet_delivered(state: ClusterData, event: ev.Event, body: totem.PacketD
 
 
 def on_messages_multicast(state: ClusterData, event: ev.Event, body: totem.MessagesMulticast) -> None:
-    """Record stage 3 of a token visit, in which the event's node sends messages, and the new length of its queue."""
+    """Record stage 3 of a token visit, in which the event's node sends messages."""
     node = state.get_or_add_node(event)
-    node.queue = body.queued
+    # The event counts only the active queue, but regular messages also wait during recovery and synchronization.
+    node.queue = max(node.queue, 0) if state.is_simulated else body.queued
     if body.count:
         state.write_tracker.record_multicast(event, body, node.ring_id)
     if visit := _get_current_visit(state, event):

@@ -48,35 +48,56 @@ def list_slots(state: ClusterData, nodeid: int, count: int) -> list[Slot]:
     membership = state.deliveries.get_membership(nodeid)
     if membership is None:
         return []
-    pending = list(islice(_iter_pending(state, nodeid, membership.ring_id), count))
+    iter_pending = _iter_pending if state.is_simulated else _infer_pending
+    pending = list(islice(iter_pending(state, nodeid, membership.ring_id), count))
     delivered = list(islice(_iter_delivered_backward(state, nodeid), count - len(pending)))
     return [*reversed(delivered), *pending]
 
 
 def _iter_delivered_backward(state: ClusterData, nodeid: int) -> Iterator[Slot]:
+    later_seq = 0
     for number, item in reversed(state.deliveries.list_deliveries(nodeid)):
         if isinstance(item, Message):
+            if item.seq + 1 < later_seq and not state.is_simulated:
+                return  # A gap in the capture would look like a gap on the node.
+            later_seq = item.seq
             yield Slot(SlotStatus.DELIVERED, item.seq, item)
         elif not item.is_transitional and number > 1:  # The first membership in a capture isn't necessarily new.
             yield Slot(SlotStatus.NEW_RING)
 
 
 def _iter_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator[Slot]:
-    """Yield the slots of the ring's messages that aren't in the node's delivery log yet."""
-    aru = state.multicasts.get_aru(nodeid, ring_id)
-    logged_seq = min(aru, state.deliveries.get_highest_seq(nodeid))
-    has_gap = False
-    for seq in sorted(seq for ring, seq in state.multicasts.messages if ring == ring_id and seq > logged_seq):
-        progress = state.multicasts.messages[ring_id, seq]
-        if nodeid in progress.delivered:
+    """Yield the slots of the messages that a simulated node hasn't delivered."""
+    delivered_seq = min(state.multicasts.get_aru(nodeid, ring_id), state.deliveries.get_highest_seq(nodeid))
+    for (ring, seq), progress in state.multicasts.messages.items():
+        if ring != ring_id or seq <= delivered_seq or nodeid in progress.delivered:
             continue
-        if seq <= aru and not state.is_simulated:  # The log of a capture catches up only when the token is passed.
-            status = SlotStatus.DELIVERED
-        elif nodeid in progress.received:
-            status = SlotStatus.HELD if state.is_simulated or has_gap else SlotStatus.UNKNOWN
-        elif nodeid in (progress.missed_by if state.is_simulated else progress.requested_by):
-            status = SlotStatus.MISSING
-            has_gap = True
+        if nodeid in progress.received:
+            status = SlotStatus.HELD
         else:
-            status = SlotStatus.AWAITED if state.is_simulated else SlotStatus.UNKNOWN
+            status = SlotStatus.MISSING if nodeid in progress.missed_by else SlotStatus.AWAITED
+        yield Slot(status, seq, state.deliveries.find_message(ring_id, seq))
+
+
+def _infer_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator[Slot]:
+    """Yield the slots that follow a node's delivery log in a capture. That log catches up only at a token pass."""
+    messages = state.multicasts.messages
+    aru = state.multicasts.get_aru(nodeid, ring_id)
+    logged_seq = state.deliveries.get_highest_seq(nodeid)
+    seqs = {seq for ring, seq in messages if ring == ring_id and seq > logged_seq}
+    node = state.nodes[nodeid]
+    token = node.last_token if node.ring_id == ring_id else None
+    missing = {seq for seq in seqs if nodeid in messages[ring_id, seq].requested_by}
+    if token and token.aru_addr == nodeid and aru <= token.aru < token.seq:
+        missing |= {token.aru + 1} - seqs  # The node has lowered the aru for a message that the capture lacks too.
+    for seq in sorted(seqs | missing):
+        progress = messages.get((ring_id, seq))
+        if seq <= aru:
+            status = SlotStatus.DELIVERED
+        elif seq in missing:
+            status = SlotStatus.MISSING
+        elif progress and nodeid in progress.received and seq > min(missing, default=seq):
+            status = SlotStatus.HELD
+        else:
+            status = SlotStatus.UNKNOWN
         yield Slot(status, seq, state.deliveries.find_message(ring_id, seq))

@@ -23,6 +23,8 @@ from totemviz.views.drawing.palette import Tone
 
 STAGE_NAMES = ("receive", "retransmit", "multicast", "pass")
 MAX_VOTE_DOTS = 7
+MAX_LATENESS_NS = 1 * MS
+"""How long an empty bar stays, because a timer can fire slightly after its deadline."""
 MIN_STOP_NS = 250 * MS
 """How long the token must have stopped for the nodes to show their token timers."""
 
@@ -83,9 +85,9 @@ class CorosyncLabels:
     def label_timeout(self, statuses: StatusLabels) -> Label:
         """Return the countdown to the node's timeout, which is faint while the token moves, or else `NO_LABEL`."""
         timer = find_timeout(self._node, self._state)
-        if timer is None or timer.deadline_ns < self._now_ns or statuses.find(Part.COROSYNC):
+        if timer is None or timer.deadline_ns + MAX_LATENESS_NS < self._now_ns or statuses.find(Part.COROSYNC):
             return NO_LABEL
-        left_ns = timer.deadline_ns - self._now_ns
+        left_ns = max(0, timer.deadline_ns - self._now_ns)
         if self._node.state == GATHER:
             term = "consensus timeout"
             tone = Tone.MEMBERSHIP

@@ -24,8 +24,9 @@ _DETAILED_NODE_SIZES = ((21, 3), (17, 3), (17, 2), (12, 2), (12, 1), (7, 1))
 _PLAIN_NODE_SIZES = ((12, 3), (12, 1), (7, 1))
 """The (width, height) that a node can have, from the best to the smallest."""
 _NODE_MARGIN = (1, 3, 1, 3)
-_MAX_NODE_SHARE = 0.4
-"""The largest fraction of the ring's width or height that one node can take."""
+_MAX_WIDTH_SHARE = 0.4
+_MAX_HEIGHT_SHARE = 0.3
+"""The largest fractions of the ring's width and height that one node can take."""
 
 
 class RingLayout(NamedTuple):
@@ -60,7 +61,7 @@ def lay_out_ring(region: Region, node_count: int, layers: frozenset[Layer]) -> R
             for x, y in middles
         )
         is_crowded = any(first.grow(_NODE_MARGIN).overlaps(second) for first, second in combinations(boxes, 2))
-        if not is_crowded and max(width / area.width, (height + 1) / area.height) <= _MAX_NODE_SHARE:
+        if not is_crowded and width <= _MAX_WIDTH_SHARE * area.width and height <= _MAX_HEIGHT_SHARE * area.height:
             break
     return RingLayout(area, circle, boxes, panel)
 

@@ -118,19 +118,23 @@ def _draw_slots(canvas: Canvas, scene: ClusterScene, nodeid: int, line: Region) 
     gap = 1 if _GOOD_SLOT_COUNT * (width + 1) <= line.width + 1 else 0
     count = min(MAX_SLOTS, (line.width + gap) // (width + gap))
     for index, slot in enumerate(list_slots(scene.state, nodeid, count)):
-        _draw_slot(canvas, scene, slot, Region(line.x + index * (width + gap), line.y, width, 1))
+        _draw_slot(canvas, scene, slot, Region(line.x + index * (width + gap), line.y, width, 1), is_tight=not gap)
 
 
-def _draw_slot(canvas: Canvas, scene: ClusterScene, slot: Slot, region: Region) -> None:
+def _draw_slot(canvas: Canvas, scene: ClusterScene, slot: Slot, region: Region, *, is_tight: bool) -> None:
     text, tooltip = (template.format(slot.seq) for template in _SLOT_TEXTS[slot.status])
     text = text.center(region.width)
     tone = _SLOT_TONES.get(slot.status) or choose_message_tone(scene.state, slot.message)
-    if slot.status is not SlotStatus.DELIVERED:
-        canvas.put(region.x, region.y, text, tone, bold=True)
-    elif tone is Tone.DIM:
-        canvas.put(region.x, region.y, text, Tone.TEXT, _ROUTINE_SLOT_BACKGROUND)
+    x, y = region.offset
+    if slot.status is SlotStatus.DELIVERED:
+        color, background = (Tone.TEXT, _ROUTINE_SLOT_BACKGROUND) if tone is Tone.DIM else (Tone.INK, tone)
+        if is_tight and not canvas.flat:  # Half blocks keep neighboring slots apart.
+            canvas.put(x, y, f"▐{text[1:-1]}▌", background)
+            x += 1
+            text = text[1:-1]
+        canvas.put(x, y, text, color, background, bold=color is Tone.INK)
     else:
-        canvas.put(region.x, region.y, text, Tone.INK, tone, bold=True)
+        canvas.put(x, y, text, tone, bold=True)
     if message := slot.message:
         sender = format_node(scene.state, message.sender)
         tooltip += f"\nIt is from {sender}, and carries {describe_message(message.contents)}."

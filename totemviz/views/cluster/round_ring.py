@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from statistics import fmean
 
@@ -12,11 +12,10 @@ from totemviz.model.state.rings import RingStatus
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import GATHER
 from totemviz.views.cluster.circle import Curve, Point, choose_arrow, clip, find_point, plot, trace_hop, trace_route
-from totemviz.views.cluster.ring import choose_ring_color
+from totemviz.views.cluster.ring import choose_ring_color, draw_token_labels
 from totemviz.views.cluster.ring_layout import lay_out_ring
 from totemviz.views.cluster.ring_node import draw_ring_node, find_title
 from totemviz.views.cluster.scene import (
-    NO_LABEL,
     ClusterScene,
     Label,
     NodeScene,
@@ -24,12 +23,18 @@ from totemviz.views.cluster.scene import (
     RingScene,
     TokenMotion,
     TokenScene,
-    join_labels,
 )
 from totemviz.views.cluster.stage_panel import draw_stage_panel
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Offset, Region
 from totemviz.views.drawing.palette import Blend, Paint, Tone
+
+_MAX_TAG_WIDTH = 15
+
+
+def _measure_tags(tags: Sequence[Label]) -> int:
+    """Return the number of cells that a token's labels take as chips."""
+    return sum(len(tag.fit(_MAX_TAG_WIDTH)) + 2 for tag in tags)
 
 
 class RoundRing:
@@ -121,7 +126,7 @@ class RoundRing:
         color = choose_ring_color(ring)
         for hop in self._trace_hops(ring).values():
             if is_gathering:  # There is no ring, so a few dots only hint at it.
-                self._draw_curve(hop[:: 2 * len(hop) // len(plot(hop))], Tone.LINE)
+                self._draw_curve(hop[:: 2 * len(hop) // len(plot(hop))], Tone.FAINT)
             else:
                 self._draw_curve(hop, color)
                 arrow = choose_arrow(find_point(hop, 0.45), find_point(hop, 0.55))
@@ -180,19 +185,20 @@ class RoundRing:
 
     def _draw_token(self, ring: RingScene, token: TokenScene) -> None:
         """Draw the token on the loop or in the title of its node, with the labels that the stage panel lacks."""
-        label = NO_LABEL if self._panel and token.tags == ring.token_fields else join_labels(token.tags)
-        region = self._draw_token_on_loop(ring, token, label) or self._draw_token_at_node(token, label)
+        tags = () if self._panel and token.tags == ring.token_fields else token.tags
+        region = self._draw_token_on_loop(ring, token, tags) or self._draw_token_at_node(token, tags)
         term = "commit token" if token.tone is Tone.MEMBERSHIP else "token"
         self._canvas.hotspots.append(Hotspot(region, term, token_node=token.node))
 
-    def _draw_token_at_node(self, token: TokenScene, label: Label) -> Region:
+    def _draw_token_at_node(self, token: TokenScene, tags: Sequence[Label]) -> Region:
         box = self._boxes[token.node]
-        self._draw_note(label, box, prefers_above=True)
+        if tags and (beside := self._claim_beside(box, _measure_tags(tags), prefers_above=True)):
+            draw_token_labels(self._canvas, tags, beside.x, beside)
         region = find_title(self._scene, box).shrink((0, 0, 0, box.width - len(" ◆ ")))
         self._canvas.put_chip(region.x, region.y, token.symbol, token.tone)
         return region
 
-    def _draw_token_on_loop(self, ring: RingScene, token: TokenScene, label: Label) -> Region | None:
+    def _draw_token_on_loop(self, ring: RingScene, token: TokenScene, tags: Sequence[Label]) -> Region | None:
         """Draw a token that is between two nodes and return its region. Otherwise, return None."""
         source = token.node
         visit = self._scene.state.visit
@@ -206,10 +212,10 @@ class RoundRing:
             share = 0.5
         else:
             return None
-        for wording in *label.wordings, "":
-            text = f"{token.symbol} {wording}".strip()
-            if region := self._claim_along(self._trace_hops(ring)[source], share, len(text) + 2):
-                self._canvas.put_chip(region.x, region.y, text, token.tone)
+        for width in _measure_tags(tags), 1:
+            if region := self._claim_along(self._trace_hops(ring)[source], share, len(" ◆") + max(1, width)):
+                self._canvas.put_chip(region.x, region.y, token.symbol, token.tone)
+                draw_token_labels(self._canvas, tags, region.x, region.shrink((0, 0, 0, len(" ◆"))))
                 return region
         return None
 

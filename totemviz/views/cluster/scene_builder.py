@@ -222,10 +222,13 @@ class _SceneBuilder:
             return False
         return ring.position.status in ("at", "held", "flying") and is_too_fast_to_follow(self._context)
 
-    def _rank_ring(self, ring: RingScene) -> tuple[bool, bool, int]:
-        """Rank the ring that acted last highest. During fast playback, that would flicker, so the size decides."""
-        event = None if is_too_fast_to_follow(self._context) else self._state.last_event
-        return ring.status is not RingStatus.NONE, event is not None and event.node in ring.nodeids, len(ring.nodeids)
+    def _rank_ring(self, ring: RingScene) -> tuple[int, ...]:
+        """Rank the ring that acted last highest. During fast playback, that would flicker, so it doesn't count."""
+        event = self._state.last_event
+        is_forming = ring.status is RingStatus.FORMING
+        actor = event.node if event and is_forming else self._state.token.node
+        has_acted = actor in ring.nodeids and not is_too_fast_to_follow(self._context)
+        return ring.status is not RingStatus.NONE, has_acted, is_forming, len(ring.nodeids)
 
     def _build_ring(self, ring: RingGroup) -> RingScene:
         is_stalled = self._is_stalled(ring)

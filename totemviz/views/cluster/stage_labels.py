@@ -139,7 +139,7 @@ def _label_gather(state: ClusterState, node: NodeSnapshot) -> Iterator[Label]:
 
 def _label_lap(state: ClusterState, lap: int, nodeids: Sequence[int]) -> Iterator[Label]:
     if nodeids:
-        path = " → ".join(get_short_label(state, nodeid) for nodeid in nodeids)
+        path = " → ".join(format_node(state, nodeid) for nodeid in nodeids)
         wordings = f"lap {lap} of 2: {path}", f"lap {lap}: {path}", f"lap {lap}: {format_node_set(state, nodeids)}"
         yield create_label("commit_lap", Tone.TEXT, *wordings)
 

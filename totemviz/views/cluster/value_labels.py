@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import cycle
 from typing import NamedTuple
 
 from totemviz.events.message_contents import Purpose
@@ -30,8 +31,8 @@ class NodeValue(NamedTuple):
 
 
 def choose_sender_tones(state: ClusterState) -> dict[int, Tone]:
-    """Return a shade of blue for each node ID. If there are too many nodes to tell apart, the result is empty."""
-    return dict(zip(sorted(state.nodes), SENDER_TONES, strict=False)) if len(state.nodes) <= len(SENDER_TONES) else {}
+    """Return a color for each node ID. In a large cluster, the colors repeat."""
+    return dict(zip(sorted(state.nodes), cycle(SENDER_TONES)))
 
 
 def choose_message_tone(state: ClusterState, message: Message | None) -> Tone:

@@ -141,7 +141,7 @@ def tell_order(story: Story) -> None:
 
 def tell_four_stages(story: Story) -> None:
     story.start(VM_100)
-    story.show("stages", "aru")
+    story.show("stages", "aru", "slots")
     story.do(set_memory(B, 4096))
     story.run_until("happened(token_received, B)")
     story.step(
@@ -163,7 +163,7 @@ def tell_four_stages(story: Story) -> None:
     )
     story.run_until("happened(token_passed, B)")
     story.step(
-        "**Update and pass.** B writes the new sequence number into the token, and sends the token to C, which goes "
+        "**Update and pass.** B updates the remaining fields of the token, and sends the token to C, which goes "
         "through the same stages.",
         "token.seq == 43",
     )
@@ -171,7 +171,7 @@ def tell_four_stages(story: Story) -> None:
 
 def tell_lost_packet(story: Story) -> None:
     story.start(VM_100)
-    story.show("order")
+    story.show("order", "slots")
     _lose_message_to_c(story)
     story.step(
         "Node A multicasts message 43, but the network loses the packet for C.",

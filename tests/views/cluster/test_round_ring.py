@@ -1,0 +1,159 @@
+"""The round ring shows what the simulated nodes really have, at every supported size."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from copy import deepcopy
+from itertools import product
+
+import pytest
+
+from tests.model.state.test_multicasts import get_buffered_seqs
+from tests.views.cluster.mechanism_situations import open_recording
+from tests.views.cluster.situations import at, seek, simulate
+from totemviz.model.state.slots import SlotStatus, list_slots
+from totemviz.model.steps.layers import resolve_layers
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
+from totemviz.session.session import Session
+from totemviz.sim import interventions as do
+from totemviz.sim.scenario import Scenario, build_cluster_conf
+from totemviz.sim.world import World
+from totemviz.units import MS, US
+from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.cluster.scene_renderer import draw_scene
+from totemviz.views.cluster.selection import Selection, locate_selections
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.geometry import Region
+
+RING = resolve_layers(["token"])
+LARGE = (120, 34)
+SMALL = (80, 19)
+LESSON = (80, 12)
+PHONE_LESSON = (45, 13)
+
+
+def draw(session: Session, size: tuple[int, int], layers=RING) -> Canvas:
+    return draw_scene(build_scene(RenderContext(session, session.cursor_time_ns), layers), *size)
+
+
+def read(canvas: Canvas, region: Region) -> list[str]:
+    return [canvas.get_text(y)[region.x : region.right] for y in region.line_range]
+
+
+def read_node(canvas: Canvas, nodeid: int) -> list[str]:
+    return read(canvas, locate_selections(canvas)[Selection(nodeid)])
+
+
+def read_numbers(canvas: Canvas, term: str) -> list[int]:
+    """Return the numbers in the area that a glossary entry explains."""
+    (region,) = (spot.region for spot in canvas.hotspots if spot.term == term)
+    return [*map(int, re.findall(r"\d+", " ".join(read(canvas, region))))]
+
+
+def check_slots(line: str, machine, seen: Counter) -> None:
+    """Compare the drawn slots of the current membership with the sort queue of a daemon."""
+    delivered = machine.high_delivered
+    buffered = get_buffered_seqs(machine)
+    slots = [(mark, int(seq)) for mark, seq in re.findall(r"(\(|✕ |)(\d+)", line.rpartition("┃")[2])]
+    for mark, seq in slots:
+        assert mark == ("" if seq <= delivered else "(" if seq in buffered else "✕ "), line
+        seen[mark] += 1
+    if machine.state is OPERATIONAL and not re.search("[·┃]", line):
+        seqs = [seq for _, seq in slots]
+        assert seqs == [*range(seqs[0], seqs[-1] + 1)]
+        assert seqs[0] - 1 <= delivered <= seqs[-1]
+        assert seqs[-1] >= max(buffered, default=0) or seqs[0] == delivered + 1
+
+
+def check_bar(line: str, host, now_ns: int) -> None:
+    machine = host.daemon.ring
+    timer = totem.TotemTimer.CONSENSUS if machine.state is GATHER else totem.TotemTimer.TOKEN_LOSS
+    length_ms = machine.config.consensus_ms if machine.state is GATHER else machine.config.token_ms
+    share = (host.processes.timers.get_deadline_ns("corosync", timer) - now_ns) / (length_ms * MS)
+    bar = line.strip()
+    assert bar
+    assert len(bar.rstrip("┄")) == pytest.approx(share * len(bar), abs=0.51)
+
+
+@pytest.mark.slow
+def test_slots_queues_and_bars_match_the_daemons_under_packet_loss_and_across_a_membership_change():
+    sends = [do.SendMessage(at=at(2 + turn / 2), node=node) for turn, node in product(range(24), (1, 2))]
+    faults = do.SetPacketLoss(at=at(2), percent=4.0), do.CutPower(at=at(6), node=3)
+    drops = [do.DropMessage(at=at(second), target=3) for second in (2, 3)]
+    scenario = Scenario(interventions=(*faults, *drops, *sends))
+    world = World(scenario, build_cluster_conf(scenario))
+    session = Session(world.timeline)
+    rehearsal = World(scenario, build_cluster_conf(scenario))
+    rehearsal.run_until(at(16))
+    kinds = totem.MessageOrdered, totem.PacketDelivered, totem.StateEntered
+    moments = {event.time_ns + US for event in rehearsal.timeline if isinstance(event.body, kinds)}
+    seen = Counter()
+    for now_ns in sorted({*range(at(2), at(16), 200 * MS), *(ns for ns in moments if ns > at(2))}):
+        world.run_until(now_ns)
+        session.cursor.move_to(len(world.timeline) - 1)
+        scene = build_scene(RenderContext(session, now_ns), RING)
+        canvas = draw_scene(scene, *LARGE)
+        for nodeid, host in world.hosts.items():
+            _, slots, bar = read_node(canvas, nodeid)
+            if host.daemon is None:
+                assert not re.search(r"[\d─━]", slots + bar)
+                continue
+            machine = host.daemon.ring
+            seen[machine.state] += 1
+            check_bar(bar, host, now_ns)
+            packets = (*machine.new_queue, *machine.new_trans_queue, deepcopy(machine.packer).flush())
+            queued = sum(len(packet.numbers) for packet in packets if packet)
+            seen["queue"] += queued
+            assert int(re.sub(r"\D", "", scene.nodes[nodeid].corosync.detail.wordings[0]) or 0) == queued
+            if machine.state is GATHER:
+                assert slots.count("✓") == len(machine.consensus - {nodeid})
+            elif machine.state is not RECOVERY:  # In recovery, the daemon counts the messages of the new ring.
+                check_slots(slots, machine, seen)
+    assert all(seen[key] for key in ("", "(", "✕ ", "queue", GATHER, COMMIT, RECOVERY)), seen
+    assert session.cursor.state.nodes[1].members == (1, 2)
+
+
+@pytest.mark.parametrize("count", [3, *(pytest.param(count, marks=pytest.mark.slow) for count in (2, 4, 5, 8))])
+def test_gap_and_the_message_behind_it_are_visible_without_color(count):
+    session = simulate(3, do.DropMessage(at=at(3), target=count), do.SendMessage(at=at(3), node=1), nodes=count)
+    lost = seek(session, totem.MessageOrdered).cursor.event.body.seq
+    session.intervene(do.SendMessage(node=1))
+    seek(seek(session, totem.MessageOrdered), totem.TokenReceived, times=2)
+    for size, max_count in (LARGE, 8), (SMALL, 5), (LESSON, 5), (PHONE_LESSON, 3):
+        if count <= max_count:
+            canvas = draw(session, size)
+            _, slots, *_ = lines = read_node(canvas, count)
+            assert re.search(rf"{lost - 1}[ ▌]+✕ {lost} ?\({lost + 1}\)", slots), lines
+            assert sum(spot.term.endswith(" stage") for spot in canvas.hotspots) == 4
+
+
+def test_panel_keeps_the_values_that_each_stage_has_changed():
+    session = simulate(3, do.DropMessage(at=at(3), target=3), do.SendMessage(at=at(3), node=2))
+    seq = seek(session, totem.MessagesMulticast, lambda body: body.count).cursor.event.body.first_seq
+    assert read_numbers(draw(session, LESSON), "seq") == [seq]
+    assert read_numbers(draw(seek(session, totem.TokenPassed), LESSON), "multicast stage") == [3, seq, seq - 1, seq]
+    assert read_numbers(draw(seek(session, totem.TokenPassed), LESSON), "pass stage") == [4, seq, seq - 1, seq]
+
+
+def test_each_phase_of_a_membership_change_has_its_own_picture_and_no_node_moves():
+    session = simulate(4.5, do.CutPower(at=at(3), node=3))
+    assert "━" in "".join(read_node(draw(session, SMALL, resolve_layers(["fault"])), 1)), "the cards have the bar too"
+    canvases = [draw(session, LESSON)]
+    while any(3 in session.cursor.state.nodes[nodeid].members for nodeid in (1, 2)):
+        canvases.append(draw(seek(session, totem.StateEntered), LESSON))
+    assert len({tuple(read(canvas, Region(0, 0, *LESSON))) for canvas in canvases}) == len(canvases)
+    assert len({locate_selections(canvas)[Selection(nodeid)] for canvas in canvases for nodeid in (1, 2, 3)}) == 3
+    assert sum(any(spot.term == "commit token" for spot in canvas.hotspots) for canvas in canvases) == 2 * 2
+    assert any("C ✕" in read_node(canvas, 1)[1] for canvas in canvases)
+
+
+@pytest.mark.slow
+def test_capture_from_one_node_shows_its_gap_and_leaves_the_other_nodes_unknown():
+    session = seek(open_recording("packet-loss"), totem.RetransmitChecked, lambda body: body.requested)
+    event = session.cursor.event
+    for nodeid in session.cursor.state.nodes:
+        statuses = [slot.status for slot in list_slots(session.cursor.state, nodeid, 2)]
+        assert statuses == ([SlotStatus.MISSING, SlotStatus.HELD] if nodeid == event.node else [SlotStatus.UNKNOWN] * 2)
