@@ -12,6 +12,7 @@ from syrupy.assertion import SnapshotAssertion
 
 from tests.lessons.solutions import LEVELS, SOLUTIONS
 from tests.tui.harness import User, drive
+from tests.tui.lesson_player import locate_nodes
 from tests.tui.sessions import started
 from tests.tui.snapshots import matches
 from totemviz.lessons.puzzles.game import Game, Phase
@@ -20,6 +21,7 @@ from totemviz.lessons.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, Allowed
 from totemviz.lessons.puzzles.sharing import decode_solution, split_solution
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands.table import Keymap
+from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.puzzle import screen as puzzle_screen
 from totemviz.tui.puzzle.text import VERB_KEYS, build_puzzle_text
 from totemviz.units import SECOND, US, Duration
@@ -53,10 +55,14 @@ async def test_the_whole_track_can_be_played_from_the_start_screen() -> None:
         await user.click_text("More lessons")
         await user.click_text("Break the protocol")
         await user.press("enter")
+        view = user.app.screen.query_one(ClusterView)
+        picture = view.region, locate_nodes(view, view.size)
         for name, level in LEVELS.items():
             assert level.task in user.text
+            assert (view.region, locate_nodes(view, view.size)) == picture, user.text
             await solve(user, name)
             await user.press("enter")
+            assert (view.region, locate_nodes(view, view.size)) == picture, user.text
             assert user.app.screen.game.review.moment == user.app.screen.game.decisive_moment
             assert level.rule_name in user.text
             is_last = "safe delivery" in user.lines[0]  # Corosync must not appear to have that rule.

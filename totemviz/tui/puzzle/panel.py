@@ -81,7 +81,10 @@ class PuzzleRows(_PuzzleWidget):
     """The labeled paragraphs, such as the goal and the moves."""
 
     def draw_lines(self, width: int) -> Iterator[Content]:
-        for label, text, mood in self.text.rows:
+        rows = self.text.rows
+        if self.text.has_hint and self.screen.has_class("-short"):
+            rows = rows[-2:]  # The hint takes its space from the first rows, and not from the picture.
+        for label, text, mood in rows:
             margin = Content.styled(label.ljust(LABEL_WIDTH), _MOOD_STYLES["dim"])
             for line in _wrap(render_inline_markup(text).stylize_before(_MOOD_STYLES[mood]), width - LABEL_WIDTH):
                 yield margin + line

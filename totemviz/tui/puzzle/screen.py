@@ -166,6 +166,7 @@ class PuzzleScreen(Screen[None]):
         )
         self._captions.text = self.text
         self._panel.show(self.text)
+        self.set_class(game.phase is Phase.EXPLANATION, "-closing")
         context = RenderContext(session, session.cursor_time_ns, in_lesson=True)
         track = f"{PUZZLE_TRACK.title}  " if self.size.width >= MIN_WIDTH_FOR_TRACK_TITLE else ""
         variant = " (safe delivery)" if game.level.rule == SAFE_DELIVERY else " (rule on)"

@@ -72,6 +72,7 @@ class PuzzleText(NamedTuple):
         targets: The packets or nodes to choose from.
         actions: What the learner can do now.
         captions: What happened before the headline, oldest first.
+        has_hint: Whether the last row is a hint.
     """
 
     headline: str
@@ -82,6 +83,7 @@ class PuzzleText(NamedTuple):
     targets: tuple[Button, ...] = ()
     actions: tuple[Button, ...] = ()
     captions: tuple[Caption, ...] = ()
+    has_hint: bool = False
 
 
 def build_puzzle_text(game: Game, keymap: Keymap, *, is_playing: bool = False, next_title: str = "") -> PuzzleText:
@@ -94,10 +96,15 @@ def build_puzzle_text(game: Game, keymap: Keymap, *, is_playing: bool = False, n
         next_title: The title of the next level, or "" if there is none.
     """
     text = _TextBuilder(game, keymap, next_title).build(is_playing=is_playing)
+    text = text._replace(has_hint=_shows_hint(game))
     if game.phase in (Phase.SETUP, Phase.EXPLANATION):
         return text
     earlier = game.review.attack.story.moments[: game.review.index]
     return text._replace(captions=tuple(Caption(moment.text, _choose_mood(game, moment)) for moment in earlier))
+
+
+def _shows_hint(game: Game) -> bool:
+    return game.hints_shown > 0 and game.phase in (Phase.SETUP, Phase.TURN, Phase.FAILED)
 
 
 def _choose_mood(game: Game, moment: Moment) -> Mood:
@@ -179,7 +186,7 @@ class _TextBuilder:
         )
         rows = [Row("Goal", f"{'✓ ' if is_won else ''}**{level.task}**")]
         rows.append(Row("Moves", dots + made))
-        if game.hints_shown and game.phase in (Phase.SETUP, Phase.TURN, Phase.FAILED):
+        if _shows_hint(game):
             rows.append(Row(f"Hint {game.hints_shown}/{len(level.hints)}", level.hints[game.hints_shown - 1]))
         return tuple(rows)
 
