@@ -68,10 +68,10 @@ OPEN_TASK_SELECTOR = "body:has(#dialog[hidden]) #lesson > div + div > :not(.done
 ACTION_SELECTORS = (
     "#dialog [data-key=enter]",
     "body:has(#dialog[hidden]) .choice",
-    f"{OPEN_TASK_SELECTOR} [data-key]:not([data-key=x])",
+    f"{OPEN_TASK_SELECTOR} [data-key]",
     "body:has(#dialog[hidden]) #lesson [data-key=h]",
 )
-"""The buttons that advance a lesson, by priority. The fault menu is skipped, because a hint injects the fault."""
+"""The buttons that advance a lesson, by priority."""
 
 SPEED_UP_SELECTOR = f"{OPEN_TASK_SELECTOR} [data-key=plus]"
 
@@ -159,7 +159,7 @@ class BrowserUser:
         lesson = find_lesson(name)
         title = f"{lesson.summary} · totemviz"
         expect(self.page).to_have_title(title, timeout=TIMEOUT_S * 1000)
-        done_text = f"finished\n{lesson.title}"
+        done_text = f"finished\n{lesson.summary}"
         deadline_s = time.monotonic() + LESSON_TIMEOUT_S
         attempts: dict[str, Iterator[int]] = {}  # The answers to try for each question, in every order.
         # If the title changes, the next lesson has started.

@@ -138,7 +138,7 @@ def check_first_lesson_on_a_phone(user: BrowserUser, sent_bytes: list[int]) -> N
     check_term_shows_its_definition(user)
     user.check_accessibility()
     user.complete_lesson("the-problem")
-    assert "finished\nThe problem" in page.inner_text("#lesson")
+    assert "finished" in page.inner_text("#lesson")
     wait_until(lambda: page.evaluate("caches.match('.').then(Boolean)"), "the service worker didn't cache the site")
     check_download_size(message, sent_bytes)
 

@@ -245,6 +245,8 @@ class LessonController:
                 return
             workspace.save_progress()
             workspace.show_notice("")
+            if run.offers_dial:  # The step has nothing to do but turn its dial.
+                workspace.show_dial(run)
 
     def _close_challenge(self, run: LessonRun) -> None:
         """Offer the repairs if one of them helps against the outage, and otherwise replay the outage."""

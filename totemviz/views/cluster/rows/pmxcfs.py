@@ -71,13 +71,13 @@ def _is_disk_of_interest(card: Card) -> bool:
     return is_taught or is_unusual or card.node.disk.state.tone is Tone.PROBLEM
 
 
-def _draw_arrow_to_disk(card: Card, indent: int) -> None:
+def _draw_arrow_to_disk(card: Card, indent: int, line: int) -> None:
     """Draw the side branch, which is an arrow while pmxcfs writes to the disk or waits for it."""
     database = card.node.disk.detail
     use = card.node.pmxcfs.detail or (database if database.solid else NO_LABEL)
     branch = ("┗━▶" if use else "╰──")[: indent - 3]
     if not card.node.is_offline:
-        card.canvas.put(card.x + indent - len(branch), card.y, branch, use.tone if use else Tone.LINE)
+        card.canvas.put(card.x + indent - len(branch), card.y + line, branch, use.tone if use else Tone.LINE)
 
 
 def _draw_disk_header(card: Card, state: Label, indent: int) -> None:
@@ -90,10 +90,12 @@ def _draw_disk_header(card: Card, state: Label, indent: int) -> None:
 def _draw_disk(card: Card) -> None:
     status, _, database = card.node.disk
     indent = _begin_branch(card)
-    _draw_arrow_to_disk(card, indent)
     shows_file = Layer.FILE in card.scene.layers
+    # A write that stays in the page cache reaches config.db, but not the disk.
+    is_cached = shows_file and database.kind == "cached" and not card.node.pmxcfs.detail
+    _draw_arrow_to_disk(card, indent, card.height - 1 if is_cached else 0)
     if card.height == 1:
-        if shows_file and not status:
+        if shows_file and not status and not _is_disk_of_interest(card):
             card.put_header("config.db", database, indent=indent)
         else:
             _draw_disk_header(card, status or database, indent)
