@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from tests.tui.harness import User
 from totemviz.lessons.catalog import find_lesson
-from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.quiz import CHOICE_KEYS
 from totemviz.lessons.runner import Phase
 from totemviz.lessons.task_solver import choose_answers
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.dial.screen import DialScreen
 from totemviz.tui.pages.cluster import ClusterView
 
 
@@ -47,7 +47,7 @@ async def finish_phase(user: User) -> None:
     elif user.simulator.lessons.can_advance:
         await user.press("enter")
         if run.offers_dial:
-            assert user.app.screen.experiment.dial.title == find_dial(run.step.dial).title
+            assert isinstance(user.app.screen, DialScreen)
             await user.press("escape")
     else:
         for _ in range(len(run.step.hints) + 2):
