@@ -19,8 +19,9 @@ from totemviz.lessons.playthrough_validator import validate_lesson
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import load_lesson, parse_lesson
 from totemviz.lessons.task_solver import choose_answers, complete_phase, perform_actions_job
-from totemviz.model.debugger.cursor import StepUnit
+from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
+from totemviz.session.stepper import Stepper
 from totemviz.sim.interventions import DropToken, RestoreLinks, StallDisk, WriteFile
 from totemviz.tui.lesson.fit import find_overflows
 from totemviz.tui.lesson.placeholders import validate_ui_references
@@ -80,7 +81,7 @@ def test_lesson_continues_at_the_furthest_point_after_stepping_back() -> None:
         complete_phase(run)
     position = run.session.cursor.position
     for _ in range(5):
-        run.session.step_back(StepUnit.HOP)
+        Stepper(run.session, size=StepSize.HOP).back()
     run.answer(*choose_answers(run, correct=True))
     run.next_step()
     assert (run.step_counter, run.session.cursor.position) == ((3, 4), position)

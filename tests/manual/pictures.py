@@ -23,10 +23,11 @@ from totemviz.lessons.dials.experiment import Experiment
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import Lesson
 from totemviz.model.debugger.conditions import compile_condition
-from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import build_node_infos
@@ -69,13 +70,13 @@ async def run_until(recorder: ScreenRecorder, condition: str, duration_s: float 
 
 
 async def step_until(
-    recorder: ScreenRecorder, condition: str, size: StepSize = StepSize.STAGE, duration_s: float = 1.8
+    recorder: ScreenRecorder, condition: str, size: StepSize = StepSize.STEP, duration_s: float = 1.8
 ) -> None:
     """Add a frame for each step until a condition is true."""
     simulation = get_simulation(recorder)
     compiled = compile_condition(condition, build_node_infos(simulation.world.conf))
     for _ in range(100):
-        simulation.step(size)
+        Stepper(simulation, recorder.app.workspace.layers, size).forward()
         await recorder.refresh()
         recorder.capture(duration_s)
         if compiled.is_true(simulation.cursor.state, None, simulation.cursor_time_ns):

@@ -13,7 +13,7 @@ from tests.model.debugger.states import state
 from tests.views.cluster.situations import at, simulate
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.model.analysis.packet_causes import find_last_event
-from totemviz.model.debugger.cursor import StepUnit
+from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
 from totemviz.session.serialize import (
     encode_share_string,
@@ -23,6 +23,7 @@ from totemviz.session.serialize import (
     serialize_session,
 )
 from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Stepper
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, CutPower, KillPermanently, WriteFile
 from totemviz.sim.scenario import (
@@ -44,14 +45,14 @@ def session() -> Simulation:
     session.warm_up()
     session.intervene(WriteFile(node=1))
     session.advance(2 * SECOND)
-    session.step_back(StepUnit.ROTATION)
+    Stepper(session, size=StepSize.LAP).back()
     session.intervene(KillPermanently(node=3))
     session.advance(SECOND)
     session.rewind(SECOND // 2)
     session.intervene(CutLinks(nodes=(2,)))
     session.advance(SECOND)
     run_job(session.switch_host_model_job(HostModel.MEASURED))
-    session.step_back(StepUnit.HOP)
+    Stepper(session, size=StepSize.HOP).back()
     session.add_breakpoint("token.age > 2s")
     return session
 

@@ -8,8 +8,8 @@ import pytest
 from tests.interop.qdevice_recorder import build_conf
 from tests.invariants import check
 from totemviz.events import events as ev
-from totemviz.model.debugger.cursor import StepUnit
 from totemviz.model.state.token import InFlightPacket
+from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.totem.config import TOTEM_KEYS
 from totemviz.protocols.totem.effects import Log, StateEntered
 from totemviz.session.serialize import (
@@ -19,6 +19,7 @@ from totemviz.session.serialize import (
     serialize_session,
 )
 from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.interventions.config import RELOADABLE_KEYS
 from totemviz.sim.net.links import MANUAL_DROP_REASON
@@ -50,7 +51,7 @@ def step_until_in_flight(session: Simulation, kind: str) -> InFlightPacket:
         for flight in session.cursor.state.packets_in_flight.values():
             if flight.kind == kind:
                 return flight
-        session.step_forward(StepUnit.EVENT)
+        Stepper(session, size=StepSize.EVENT).forward()
     raise AssertionError(kind)
 
 

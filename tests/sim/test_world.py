@@ -15,9 +15,10 @@ from tests.paths import ROOT
 from tests.sim.runs import SCENARIOS, find_events, run_cluster, run_file, seconds
 from totemviz.events import events as ev
 from totemviz.events.timeline import Timeline
-from totemviz.model.debugger.cursor import StepUnit
+from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.corosync.conf import parse
 from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Arrival, Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import (
@@ -129,9 +130,9 @@ def make_simulation(**changes: object) -> Simulation:
 def test_rotation_step_at_the_end_advances_one_rotation() -> None:
     session = make_simulation()
     session.advance(5_000_000_000)
-    session.step_forward(StepUnit.HOP)
+    Stepper(session, size=StepSize.HOP).forward()
     before, node = session.cursor.state.time_ns, session.cursor.state.visit.node  # type: ignore[union-attr]
-    assert session.step_forward(StepUnit.ROTATION)
+    assert Stepper(session, size=StepSize.LAP).forward() is Arrival.STEP
     assert session.cursor.state.visit is not None
     assert session.cursor.state.visit.node == node
     assert session.cursor.state.time_ns - before < 700_000_000

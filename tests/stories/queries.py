@@ -12,9 +12,13 @@ from totemviz.events.status import State
 from totemviz.model.analysis.why import Change
 from totemviz.model.narration.headline import render_headline
 from totemviz.model.state.spans import Span
+from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
+from totemviz.model.steps.text import describe_step
 from totemviz.session import reruns
 from totemviz.session.export.transcript import TranscriptFilter, narrate_timeline
 from totemviz.session.jobs import run_job
+from totemviz.session.stepper import Stepper
+from totemviz.units import SECOND
 
 # Output
 
@@ -47,7 +51,19 @@ def narrate(player: Player, *kinds: str) -> str:
     return "\n".join(narrate_timeline(timeline, TranscriptFilter(kinds, events=event_ids)))
 
 
+def show_steps(player: Player, subject: str = "fault") -> str:
+    viewer = player.session.create_viewer()
+    viewer.seek(viewer.timeline.position_at(player.previous_ns), player.previous_ns)
+    stepper = Stepper(viewer, SUBJECT_LAYERS[Subject(subject)], skips_idle_ring=True)
+    lines = []
+    for step in stepper.iter_steps(player.session.cursor_time_ns):
+        headline = describe_step(step, viewer.cursor.state, stepper.focus)[0]
+        lines.append(f"{step.moment.time_ns / SECOND:6.1f} s  {headline}")
+    return "\n".join(lines)
+
+
 OUTPUTS = {
+    "steps": show_steps,
     "headline": show_headline,
     "cards": show_cards,
     "why": show_why,

@@ -7,10 +7,11 @@ import pytest
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
 from totemviz.events.events import MANUAL_DROP_REASON, DatagramDropped, DatagramReceived, Event
-from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.totem.effects import MessageOrdered, MessagesMulticast, RetransmitChecked
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, Scenario
 from totemviz.tui.app import TotemvizApp
@@ -25,7 +26,7 @@ def multicast_from_a(nodes: int = 3) -> Simulation:
     session = started(Scenario(cluster=ClusterSpec(nodes=nodes)))
     session.intervene(do.SendMessage(node=1))
     while not (isinstance(body := session.cursor.event.body, MessagesMulticast) and body.count):
-        session.step(StepSize.EVENT)
+        Stepper(session, size=StepSize.EVENT).forward()
     return session
 
 
@@ -88,7 +89,7 @@ def test_copy_can_be_dropped_although_it_arrives_later_in_the_same_instant() -> 
     session = multicast_from_a()
     copy = next(packet for packet in session.cursor.state.packets_in_flight.values() if packet.kind == "mcast")
     while (copy.send_event_id, copy.target) in session.cursor.state.packets_in_flight:
-        session.step(StepSize.EVENT)
+        Stepper(session, size=StepSize.EVENT).forward()
     assert isinstance(session.cursor.event.body, DatagramReceived)
     session.world.run_until(session.cursor_time_ns)
     session.intervene(do.DropPacket(sent_event=copy.send_event_id, target=3))

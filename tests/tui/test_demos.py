@@ -8,7 +8,6 @@ from tests.tui.harness import drive
 from tests.views.cluster.situations import CUT, HANG, at, simulate
 from tests.views.synthetic import recording
 from totemviz.events.status import State
-from totemviz.session.serialize import serialize_session
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
@@ -44,15 +43,13 @@ async def test_keys_that_the_screen_offers_show_the_cascade_in_both_models() -> 
 
 
 @pytest.mark.slow
-async def test_later_pause_shows_the_effect_of_its_fault_and_offers_the_comparison() -> None:
+async def test_later_step_shows_the_effect_of_its_fault_and_offers_the_comparison() -> None:
     scenario = Scenario(stop_after=at(9), interventions=(do.WriteFile(at=at(4), node=1), HANG))
     async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_demo(scenario))) as user:
         await user.wait_until(lambda: user.workspace.has_session and not user.workspace.is_booting)
         await user.settle()
         assert "article" not in user.text, "no disk has a fault yet"
-        await user.press("space")
-        await user.wait_until(lambda: not user.workspace.clock.playing)
-        await user.settle()
+        await user.press("right")
         assert user.simulator.views.visible_content.scene.nodes[3].disk.state.kind == State.DISK_HUNG
         assert "c article model" in user.lines[-1]
 
@@ -91,12 +88,11 @@ async def test_header_explains_the_article_model() -> None:
         assert "popular articles" in str(user.simulator.query_one(Header).tooltip)
 
 
-@pytest.mark.parametrize(("end_ns", "advice"), [(3_500_000, "y to see why"), (9_000_000_000, "Home to rewind")])
+@pytest.mark.parametrize(("end_ns", "advice"), [(3_500_000, "y to see why"), (-1, "Home to rewind")])
 async def test_playback_says_when_a_recording_has_ended(end_ns: int, advice: str) -> None:
     async with drive(TotemvizApp(session := Session(recording().timeline))) as user:
         session.cursor.move_to(0)
         user.workspace.start_demo(end_ns)
-        user.workspace.remove_demo_pauses()
         user.workspace.clock.set_speed(1000)
         await user.press("space")
         await user.wait_until(lambda: not user.workspace.clock.playing)
@@ -105,7 +101,7 @@ async def test_playback_says_when_a_recording_has_ended(end_ns: int, advice: str
 
 
 @pytest.mark.slow
-async def test_demo_qualifies_its_title_after_an_intervention_and_seeks_past_key_events_after_its_end() -> None:
+async def test_demo_qualifies_its_title_after_an_intervention_and_can_go_past_its_end() -> None:
     faults = do.CutPower(at=at(3), node=3), do.CutPower(at=at(6), node=2)
     scenario = Scenario(title="Two nodes fail", stop_after=at(4), interventions=faults)
     async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_demo(scenario))) as user:
@@ -115,10 +111,7 @@ async def test_demo_qualifies_its_title_after_an_intervention_and_seeks_past_key
             await user.wait_until(lambda: user.workspace.session.cursor_time_ns == at(second))  # noqa: B023
         await user.settle()
         assert "Two nodes fail" in user.lines[0]
-        user.workspace.session.add_breakpoint("time >= 9s")  # Only the demo's own breakpoints are skipped.
-        saved = serialize_session(user.workspace.simulation).session
-        assert saved is not None
-        assert saved.breakpoints == ("time >= 9s",), "the demo's own breakpoints aren't saved"
+        user.workspace.session.add_breakpoint("time >= 9s")
         await user.press("g", *"10", "enter")
         await user.wait_until(lambda: user.workspace.session.cursor_time_ns >= at(8.9))
         assert user.workspace.session.cursor_time_ns <= at(9)

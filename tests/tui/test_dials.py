@@ -76,9 +76,9 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
         await user.press("enter")
         await user.wait_until(lambda: not user.workspace.is_booting)
         assert verdict not in user.text
-        user.workspace.remove_demo_pauses()
-        user.workspace.session.advance(experiment.chain.worst_run.end_ns)
-        user.workspace.refresh()
+        user.workspace.clock.set_speed(1000)
+        await user.press("space")
+        await user.wait_until(lambda: not user.workspace.clock.playing)
         await user.settle()
         assert verdict in user.text
 

@@ -8,10 +8,11 @@ from tests.tui.harness import drive
 from tests.tui.sessions import started
 from totemviz.errors import UserError
 from totemviz.events.events import NodeInfo
-from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.pmxcfs.corosync_conf import HOST_PATH
 from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Intervention
@@ -151,7 +152,7 @@ async def test_write_uses_the_selected_node_and_rejects_a_bad_path() -> None:
 async def test_packet_in_flight_and_links_can_be_changed() -> None:
     session = started()
     while not session.cursor.state.packets_in_flight:
-        session.step(StepSize.EVENT)
+        Stepper(session, size=StepSize.EVENT).forward()
     async with drive(TotemvizApp(session)) as user:
         await user.press("d", "end", "enter")
         await user.submit("drop")

@@ -18,8 +18,9 @@ from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.task_solver import wait_for_task_job
 from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK, TRACKS
-from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
+from totemviz.session.stepper import Stepper
 from totemviz.tui.lesson.panel import wrap_paragraph
 from totemviz.tui.lesson.text import Paragraph, build_lesson_text
 from totemviz.units import SECOND
@@ -205,7 +206,7 @@ async def test_last_lesson_shows_its_packet_and_announces_the_next_track() -> No
 @pytest.mark.slow
 def test_writer_is_the_next_node_to_get_the_token(name: str) -> None:
     session = LessonRun.open(find_lesson(name)).session
-    session.step(StepSize.HOP)
+    Stepper(session, size=StepSize.HOP).forward()
     assert session.cursor.event.node == 1
 
 
@@ -287,9 +288,9 @@ def test_term_has_the_color_of_its_object() -> None:
 async def test_step_size_follows_the_open_task() -> None:
     async with drive(open_lesson("four-stages")) as user:
         await user.press("w")
-        assert user.simulator.step_size is StepSize.HOP
+        assert user.workspace.step_size is StepSize.HOP
         await user.press("right", "enter")
-        assert user.simulator.step_size is StepSize.STAGE
+        assert user.workspace.step_size is StepSize.STEP
 
 
 @pytest.mark.slow

@@ -12,8 +12,8 @@ from textual.widgets import Tooltip
 from tests.tui.harness import drive
 from tests.tui.sessions import partition, started
 from tests.views.synthetic import recording
-from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import Job
 from totemviz.session.session import Session
 from totemviz.sim.interventions import CutPower
@@ -28,7 +28,7 @@ from totemviz.views.names import DETAILS_PAGES, Page
 async def test_arrow_keys_step_by_the_chosen_size() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("s", "down", "enter")
-        assert user.simulator.step_size is StepSize.HOP
+        assert user.workspace.step_size is StepSize.HOP
         assert "s by hop" in user.text
         start = session.cursor.position
         holder = session.cursor.state.token.node

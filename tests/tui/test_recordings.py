@@ -99,7 +99,7 @@ def test_links_of_a_dead_node_do_not_seem_to_carry_the_token(after_failure: Sess
 
 
 @pytest.mark.slow
-async def test_first_recording_pauses_at_each_write() -> None:
+async def test_first_recording_has_a_step_for_each_write() -> None:
     async with drive(TotemvizApp(start_screen=True)) as user:
         await user.click_text("More experiments")
         await user.click_text("Replay a real cluster")
@@ -107,8 +107,6 @@ async def test_first_recording_pauses_at_each_write() -> None:
         await user.wait_until(lambda: user.workspace.session.example_name)
         await user.settle()
         for file_name in ("100.conf", "101.conf"):
-            await user.press("space")
-            await user.wait_until(lambda: not user.workspace.clock.playing)
-            await user.settle()
-            assert user.workspace.is_demo_unfinished
+            await user.press("right")
+            assert user.workspace.session.is_demo_unfinished
             assert file_name in user.text

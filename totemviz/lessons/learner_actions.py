@@ -12,10 +12,12 @@ import msgspec
 
 from totemviz.model.analysis.why import choose_topic, find_root_action
 from totemviz.model.debugger.conditions import compile_condition
-from totemviz.model.debugger.cursor import StepUnit
+from totemviz.model.steps.layers import Layer
+from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Stepper
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.units import Duration
 
@@ -39,14 +41,14 @@ class WaitAction(_NavigationAction, frozen=True, tag="wait"):
 class StepForwardAction(_NavigationAction, frozen=True, tag="step"):
     """A lesson action that steps forward by `unit` up to `times` times, stopping early if the task is completed."""
 
-    unit: StepUnit
+    unit: StepSize = StepSize.STEP
     times: int = 1
 
 
 class StepBackAction(_NavigationAction, frozen=True, tag="step_back"):
     """A lesson action that steps backward by `unit` up to `times` times, stopping early if the task is completed."""
 
-    unit: StepUnit
+    unit: StepSize = StepSize.STEP
     times: int = 1
 
 
@@ -62,8 +64,8 @@ NavigationAction: TypeAlias = WaitAction | StepForwardAction | StepBackAction | 
 LessonAction: TypeAlias = AnyIntervention | NavigationAction
 
 
-def perform_action(session: Session, action: LessonAction) -> None:
-    """Perform a learner action at the cursor. A step action moves by one step, regardless of `times`.
+def perform_action(session: Session, action: LessonAction, layers: frozenset[Layer]) -> None:
+    """Perform a learner action at the cursor. A step action moves by one step of `layers`, regardless of `times`.
 
     Raises:
         ValueError: The action isn't possible in the current state of the cluster, or it would change a recording.
@@ -74,9 +76,9 @@ def perform_action(session: Session, action: LessonAction) -> None:
     elif isinstance(action, WaitAction):
         session.advance(action.duration)
     elif isinstance(action, StepForwardAction):
-        session.step_forward(action.unit)
+        Stepper(session, layers, action.unit).forward()
     elif isinstance(action, StepBackAction):
-        session.step_back(action.unit)
+        Stepper(session, layers, action.unit).back()
     elif not isinstance(session, Simulation):
         raise ValueError("A recording can't be changed.")
     elif isinstance(action, UndoAction):

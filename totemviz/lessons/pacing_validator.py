@@ -15,8 +15,11 @@ from totemviz.lessons.task_solver import perform_actions_job, wait_for_task_job
 from totemviz.lessons.task_tracker import is_membership_forming
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.debugger.speeds import round_speed
+from totemviz.model.steps.step import Moment
 from totemviz.protocols.totem.effects import TokenReceived
 from totemviz.session.jobs import run_job
+from totemviz.session.pacer import FRAME_S, Pacer
+from totemviz.session.stepper import Arrival, Stepper
 from totemviz.sim.interventions import Intervention, WriteFile
 from totemviz.units import MS, SECOND
 
@@ -24,6 +27,9 @@ from totemviz.units import MS, SECOND
 MIN_WAIT_S = 1.0
 IDEAL_WAIT_S = 5.0
 MAX_WAIT_S = 11.0
+"""The limit for the time between the steps."""
+MAX_PLAYBACK_S = 45.0
+"""The limit that includes the time for reading the steps."""
 
 MAX_OVERSHOOT_NS = 100 * MS
 """How long after the predicted event a task can stop, for example to let a new membership form."""
@@ -48,7 +54,8 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
     session = run.session
     assert step is not None
     first_id = session.cursor.position
-    begin_ns = session.cursor_time_ns
+    start = session.moment
+    layers = run.layers
     problems: list[str] = []
     stops: list[int] = []
 
@@ -66,7 +73,7 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
     run_job(wait_for_task_job(run, index))
     if not is_open():
         problems += _report_skipped_event(step, session.timeline, first_id, [*stops, session.cursor.position])
-        problems += _report_wrong_speed(step, session.cursor_time_ns - begin_ns)
+        problems += _report_wrong_pace(step, Stepper(session.create_viewer(), layers), start)
     return problems
 
 
@@ -124,14 +131,35 @@ def _is_still_shown(event: Event, timeline: Timeline, stop: int) -> bool:
     return is_membership_forming(cursor.state)
 
 
-def _report_wrong_speed(step: LessonStep, duration_ns: int) -> Iterator[str]:
-    """Yield a message if a task needs playback, which then takes too long or is over too soon."""
+def _report_wrong_pace(step: LessonStep, stepper: Stepper, start: Moment) -> Iterator[str]:
+    """Yield a message if a task needs playback from `start` to the cursor, which is tedious or is over too soon."""
+    duration_ns = stepper.session.cursor_time_ns - start.time_ns
     if duration_ns <= 0 or STEP_KEY.search(step.task):
         return
-    speed = round_speed(step.speed or 1)
+    reading_s, wait_s = measure_playback_s(stepper, start, step.speed)
     better = round_speed(duration_ns / SECOND / IDEAL_WAIT_S)
-    wait_s = duration_ns / SECOND / speed
+    asks_to_play = any(PLAY_KEY in text for text in (step.task, *step.hints))
     if wait_s > MAX_WAIT_S:
-        yield f"Playback takes {wait_s:.0f} s. Set speed = {better:g} in this step."
-    elif wait_s < MIN_WAIT_S and better < speed and any(PLAY_KEY in text for text in (step.task, *step.hints)):
+        yield f"Playback waits for more than {MAX_WAIT_S:.0f} s. Set speed = {better:g} in this step."
+    elif reading_s + wait_s > MAX_PLAYBACK_S:
+        yield f"Playback takes more than {MAX_PLAYBACK_S:.0f} s. Show fewer layers, or end the task earlier."
+    elif reading_s + wait_s < MIN_WAIT_S and better < (step.speed or 1) and asks_to_play:
         yield f"Playback is over in less than a second. Set speed = {better:g} in this step."
+
+
+def measure_playback_s(stepper: Stepper, start: Moment, speed: float | None) -> tuple[float, float]:
+    """Play from `start` to the cursor, and return the real time spent on the steps and between them."""
+    session = stepper.session
+    end = session.moment
+    session.seek(start.event_id, start.time_ns)
+    pacer = Pacer(stepper, speed)
+    reading_s = wait_s = 0.0
+    while session.moment < end and reading_s + wait_s <= MAX_PLAYBACK_S:
+        before = session.moment
+        if run_job(pacer.play_job(stepper, FRAME_S)) is not Arrival.LIMIT:
+            break
+        if session.moment == before or stepper.step is not None:
+            reading_s += FRAME_S
+        else:
+            wait_s += FRAME_S
+    return reading_s, wait_s

@@ -15,7 +15,7 @@ from totemviz.lessons.quiz import Question
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import AnticipatedMistake, Lesson, LessonStep
 from totemviz.lessons.task_solver import choose_answers, complete_phase, perform_actions_job, wait_for_task_job
-from totemviz.model.debugger.cursor import StepUnit
+from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import Intervention
@@ -27,7 +27,7 @@ MAX_RETRIES = 3
 IDLE_ACTION = WaitAction(Duration(20 * SECOND))
 """The delay of a slow learner. A task must still be solvable after this delay."""
 
-BROWSING_ACTIONS = (StepForwardAction(StepUnit.HOP, 40), StepBackAction(StepUnit.HOP))
+BROWSING_ACTIONS = (StepForwardAction(StepSize.HOP, 40), StepBackAction(StepSize.HOP))
 
 
 def validate_lesson(lesson: Lesson) -> Iterator[str]:

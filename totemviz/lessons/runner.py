@@ -19,9 +19,12 @@ from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, Lesson, LessonStep
 from totemviz.lessons.step_explanation import format_step_explanation, format_verdict
 from totemviz.lessons.task_tracker import TaskTracker
+from totemviz.model.steps.layers import Layer, resolve_step_layers
 from totemviz.session.jobs import Job, run_job
+from totemviz.session.pacer import Pacer
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Stepper
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention, Intervention, WriteFile
 from totemviz.sim.scenario import Scenario
@@ -178,6 +181,15 @@ class LessonRun:
     def finished(self) -> bool:
         """Whether the learner has completed the last step."""
         return self.step is None
+
+    @property
+    def layers(self) -> frozenset[Layer]:
+        """The layers that decide where the arrow keys and playback stop in the current step."""
+        return resolve_step_layers(self.lesson.get_shown_names(min(self.index, len(self.lesson.steps) - 1)))
+
+    def create_pacer(self) -> Pacer:
+        """Return a pacer that plays the current step from the cursor, until the lesson pauses it."""
+        return Pacer(Stepper(self.session, self.layers), self.step.speed if self.step else None, is_endless=True)
 
     @property
     def step_counter(self) -> tuple[int, int]:

@@ -109,7 +109,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         compare: Whether the Timeline view also shows the other host model, or a simulation of the recording.
         predict: The question that precedes the task.
         task: The instruction for the learner, or "" if the step has only a prediction.
-        speed: The playback speed, in virtual seconds per real second, or None for the user's own setting.
+        speed: The virtual seconds per real second between the steps of playback, or None to hurry through waits.
         meanwhile: Interventions that are applied automatically when the task begins.
         check: The requirements of the task, all of which must be met.
         goal: A breakpoint condition that must also be true to complete the task, or "".

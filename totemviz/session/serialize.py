@@ -70,7 +70,7 @@ def serialize_session(session: Simulation) -> Scenario:
     saved_session = SavedSession(
         current=session.branch_tree.current.name,
         branches=tuple(branches),
-        breakpoints=tuple(text for text in session.breakpoints if text not in session.demo_breakpoints),
+        breakpoints=tuple(session.breakpoints),
         panel=session.panel,
     )
     scenario = embed_conf(session.branch_tree.branches[0].to_scenario(), session.conf)

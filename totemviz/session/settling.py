@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING
 
 from totemviz.events.status import Part, State
 from totemviz.model.state.periods import list_periods
 from totemviz.model.state.spans import Span
 from totemviz.protocols.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.session.simulation import Simulation
-from totemviz.sim.interventions import Intervention
 from totemviz.sim.scenario_limits import MAX_RUN_NS
 from totemviz.units import MS, SECOND
+
+if TYPE_CHECKING:
+    from totemviz.sim.interventions import Intervention
 
 SETTLING_CHECK_NS = 5 * SECOND
 
@@ -44,7 +47,7 @@ def find_faults_end_ns(interventions: Iterable[Intervention]) -> int:
 
 
 def is_settled(session: Simulation) -> bool:
-    """Return whether a run that has at least one intervention, with its cursor at the end, can stop."""
+    """Return whether a run whose cursor is at the end can stop."""
     world = session.world
     spans = session.cursor.state.spans
     interventions = (*world.script, *(applied.intervention for applied in world.applied))

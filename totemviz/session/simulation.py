@@ -12,13 +12,12 @@ import msgspec
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
 from totemviz.model.debugger.breakpoints import PauseReason
-from totemviz.model.debugger.cursor import StepUnit
 from totemviz.model.narration.formatting import format_nodes
 from totemviz.model.state.node import STARTUP_NS
 from totemviz.protocols.totem.effects import TokenReceived
 from totemviz.session.branches import Branch, BranchTree
-from totemviz.session.jobs import Job, ProgressReportThrottle, run_world_job
-from totemviz.session.session import LONG_STEPS, Session
+from totemviz.session.jobs import Job, run_world_job
+from totemviz.session.session import Session
 from totemviz.units import MS, SECOND
 
 if TYPE_CHECKING:
@@ -28,8 +27,8 @@ if TYPE_CHECKING:
     from totemviz.sim.scenario import Scenario
     from totemviz.sim.world import World
 
-STEP_SEARCH_LIMIT_NS = 120 * SECOND
-"""Maximum virtual time to simulate while searching for the end of a step."""
+MAX_WARM_UP_NS = 120 * SECOND
+"""The longest time that warm-up waits for a token visit."""
 
 WARM_UP_NS = 2 * SECOND
 """The time by which three nodes have booted and synchronized pmxcfs."""
@@ -123,7 +122,7 @@ class Simulation(Session):
         """
         scheduled_ns = [int(action.at) for action in self.scenario.interventions if action.after_event < 0]
         up_ns = WARM_UP_HA_NS if self.world.has_ha else WARM_UP_NS
-        limit_ns = min(scheduled_ns, default=up_ns + STEP_SEARCH_LIMIT_NS) - 1
+        limit_ns = min(scheduled_ns, default=up_ns + MAX_WARM_UP_NS) - 1
         yield from self.iter_run_until(min(up_ns, limit_ns - IDLE_ROTATION_NS))
         while (event := self._next_event(limit_ns)) is not None:
             self.cursor.move_to(event.id)
@@ -147,30 +146,8 @@ class Simulation(Session):
 
     # Navigation
 
-    def step_forward_job(self, step: StepUnit) -> Job[bool]:
-        # Only a long step gains from finding its end in the existing events before the cursor moves.
-        if step in LONG_STEPS and self.should_pause is None and (yield from super().step_forward_job(step)):
-            return True
-        self.pause_reason = None
-        ends_step = self.cursor.make_step_predicate(step, follows_cursor=True)
-        position = self.cursor.position
-        chunks = ProgressReportThrottle(self.world)
-        begin_ns = self.world.now_ns
-        while not self._check_paused() and (event := self._next_event(begin_ns + STEP_SEARCH_LIMIT_NS)) is not None:
-            if self._move_forward(event.id, check_breakpoints=step in LONG_STEPS) or ends_step(event):
-                self._check_paused()
-                return True
-            if chunks.is_chunk_complete():
-                yield (self.world.now_ns - begin_ns) / STEP_SEARCH_LIMIT_NS
-        if self.pause_reason is None:
-            self.cursor.move_to(position)
-        return self.pause_reason is not None
-
     def advance_job(self, duration_ns: int) -> Job[bool]:
-        self.pause_reason = None
-        chunks = ProgressReportThrottle(self.world)
-        begin_ns = self.cursor_time_ns
-        until_ns = begin_ns + duration_ns
+        until_ns = self.cursor_time_ns + duration_ns
         # Nothing can pause the run, so skip the slower check of each event.
         if self.should_pause is None and not self.breakpoints:
             for progress in run_world_job(self.world, until_ns):
@@ -178,22 +155,16 @@ class Simulation(Session):
                 self.cursor.move_to(len(self.timeline) - 1)
                 yield progress
             self.cursor.move_to(self.timeline.position_at(until_ns))
-        while (
-            not self._check_paused() and (event := self._next_event(until_ns)) is not None and event.time_ns <= until_ns
-        ):
-            if self._move_forward(event.id, check_breakpoints=True):
-                return False
-            if chunks.is_chunk_complete():
-                yield (self.world.now_ns - begin_ns) / max(1, duration_ns)
-        if self.pause_reason is not None or self._move_forward(self.cursor.position, until_ns, check_breakpoints=True):
-            return False
+        yield from self.walk_job(until_ns, lambda _: False)
+        return self.pause_reason is None
+
+    def _wait_until(self, time_ns: int) -> None:
         if self.cursor.at_end:
-            self.world.run_until(until_ns)
-        self._cursor_clock = (self.cursor.position, until_ns)
-        return not self._check_paused()
+            self.world.run_until(time_ns)
+        super()._wait_until(time_ns)
+        self._check_paused()
 
     def _next_event(self, limit_ns: int) -> Event | None:
-        """Return the event after the cursor, simulating up to `limit_ns` if needed, or None."""
         index = self.cursor.position + 1
         while index >= len(self.timeline):
             if (next_ns := self.world.next_ns) is None or next_ns > limit_ns or not self.world.step():

@@ -33,7 +33,7 @@ class Settings(msgspec.Struct, frozen=True):
 
     Attributes:
         theme: The name of the color theme.
-        speed: The playback speed, in simulated seconds per real second.
+        speed: The playback speed. At 1, an idle ring runs in real time.
         tour: Whether to begin with the start screen instead of the sandbox.
         page: The URL of the web version, which share links point to, or "".
         keys: Custom keys, by command ID.
@@ -50,7 +50,7 @@ class Settings(msgspec.Struct, frozen=True):
 
 SETTING_DESCRIPTIONS = {
     "theme": "The color theme.",
-    "speed": "The playback speed, in simulated seconds per real second.",
+    "speed": "The playback speed. At 1, an idle ring runs in real time.",
     "tour": "Whether to begin with the start screen instead of the sandbox.",
     "page": "The URL of the web version. If it is set, a shared run is a link.",
 }

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from functools import cache
+from itertools import islice
 from typing import ClassVar
 
 from textual import on
@@ -16,10 +17,10 @@ from textual.reactive import var
 from textual.screen import Screen
 from textual.widgets import OptionList, Static
 
-from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.model.steps.layers import resolve_layers
 from totemviz.session.jobs import Job
 from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Stepper
 from totemviz.tui.commands.table import Command, Keymap
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.terminal.line_filters import LINUX_CONSOLE_TERM
@@ -77,9 +78,9 @@ def _record_write() -> Job[tuple[Simulation, list[int]]]:
     session.intervene(WriteInPlace(node=1, content="memory: 4096\n"))
     frames: list[int] = []
     end_ns = session.cursor_time_ns + 2 * MS
-    while len(frames) < MAX_FRAMES and session.cursor_time_ns < end_ns:
-        yield from session.step_job(StepSize.ACTIVITY)
-        frames.append(session.cursor.position)
+    for step in islice(Stepper(session, LAYERS).iter_steps(end_ns), MAX_FRAMES):
+        frames.append(step.moment.event_id)
+        yield 0.0
     return session, frames
 
 

@@ -10,16 +10,17 @@ from totemviz.events.events import Event
 from totemviz.events.status import State
 from totemviz.lessons.dials.experiment import Experiment
 from totemviz.model.debugger.conditions import Condition, compile_condition
-from totemviz.model.debugger.cursor import StepUnit
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.kept_copies import CopyStatus, get_copy_status
 from totemviz.model.state.token import TokenVisit
 from totemviz.model.state.watched_values import read_watched_value
 from totemviz.model.steps.layers import resolve_layers
+from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.totem.effects import Log
 from totemviz.session.jobs import run_job
 from totemviz.session.serialize import serialize_session
 from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Stepper
 from totemviz.sim.interventions import AnyIntervention, WriteInPlace
 from totemviz.sim.scenario import Scenario, parse_scenario, resolve_scenario
 from totemviz.sim.world import build_node_infos
@@ -157,7 +158,7 @@ class Story:
 
     def _go_to_event(self) -> None:
         if self.session.cursor_time_ns > self.state.time_ns:
-            self.session.step_forward(StepUnit.EVENT)
+            Stepper(self.session, size=StepSize.EVENT).forward()
 
     # Facts for claims that conditions can't express
 

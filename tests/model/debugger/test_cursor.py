@@ -9,9 +9,8 @@ import pytest
 from tests.model.debugger.states import state
 from totemviz.events.timeline import Timeline
 from totemviz.model.debugger import cursor as cursor_module
-from totemviz.model.debugger.cursor import Cursor, StepUnit
+from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.state.cluster import ClusterState
-from totemviz.protocols.totem.effects import MembershipInstalled, PacketDelivered
 from totemviz.protocols.totem.states import MembershipState
 from totemviz.sim.interventions import KillPermanently, WriteFile
 from totemviz.sim.scenario import NetworkSpec, Scenario, build_cluster_conf
@@ -62,32 +61,6 @@ def test_a_fork_sees_the_same_and_disturbs_nothing(timeline: Timeline, monkeypat
     assert fork.at_end
     assert state(fork.state) == state(folded(timeline, middle))
     assert state(cursor.state) == before
-
-
-def test_delivered_everywhere_is_the_last_delivery_of_a_packet(timeline: Timeline) -> None:
-    cursor = Cursor(timeline)
-    cursor.seek_time(2 * SECOND)
-    ends = []
-    while (found := cursor.find_step(StepUnit.DELIVERED)) is not None:
-        ends.append(found)
-        cursor.move_to(found)
-    members: dict[object, int] = {}
-    left: dict[tuple[object, int], int] = {}
-    expected = []
-    for event in timeline:
-        if isinstance(event.body, MembershipInstalled):
-            members[event.body.ring_id] = len(event.body.members)
-        elif isinstance(event.body, PacketDelivered):
-            key = (event.body.ring_id, event.body.seq)
-            left[key] = left.get(key, members.get(event.body.ring_id, 0)) - 1
-            if not left[key] and event.time_ns > 2 * SECOND:
-                expected.append(event.id)
-    assert len(expected) > 20
-    assert ends == expected
-    for end in reversed(ends[:-1]):
-        found = cursor.find_step(StepUnit.DELIVERED, backward=True)
-        assert found == end
-        cursor.move_to(found)
 
 
 def test_the_view_knows_the_aru_of_every_node_at_every_moment() -> None:

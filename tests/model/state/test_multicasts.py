@@ -8,14 +8,16 @@ from random import Random
 import pytest
 
 from totemviz.model.debugger.conditions import compile_condition
-from totemviz.model.debugger.cursor import Cursor, StepUnit
+from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.state.multicasts import MulticastTracker
+from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.state_machine import TotemStateMachine
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL, RECOVERY
 from totemviz.protocols.totem.wire import decode
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
@@ -112,25 +114,17 @@ def test_stepping_through_ring_formation_and_back():
     session.intervene(do.WriteFile(node=1))
     assert run_job(session.run_until_job(compile_condition("unsent == 0", ()), SECOND))
     session.intervene(do.CutPower(node=1))
-    begin = session.cursor.position
-    paths = {}
-    for step in (StepUnit.STAGE, StepUnit.HOP, StepUnit.ROTATION):
-        session.cursor.move_to(begin)
-        path = []
-        while sum(isinstance(event.body, totem.MembershipInstalled) for event in path) < (
-            2 if step is StepUnit.STAGE else 1
-        ):
-            assert session.step_forward(step)
-            path.append(session.cursor.event)
-        paths[step] = [
-            getattr(event.body, "state", type(event.body).__name__) for event in path if event.time_ns > SECOND
-        ]
-        for event in path[-2::-1]:
-            assert session.step_back(step)
-            assert session.cursor.event == event
-    assert paths[StepUnit.HOP][-5:] == ["GATHER", "GATHER", "COMMIT", "RECOVERY", "MembershipInstalled"]
-    assert paths[StepUnit.ROTATION][-1] == "MembershipInstalled"
-    formation = paths[StepUnit.STAGE][paths[StepUnit.STAGE].index("GATHER") :]
+    stepper = Stepper(session)
+    steps = []
+    for step in stepper.iter_steps():
+        steps.append(step)
+        if isinstance(session.cursor.event.body, totem.MembershipInstalled):
+            break
+    for step in steps[-2::-1]:
+        assert stepper.back()
+        assert stepper.step == step
+    bodies = [session.timeline[step.moment.event_id].body for step in steps if step.kind is StepKind.MEMBERSHIP]
+    formation = [getattr(body, "state", type(body).__name__) for body in bodies]
     assert formation[:8] == [*["GATHER"] * 4, *["COMMIT"] * 2, *["RECOVERY"] * 2]
     assert formation[8] == "MessagesMulticast", "A's last message is sent again"
 

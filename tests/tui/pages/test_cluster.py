@@ -11,32 +11,9 @@ from tests.tui.harness import drive
 from tests.tui.sessions import started
 from tests.views.cluster.situations import simulate
 from tests.views.synthetic import Story
-from totemviz.model.steps.layers import Subject
 from totemviz.session.session import Session
-from totemviz.sim.interventions import CutPower
 from totemviz.sim.scenario import make_default_scenario
 from totemviz.tui.app import TotemvizApp
-from totemviz.units import SECOND
-
-
-@pytest.mark.slow
-async def test_subject_follows_the_user_and_a_chosen_one_stays_until_the_next_action() -> None:
-    async with drive(TotemvizApp(started(make_default_scenario())), (80, 24)) as user:
-        subjects = user.simulator.subjects
-        assert subjects.subject is Subject.TOKEN
-        await user.press("w", "enter")
-        assert subjects.subject is Subject.WRITE
-        _, activity, queue = user.simulator.views.visible_content.scene.nodes[1].corosync
-        assert queue and activity, "the write is in the queue, and the card says why it waits"
-        await user.press("v", "v", "v", "right")
-        assert subjects.subject is Subject.TOKEN
-        user.workspace.session.intervene(CutPower(node=3))
-        user.workspace.session.advance(4 * SECOND)
-        user.workspace.refresh()
-        await user.settle()
-        assert subjects.subject is Subject.FAULT
-        await user.press("right")
-        assert subjects.subject is Subject.MEMBERSHIP
 
 
 @pytest.mark.slow

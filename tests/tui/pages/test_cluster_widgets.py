@@ -7,9 +7,10 @@ from rich.color import Color
 from textual.app import App, ComposeResult
 
 from tests.views.cluster.situations import SITUATIONS
-from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
 from totemviz.session.session import Session
+from totemviz.session.stepper import Stepper
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.widgets.narration_bar import NarrationBar, fit_sentences
 from totemviz.views.cluster.selection import Selection
@@ -77,7 +78,7 @@ async def test_widgets_follow_steps_notices_and_resizes():
     app = Host(SITUATIONS["write"]())
     async with app.run_test(size=(120, 30)) as pilot:
         assert app.find("◆ 3")
-        app.session.step(StepSize.STAGE)
+        Stepper(app.session, SUBJECT_LAYERS[Subject.WRITE]).forward()
         app.show()
         app.narration.notice = "Saved."
         await pilot.pause()
@@ -93,7 +94,7 @@ async def test_steps_taken_while_the_view_is_hidden_appear_when_it_is_shown():
     async with app.run_test(size=(120, 30)) as pilot:
         app.view.display = False
         await pilot.pause()
-        app.session.step(StepSize.STAGE)
+        Stepper(app.session, SUBJECT_LAYERS[Subject.WRITE]).forward()
         app.show()
         await pilot.pause()
         app.view.display = True

@@ -158,15 +158,6 @@ async def test_a_recording_opens_on_the_timeline_if_something_went_wrong(name, p
             assert abs(real - (simulated - run.origin_ns)) < SECOND
 
 
-async def test_an_example_recording_of_an_outage_pauses_at_key_events():
-    session = find_recording("power-loss").open_session()
-    async with drive(TotemvizApp(None, on_start=lambda app: app.session_opener.open_session(session))) as user:
-        assert user.workspace.clock.speed > 1
-        session.advance(session.now_ns)
-        assert session.pause_reason is not None
-        assert not session.cursor.at_end
-
-
 async def test_why_shows_only_the_causes_and_keeps_them_while_stepping():
     session = run_demo_session(5, 25)
     async with drive(TotemvizApp(session)) as user:

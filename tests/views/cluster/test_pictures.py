@@ -206,7 +206,7 @@ def test_node_that_logs_show_as_isolated_is_drawn_as_isolated():
 
 def test_token_of_an_idle_ring_keeps_turning_during_playback():
     session = get_context("idle").session
-    context = RenderContext(session, session.cursor_time_ns, playing=True)
+    context = RenderContext(session, session.cursor_time_ns, is_time_lapse=True)
     scenes = [build_scene(context, phase=phase) for phase in (0.1, 0.5, 0.9)]
     canvases = [draw_scene(scene, *LARGE) for scene in scenes]
     positions = {spot.region for canvas in canvases for spot in canvas.hotspots if spot.token_node}
@@ -217,7 +217,7 @@ def test_token_of_an_idle_ring_keeps_turning_during_playback():
 @pytest.mark.parametrize(("situation", "size"), [("hung-disk", LARGE), ("partition", SMALL)])
 def test_token_never_hides_the_captions_of_its_ring(situation, size):
     session = get_context(situation).session
-    context = RenderContext(session, session.cursor_time_ns, playing=True)
+    context = RenderContext(session, session.cursor_time_ns, is_time_lapse=True)
     captions = set()
     for phase in range(50):
         canvas = draw_scene(build_scene(context, phase=phase / 20), *size)
@@ -229,7 +229,7 @@ def test_token_never_hides_the_captions_of_its_ring(situation, size):
 
 def test_stalled_token_does_not_turn_during_playback():
     session = get_context("article").session
-    (ring,) = build_scene(RenderContext(session, session.cursor_time_ns, playing=True), phase=1.0).rings
+    (ring,) = build_scene(RenderContext(session, session.cursor_time_ns, is_time_lapse=True), phase=1.0).rings
     assert ring.token.motion is TokenMotion.UNREAD
 
 

@@ -1,7 +1,6 @@
-"""The headline, which says what is happening at the cursor.
+"""The headline for a position between two steps. For the headline of a step, see `totemviz.model.steps.text`.
 
-While the user is stepping, it describes the current step. Otherwise, it describes the worst open states, or the outcome
-of the last incident, or else a healthy ring.
+It describes the event at the cursor, or else the worst open states, the last incident's outcome, or a healthy ring.
 """
 
 from __future__ import annotations
@@ -30,9 +29,6 @@ from totemviz.units import SECOND
 
 REPLY_NS = 3 * SECOND
 """How long the headline reports a failed write or command."""
-
-RING_PARTS = frozenset({Part.HOST, Part.PMXCFS, Part.COROSYNC, Part.NETWORK, Part.TOKEN, Part.MEMBERSHIP, Part.CLIENT})
-"""The parts that the headline can mention in every lesson."""
 
 _REFUSALS = (State.WRITE_FAILED, State.COMMAND_FAILED, State.COMMAND_IGNORED, State.CONF_REJECTED)
 _HEADLINE_EVENTS = (ev.Intervened, ev.GuestStarted, ev.CaptureGap, QuorumChanged)
@@ -83,6 +79,13 @@ def list_sentences(state: ClusterState, now_ns: int = 0, topics: Topics = ALL_TO
     return sentences
 
 
+def describe_result(state: ClusterState, now_ns: int) -> str:
+    """Return one sentence about the worst effects of the last incident, whether or not they are over, or else ""."""
+    ended = _list_last_incident(state, state.spans.event_id, ALL_TOPICS.parts)
+    ongoing = [period for period in list_periods(state.spans, now_ns) if period.end_ns is None]
+    return next(iter(summarize(state.spans, ended + ongoing, Phraser.with_labels(state, now_ns))), "")
+
+
 class _Narrator:
     """Chooses the sentences for one moment. Each `describe` method returns an empty list if it has nothing to say."""
 
@@ -131,12 +134,7 @@ class _Narrator:
         node = state.nodes.get(self._event.node)
         if node is not None and node.state == RECOVERY:
             return membership_text.describe_membership_step(state, self._event.node)
-        has_read_aru = self._topics.copies and isinstance(self._event.body, totem.TokenReceived)
-        if has_read_aru and (decision := token_text.describe_copy_decision(state, self._event.node)):
-            return decision
-        if self._topics.stages and (stage := token_text.describe_token_stage(state)):
-            return stage
-        return token_text.describe_token_position(state, explains_holding=self._topics.stages)
+        return token_text.describe_visit(state, names_stage=self._topics.stages, explains_copies=self._topics.copies)
 
     def _describe_refusal(self) -> list[str]:
         """Describe a request that has just failed, because the user is waiting for that answer."""

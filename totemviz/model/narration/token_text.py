@@ -18,7 +18,23 @@ from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.config import ProtocolRule
 
 
-def describe_token_stage(state: ClusterState) -> list[str]:
+def describe_visit(state: ClusterState, *, names_stage: bool, explains_copies: bool) -> list[str]:
+    """Describe the token visit in which the latest event has completed a stage.
+
+    Args:
+        state: The cluster state.
+        names_stage: Whether to say what the stage did, and not only where the token is.
+        explains_copies: Whether to say why the node keeps or discards its copy of a lost message.
+    """
+    visit = state.visit
+    if explains_copies and visit and visit.checked is None and (decision := describe_copy_decision(state, visit.node)):
+        return decision
+    if names_stage and (stage := _describe_stage(state)):
+        return stage
+    return describe_token_position(state, explains_holding=names_stage)
+
+
+def _describe_stage(state: ClusterState) -> list[str]:
     """Describe the stage that a node has just completed. The list is empty unless a node is processing the token."""
     visit = state.visit
     if state.token.status != "at" or visit is None or visit.received is None:

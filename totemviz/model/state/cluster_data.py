@@ -99,13 +99,6 @@ class ClusterData:
         """The virtual time of the latest intervention, or -1 if there was none."""
         return -1 if self.last_intervention is None else self.last_intervention.time_ns
 
-    def find_scripted_cause(self, event: ev.Event) -> ev.Event | None:
-        """Return the latest intervention if the scenario scripted it and `event` is its immediate effect, else None."""
-        cause = self.last_intervention
-        if cause is None or (cause.id, cause.time_ns) != (event.cause, event.time_ns):
-            return None
-        return cause if isinstance(cause.body, ev.Intervened) and cause.body.is_scripted else None
-
     @property
     def cut_links(self) -> dict[tuple[int, int], ev.LinkChanged]:
         """The latest change of each link that is cut or loses packets, by (source node ID, target node ID).

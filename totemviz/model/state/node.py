@@ -95,6 +95,8 @@ class NodeSnapshot(msgspec.Struct):
     """The highest sequence number that the node has seen."""
     queue: int = UNKNOWN
     """The number of messages that are waiting for the token."""
+    has_test_message: bool = False
+    """Whether the user has asked the node to send a test message since it last emptied its queue."""
     sent_last_visit: int = 0
     """The number of messages that the node sent or resent in its last complete token visit. It is part of the fcc."""
 

@@ -52,6 +52,12 @@ def on_retransmit_checked(state: ClusterData, event: ev.Event, body: totem.Retra
         visit.stage = 2
 
 
+def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
+    """Record that a node is to send a test message. A message's content is known only once it is on the network."""
+    if body.action == "send" and not body.has_no_effect:
+        state.get_or_add_node(event).has_test_message = True
+
+
 def on_message_submitted(state: ClusterData, event: ev.Event, body: totem.MessageSubmitted) -> None:
     """Count a new message in the node's send queue, and advance the write that it carries, if any."""
     node = state.get_or_add_node(event)
@@ -100,6 +106,7 @@ def on_messages_multicast(state: ClusterData, event: ev.Event, body: totem.Messa
     # The event counts only the active queue, but regular messages also wait during recovery and synchronization.
     node.queue = max(node.queue, 0) if state.is_simulated else body.queued
     if body.count:
+        node.has_test_message &= body.queued > 0
         state.write_tracker.record_multicast(event, body, node.ring_id)
     if visit := _get_current_visit(state, event):
         visit.multicast = body

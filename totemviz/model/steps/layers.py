@@ -70,7 +70,6 @@ class Subject(StrEnum):
 
     TOKEN = "token"
     WRITE = "write"
-    MEMBERSHIP = "membership"
     FAULT = "fault"
 
 
@@ -81,10 +80,12 @@ def _parse(names: str) -> frozenset[Layer]:
 SUBJECT_LAYERS = {
     Subject.TOKEN: _parse("corosync messages slots timers stages phases seq aru"),
     Subject.WRITE: _parse("client fuse pmxcfs file disk corosync messages stages seq order"),
-    Subject.MEMBERSHIP: _parse("corosync messages slots timers stages phases seq aru"),
     Subject.FAULT: _parse("guests watchdog lock fuse pmxcfs disk wal corosync timers quorum"),
 }
 """The rows of each subject, followed by its panel. A fault has no panel, because the cards show its whole chain."""
+
+PAGE_SUBJECTS = {"sequence": Subject.TOKEN, **dict.fromkeys(("timeline", "why", "log", "node"), Subject.FAULT)}
+"""The subject that comes closest to each of the other views and pages."""
 
 ALL_LAYERS = frozenset(Layer)
 HA_LAYERS = _parse("guests watchdog lock")
@@ -132,3 +133,10 @@ def resolve_layers(names: Iterable[str]) -> frozenset[Layer]:
         return VALUE_ONLY
     layers = frozenset(layer for name in names for layer in _LAYERS_BY_NAME.get(name, ()))
     return layers | {Layer.COROSYNC} if layers else layers
+
+
+def resolve_step_layers(names: Iterable[str]) -> frozenset[Layer]:
+    """Return the layers whose steps a lesson's `show` list has. Another view has the steps of the closest subject."""
+    names = tuple(names)
+    subject = next((PAGE_SUBJECTS[name] for name in names if name in PAGE_SUBJECTS), None)
+    return resolve_layers(names) if subject is None else SUBJECT_LAYERS[subject]

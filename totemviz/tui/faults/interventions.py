@@ -74,17 +74,19 @@ class InterventionController:
 
         def on_applied(_: None) -> None:
             applied = [interventions[0]]
+            since_id = workspace.simulation.world.applied[-1].intervention.after_event
             for other in interventions[1:]:  # The first intervention has already created a branch, if one was needed.
                 if not session.find_intervention_error(other):  # In the past, the menu couldn't check each node.
                     session.intervene(msgspec.structs.replace(other, with_previous=True))
                     applied.append(other)
             session.advance(interventions[0].settle_ns)
+            workspace.show_action(since_id, keeps_subject=keeps_subject)
             self._announce(applied, is_new_branch=session.branch is not old_branch)
 
         workspace.run_job(session.intervene_job(interventions[0]), on_applied)
 
     def _announce(self, applied: list[AnyIntervention], *, is_new_branch: bool) -> None:
-        """Say what was applied, and either continue playback from there or say how to continue."""
+        """Say what was applied, unless the headline does, and how to continue."""
         workspace = self.workspace
         session = workspace.session
         is_write = isinstance(applied[0], WriteFile)
@@ -93,15 +95,13 @@ class InterventionController:
         write = state.writes[state.write_step.write] if state.write_step else None
         is_rejected = is_write and write is not None and write.failed
         has_failed = is_rejected or find_refusal(state.spans, state.time_ns) is not None
-        is_narrated = is_write or has_failed or workspace.guiding_lesson is not None
+        is_narrated = is_write or has_failed or workspace.step is not None or workspace.guiding_lesson is not None
         sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
         if isinstance(applied[0], SendMessage) and state.nodes[applied[0].node].queue > 1:
             sentences = ["Corosync packs small messages that wait together into one."]
         if is_new_branch:
             sentences.append("This is a new branch.")
-        if workspace.clock.playing:
-            workspace.clock.start(session.cursor_time_ns)
-        elif workspace.guiding_lesson is None and not has_failed:
+        if workspace.guiding_lesson is None and not (has_failed or workspace.clock.playing):
             forward, play = map(workspace.keymap.describe, ("step.next", "play"))
             sentences.append(workspace.describe_pause() or f"Press {forward} or {play} to see what happens.")
         else:

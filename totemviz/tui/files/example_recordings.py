@@ -3,21 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from itertools import pairwise
 from textwrap import wrap
 
 from totemviz.errors import UserError
-from totemviz.events.status import State
 from totemviz.lessons.recordings import ExampleRecording, find_recording, list_recordings
-from totemviz.model.analysis.history import History
 from totemviz.session.session import Session
 from totemviz.tui.widgets.dialogs import MenuDialog, MenuItem, TextDialog
 from totemviz.tui.workspace.state import Workspace
-from totemviz.units import MS
 
 MAX_TEXT_WIDTH = 76
-MIN_PAUSE_GAP_NS = 200 * MS
-"""Key events that are closer together than this share one pause."""
 
 
 def choose_recording(workspace: Workspace, open_session: Callable[[Session], None]) -> None:
@@ -46,38 +40,15 @@ def _load_recording(workspace: Workspace, recording: ExampleRecording, open_sess
 def introduce_recording(workspace: Workspace) -> None:
     """Show a notice that says what to look for in the example recording that the workspace has just opened.
 
-    If the cursor is at the start, it moves to the time of the recording's fault. The recording plays like a demo,
-    fast and with a pause at each key event. The session must be a bundled example recording.
+    If the cursor is at the start, it moves to the time of the recording's fault. The session must be a bundled
+    example recording.
     """
     session = workspace.session
     recording = find_recording(session.example_name)
     if session.cursor.position <= 0:  # Nothing went wrong, so skip the idle seconds at the start.
         session.cursor.seek_time(recording.get_fault_time_ns(session.timeline))
-    workspace.start_demo(session.now_ns, pauses=_list_pauses(session))
+    workspace.start_demo(session.now_ns)
     workspace.show_notice(f"{recording.look_for} For caveats, press {workspace.keymap.describe('about')}.")
-
-
-def _list_key_events(history: History) -> list[tuple[int, str]]:
-    """Return the time and the name of each main card or, if nothing went wrong, of each write."""
-    if history.has_problem:
-        cards = [card for incident in history.incidents for card in incident.main_chain()]
-        return [(card.time_ns, history.describe(card)) for card in cards]
-    writes = [span for span in history.spans if span.state is State.FILE_WRITTEN]
-    return [(span.start_ns, f"{history.format_nodes([span.node])} saves a file") for span in writes]
-
-
-def _list_pauses(session: Session) -> dict[str, str]:
-    """Return the names of the key events after the cursor, by the condition that pauses just after them."""
-    session.history.update(session.now_ns)
-    ahead = sorted(event for event in _list_key_events(session.history) if event[0] > session.cursor_time_ns)
-    pauses = {}
-    names = []
-    for (time_ns, name), (next_ns, _) in pairwise([*ahead, (session.now_ns, "")]):
-        names.append(name)
-        if next_ns - time_ns >= MIN_PAUSE_GAP_NS:
-            pauses[f"time > {time_ns}ns"] = ", ".join(names)
-            names.clear()
-    return pauses
 
 
 def show_recording_description(workspace: Workspace) -> None:

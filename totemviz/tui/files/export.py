@@ -73,7 +73,7 @@ def export_animation(workspace: Workspace, screen: Screen[Any], redraw: Callable
             _write_svg(workspace, choice[1], svg)
 
         workspace.notice = ""
-        job = capture_keyframes_job(screen, session, choose_keyframes(session.timeline, choice[0]), redraw)
+        job = capture_keyframes_job(screen, workspace, choose_keyframes(workspace.stepper, choice[0]), redraw)
         workspace.run_job(job, save, "Recording the animation")
 
     workspace.pause()

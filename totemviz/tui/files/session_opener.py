@@ -140,8 +140,6 @@ class SessionOpener:
     def open_demo(self, scenario: Scenario, conf: CorosyncConf | None = None) -> None:
         """Open a scenario as a demo, at its first intervention after the cluster has started.
 
-        Once the user starts playback, the demo runs fast and pauses at each key event.
-
         `conf` is its corosync.conf, which by default is built from the scenario.
         """
         conf = conf or build_cluster_conf(scenario)

@@ -92,12 +92,12 @@ class ScreenRecorder:
     def replay(self, events: range, max_frames: int = MAX_FRAMES) -> None:
         """Add up to `max_frames` frames that show the existing events with the IDs in `events`.
 
-        A short range gets one frame per step, and a long range becomes a time lapse. The cursor is restored afterward.
+        Each step gets one frame. The cursor is restored afterward.
         """
         screen = self.app.simulator
-        session = self.app.workspace.session
-        keyframes = choose_keyframes(session.timeline, events, max_frames)
-        self.frames += run_job(capture_keyframes_job(screen, session, keyframes, screen.redraw_now))
+        workspace = self.app.workspace
+        keyframes = choose_keyframes(workspace.stepper, events, max_frames)
+        self.frames += run_job(capture_keyframes_job(screen, workspace, keyframes, screen.redraw_now))
 
     def render(self, title: str, *, still_index: int = -1) -> str:
         """Return the frames as an animated SVG image that pauses at its end, or the current screen if there are none.

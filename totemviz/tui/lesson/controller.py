@@ -18,8 +18,7 @@ from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.task_solver import solve_task_job
 from totemviz.lessons.tracks import COURSE_ORDER
-from totemviz.model.debugger.step_sizes import StepSize
-from totemviz.model.steps.layers import Layer, resolve_layers
+from totemviz.model.steps.sizes import StepSize
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import Intervention, WriteFile
@@ -148,11 +147,7 @@ class LessonController:
     @property
     def step_size(self) -> StepSize:
         """The size of an arrow key's step that suits the lesson's current instruction."""
-        layers = resolve_layers(self.shown_names)
-        size = find_mentioned_step_size(" ".join(self._list_instructions()))
-        if size is None:
-            return StepSize.STAGE if layers & {Layer.STAGES, Layer.PMXCFS} else StepSize.HOP
-        return size if layers or size is not StepSize.STAGE else StepSize.HOP
+        return find_mentioned_step_size(" ".join(self._list_instructions())) or StepSize.STEP
 
     def list_useful_commands(self) -> list[str]:
         """Return the IDs of the commands that help with the lesson's current step, in the footer's order."""

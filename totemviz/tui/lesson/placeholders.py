@@ -13,8 +13,8 @@ from totemviz.events.events import BODY_BY_KIND
 from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN, UI_PLACEHOLDERS
 from totemviz.lessons.schema import Lesson, LessonError
-from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.model.steps.layers import SHOW_NAMES
+from totemviz.model.steps.sizes import OLD_SIZE_NAMES, StepSize
 from totemviz.tui.commands.table import COMMANDS, Keymap
 from totemviz.tui.faults.catalog import ALL_FAULTS
 from totemviz.tui.lesson.markup import COLORED_TERM, OBJECT_TONES
@@ -23,21 +23,11 @@ from totemviz.views.names import PAGES_BY_NAME
 SHOWABLE_NAMES = (*SHOW_NAMES, *PAGES_BY_NAME)
 """The names that a step's `show` list can contain: layers of the Cluster view, other views, and pages."""
 
-_STEP_SIZES = {
-    "event": StepSize.EVENT,
-    "stage": StepSize.STAGE,
-    "hop": StepSize.HOP,
-    "rotation": StepSize.LAP,
-    "lap": StepSize.LAP,
-    "delivered": StepSize.MESSAGE,
-    "message": StepSize.MESSAGE,
-    "eventful": StepSize.ACTIVITY,
-    "activity": StepSize.ACTIVITY,
-    "membership": StepSize.MEMBERSHIP,
-    "time": StepSize.TENTH_OF_A_SECOND,
-    "second": StepSize.SECOND,
+STEP_KEYS = {
+    f"{name}.{way}": (f"step.{way}", StepSize(name))
+    for name in (*StepSize, *OLD_SIZE_NAMES)
+    for way in ("next", "back")
 }
-STEP_KEYS = {f"{name}.{way}": (f"step.{way}", size) for name, size in _STEP_SIZES.items() for way in ("next", "back")}
 """The names such as `hop.next`, which stand for an arrow key and make the lesson choose a step size."""
 
 _INLINE_CODE = re.compile(r"`([^`\n]+)`")

@@ -190,11 +190,10 @@ class ComparisonRunController:
         if option is None or self._comparison is None:
             workspace.show_notice("The comparison has ended.")
             return
-        workspace.remove_demo_pauses()  # They concern only the first run, and the cards keep every step in view.
         model = self._comparison.world.scenario.host_model
         is_other_model = isinstance(workspace.session, Simulation) and workspace.simulation.scenario.host_model != model
         remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else option.remark
-        if workspace.is_demo_unfinished and not workspace.clock.playing:
+        if workspace.session.is_demo_unfinished and not workspace.clock.playing:
             remark = f"Press {workspace.keymap.describe('play')} to run both to the end."
         place = "upper" if is_other_model and model is HostModel.ARTICLE else "lower"
         self._notice = f"The {place} timeline shows {option.title[0].lower()}{option.title[1:]}. {remark}".strip()

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterable
 from functools import partial
 
-from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.model.steps.step import Step
 from totemviz.session.jobs import Job, limit_events
 from totemviz.session.simulation import Simulation
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, PromptDialog, PromptField
@@ -47,27 +47,21 @@ class PlaybackController:
         self.workspace.clock.change_speed(steps)
         self.workspace.refresh()
 
-    def step(self, size: StepSize, *, backward: bool = False, follow_writes: bool = True) -> None:
-        """Pause playback, and move the cursor by one step. If there is no further step, a notice says so.
-
-        Args:
-            size: How far to move.
-            backward: Whether to move toward the beginning.
-            follow_writes: Whether the size `STAGE` also stops at each stage of a write to /etc/pve.
-        """
+    def step_back(self) -> None:
+        """Pause playback, and move the cursor to the previous step. If there is none, a notice says so."""
         workspace = self.workspace
 
         def on_done(has_moved: bool) -> None:
-            notice = workspace.describe_pause() or ("" if has_moved else self._describe_end(size, backward))
-            workspace.show_notice(notice)
+            workspace.show_notice("" if has_moved else f"There is no earlier {workspace.step_size}.")
 
-        self._advance(workspace.session.step_job(size, backward=backward, follow_writes=follow_writes), on_done)
+        workspace.pause()
+        workspace.run_job(workspace.sized_stepper.back_job(), on_done, "Looking for the previous step")
 
-    def _describe_end(self, size: StepSize, backward: bool) -> str:
-        if backward or not self.workspace.session.can_intervene:
-            return f"There is no {'earlier' if backward else 'later'} step of the size “{size}”."
-        write, fault = map(self.workspace.keymap.describe, ("write", "fault"))
-        return f"The next two minutes have no “{size}” step. Press {write} to write, or {fault} for a fault."
+    def seek_to_step(self, step: Step) -> None:
+        """Pause playback, and move the cursor to a step."""
+        self.workspace.pause()
+        self.workspace.session.show(step)
+        self.workspace.show_notice("")
 
     def _advance(self, job: Job[bool], on_done: Callable[[bool], None]) -> None:
         """Run a job that moves the cursor. If it is canceled or reaches the event limit, stay where it stopped."""
@@ -135,10 +129,7 @@ class PlaybackController:
         """Move forward by `delta_ns` of virtual time, or backward if it is negative."""
         workspace = self.workspace
         if delta_ns >= 0:
-            # A demo's own breakpoints apply only during playback.
-            job = workspace.session.ignore_breakpoints(
-                workspace.session.demo_breakpoints, workspace.session.advance_job(delta_ns)
-            )
+            job = workspace.session.advance_job(delta_ns)
             self._advance(job, lambda _: workspace.show_notice(workspace.describe_pause()))
         else:
             workspace.pause()

@@ -12,7 +12,7 @@ from totemviz.model.steps.layers import ALL_LAYERS, Layer
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 from totemviz.views.cluster.layout import measure_ideal_height
 from totemviz.views.cluster.scene import ClusterScene, MarkedPacket
-from totemviz.views.cluster.scene_builder import build_scene, is_too_fast_to_follow
+from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
 from totemviz.views.cluster.selection import Selection, number_packets, read_selection
 from totemviz.views.drawing.canvas import Canvas, Hotspot
@@ -82,7 +82,7 @@ class ClusterView(CanvasWidget):
         self.request_redraw()
 
     def watch_phase(self) -> None:
-        if self.render_context is not None and is_too_fast_to_follow(self.render_context):
+        if self.render_context is not None and self.render_context.is_time_lapse:
             self._scene = None
             self.request_redraw()
 

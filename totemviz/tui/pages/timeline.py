@@ -9,11 +9,14 @@ from textual.geometry import Offset
 from textual.reactive import var
 
 from totemviz.model.analysis.why import Change, Topic, choose_topic, explain, find_card
+from totemviz.model.steps.focus import get_focus
+from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
+from totemviz.model.steps.step import Step
 from totemviz.session.reruns import find_action_effects_job
 from totemviz.session.simulation import Simulation
 from totemviz.tui.widgets.canvas_widget import CanvasWidget, Navigable
 from totemviz.tui.widgets.dialogs import JobRunner
-from totemviz.tui.widgets.messages import CommandRequested, SeekToEvent, SeekToTime
+from totemviz.tui.widgets.messages import CommandRequested, SeekToEvent, SeekToStep, SeekToTime
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.timeline.scene import DisplayedRun, Explanation, KnownFault, Stop, TimelineScene
@@ -37,7 +40,7 @@ WHEEL_SCROLL_COLUMNS = 8
 class TimelineView(CanvasWidget, Navigable):
     """The widget of the Timeline view, which shows an incident's steps, the components' states, and plots over time.
 
-    The widget posts `SeekToEvent` and `SeekToTime` to move the cursor.
+    The widget posts `SeekToStep`, `SeekToEvent`, and `SeekToTime` to move the cursor.
 
     Args:
         explains: Whether to show only the causes of the event at the cursor, with their detailed steps.
@@ -203,14 +206,37 @@ class TimelineView(CanvasWidget, Navigable):
             return
         # On a slow connection, keys arrive faster than frames are drawn, so the scene's cursor can be out of date.
         here = Stop(context.session.cursor_time_ns, context.session.cursor.position)
-        stops = [stop for stop in scene.list_stops() if stop != Stop(here.time_ns)]
+        links = self._index_links(context)
+        stops = [stop for stop in (*links, *scene.list_stops()) if stop != Stop(here.time_ns)]
         if rows > 0:
             target = min((stop for stop in stops if stop > here), default=None)
         else:
             target = max((stop for stop in stops if stop < here), default=None)
-        if target is not None:
-            self._scrolled_rows = 0
+        if target is None:
+            return
+        self._scrolled_rows = 0
+        if target in links:
+            self.post_message(SeekToStep(links[target]))
+        else:
             self._seek(*target)
+
+    def _index_links(self, context: RenderContext) -> dict[Stop, Step]:
+        """Return the steps of the whole run by their places. An explanation has none, because it has its causes."""
+        if self._explains:
+            return {}
+        cascade = context.session.cascade
+        cascade.read_until(context.session.now_ns)
+        focus = get_focus(SUBJECT_LAYERS[Subject.FAULT])
+        links = [*filter(focus.stops_at, cascade.links)] or cascade.links
+        return {Stop(*link.moment): link for link in links}
+
+    def _seek_to_card(self, context: RenderContext, time_ns: int, event_id: int) -> None:
+        """Ask to move the cursor to the step that shows an event, or to the event itself if no step does."""
+        links = (link for link in self._index_links(context).values() if link.is_about(event_id))
+        if link := next(links, None):
+            self.post_message(SeekToStep(link))
+        else:
+            self._seek(time_ns, event_id)
 
     def move_page(self, pages: int) -> None:
         """Scroll down through the rows that don't fit, or up if `pages` is negative.
@@ -268,8 +294,8 @@ class TimelineView(CanvasWidget, Navigable):
 
     def on_mouse_down(self, event: events.MouseDown) -> None:
         target = next((hotspot for hotspot in self.find_hotspots(event) if hotspot.tooltip), None)
-        if target is not None and target.time_ns is not None:
-            self._seek(target.time_ns, target.event_id)
+        if target is not None and target.time_ns is not None and self.render_context is not None:
+            self._seek_to_card(self.render_context, target.time_ns, target.event_id)
         elif (time_ns := self._find_time_ns(event.offset)) is not None:
             self._seek(time_ns)
 

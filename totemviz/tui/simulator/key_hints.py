@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from totemviz.model.debugger.step_sizes import StepSize
+from totemviz.model.steps.sizes import StepSize
 from totemviz.tui.widgets.footer import KeyHint
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.names import Page
@@ -70,9 +70,10 @@ def choose_footer_hints(
     session = context.session
     page_keys = _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
     hints = [KeyHint("lesson.next", "lesson", priority=1)] if has_lesson else []
-    # A single step changes almost nothing in the Timeline view, so the view's own keys matter more than the step size.
-    is_size_minor = page in (Page.TIMELINE, Page.WHY) or (page, step_size) == (Page.CLUSTER, StepSize.STAGE)
-    size_hint = KeyHint("step.size", f"by {step_size}", priority=-1 if is_size_minor else 0)
+    caption = "size" if step_size is StepSize.STEP else f"by {step_size}"
+    # A small step changes almost nothing in the Timeline view, so the view's own keys matter more than the step size.
+    is_size_minor = page in (Page.TIMELINE, Page.WHY) or (page, step_size) == (Page.CLUSTER, StepSize.STEP)
+    size_hint = KeyHint("step.size", caption, priority=-1 if is_size_minor else 0)
     hints += [
         KeyHint("step.next", priority=2),
         KeyHint("faster") if context.playing else size_hint,

@@ -9,8 +9,8 @@ from textual import on
 from textual.binding import Binding, BindingType
 from textual.geometry import Region
 
-from totemviz.model.debugger.step_sizes import STEP_DESCRIPTIONS, StepSize
-from totemviz.model.steps.layers import Layer, Subject
+from totemviz.model.steps.layers import Subject
+from totemviz.model.steps.sizes import STEP_DESCRIPTIONS, StepSize
 from totemviz.tui.commands.table import build_bindings
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.simulator.workspace_screen import WorkspaceScreen
@@ -21,6 +21,7 @@ from totemviz.tui.widgets.messages import (
     NodeClicked,
     QuestionAnswered,
     SeekToEvent,
+    SeekToStep,
     SeekToTime,
 )
 from totemviz.tui.workspace.state import Workspace
@@ -114,6 +115,10 @@ class SimulatorScreen(WorkspaceScreen):
     def seek_to_event(self, message: SeekToEvent) -> None:
         self.playback.seek_to_event(message.event_id)
 
+    @on(SeekToStep)
+    def seek_to_step(self, message: SeekToStep) -> None:
+        self.playback.seek_to_step(message.step)
+
     @on(SeekToTime)
     def seek_to_time(self, message: SeekToTime) -> None:
         self.playback.seek_to_time(message.time_ns)
@@ -121,16 +126,21 @@ class SimulatorScreen(WorkspaceScreen):
     # Moving in time
 
     def action_step(self, backward: bool = False) -> None:
-        if self._can_move(-1 if backward else 1):
-            self.subjects.record_step()
-            self.playback.step(self.step_size, backward=backward, follow_writes=Layer.PMXCFS in self.revealed)
+        if not self._can_move(-1 if backward else 1):
+            return
+        if backward:
+            self.playback.step_back()
+        else:
+            self.workspace.step_forward()
 
     def action_choose_step_size(self) -> None:
         def on_result(choice: MenuChoice[StepSize]) -> None:
-            self.step_size = choice.value
+            self.workspace.step_size = choice.value
+            self.redraw()
 
         items = [MenuItem(size, size.value, description) for size, description in STEP_DESCRIPTIONS.items()]
-        self.workspace.show_dialog(MenuDialog("Step size", items, {"enter": "choose"}, self.step_size), on_result)
+        menu = MenuDialog("Step size", items, {"enter": "choose"}, self.workspace.step_size)
+        self.workspace.show_dialog(menu, on_result)
 
     def action_play(self, backward: bool = False) -> None:
         if self.workspace.clock.playing or self._can_move(-1 if backward else 1):
@@ -176,8 +186,8 @@ class SimulatorScreen(WorkspaceScreen):
                 self._page_before_why = self.page
             if page is not Page.TIMELINE and self.workspace.is_comparing:
                 self.comparison.dismiss_notice()
-            self.page = page
             self.workspace.session.panel = "" if page is Page.CLUSTER else page.value
+            self.page = page
 
     def action_cycle_page(self, step: int) -> None:
         """Show the next (`step` is 1) or previous (-1) page of the Details view, wrapping around at the ends.
@@ -215,9 +225,9 @@ class SimulatorScreen(WorkspaceScreen):
     def action_change_subject(self) -> None:
         if self._can_leave_lesson_path() and self._can_inspect():
             if self.page is Page.CLUSTER:
-                self.subjects.choose_next()
-            self.page = Page.CLUSTER
-            names = (f"[{subject}]" if subject is self.subjects.subject else subject for subject in Subject)
+                self.workspace.change_subject()
+            self.action_show(Page.CLUSTER)
+            names = (f"[{subject}]" if subject is self.workspace.subject else subject for subject in Subject)
             self.workspace.show_notice(f"Subject: {' · '.join(names)}")
 
     def action_zoom(self) -> None:

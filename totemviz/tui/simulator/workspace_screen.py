@@ -16,9 +16,9 @@ from textual.screen import Screen
 from textual.widgets import Input, Static
 
 from totemviz.events.events import Event
-from totemviz.model.debugger.cursor import STAGE_END_TYPES
-from totemviz.model.debugger.step_sizes import StepSize
 from totemviz.model.steps.layers import ALL_LAYERS, SUBJECT_LAYERS, Layer, resolve_layers
+from totemviz.model.steps.sizes import StepSize
+from totemviz.model.steps.stages import VISIT_STAGE_TYPES
 from totemviz.session.session import Session
 from totemviz.tui.navigation.playback import PlaybackController
 from totemviz.tui.pages.view_switcher import ViewSwitcher
@@ -32,8 +32,8 @@ from totemviz.tui.widgets.messages import (
 )
 from totemviz.tui.widgets.narration_bar import NarrationBar
 from totemviz.tui.widgets.scrubber import Scrubber
+from totemviz.tui.workspace.playback_clock import Motion
 from totemviz.tui.workspace.state import Workspace
-from totemviz.views.cluster.subjects import SubjectChooser
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette, create_palette
 from totemviz.views.drawing.theme import DARK
@@ -56,9 +56,9 @@ HIDDEN_CAUSE_TEXT = "You see only what an admin would see: the log and the statu
 def _identify_visit(context: RenderContext) -> object:
     """Return a value that is the same for all stages of a token visit while nothing else changes, or None elsewhere."""
     event = context.state.last_event
-    if event is None or not isinstance(event.body, STAGE_END_TYPES):
+    if event is None or not isinstance(event.body, VISIT_STAGE_TYPES):
         return None
-    return event.node, context, context.timeline, len(context.timeline)
+    return event.node, replace(context, step=None), context.timeline, len(context.timeline)
 
 
 class WorkspaceScreen(Screen[None]):
@@ -81,7 +81,6 @@ class WorkspaceScreen(Screen[None]):
     selected_node = var(0, init=False)
     """The ID of the node that dialogs and the Details view refer to, or 0 for none."""
 
-    step_size = var(StepSize.STAGE, init=False)
     event_filter: var[Callable[[Event], bool] | None] = var(None, init=False)
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
@@ -101,7 +100,6 @@ class WorkspaceScreen(Screen[None]):
         self._banner = Static(id="banner")
         self._tabs = PageTabs()
         self._filter = Input(placeholder="Filter by words or node letters", id="filter", compact=True)
-        self.subjects = SubjectChooser()
         self._throttle = throttle
         self._details_page = Page.EVENTS
         self._page_before_why = self._page_before_comparison = Page.TIMELINE
@@ -173,9 +171,7 @@ class WorkspaceScreen(Screen[None]):
     @on(Workspace.Opened)
     def reset_view(self) -> None:
         self._clear_filter()
-        self.subjects = SubjectChooser()
         self.selected_node = 0
-        self.step_size = StepSize.STAGE
         self._lesson_step = self._lesson_step_size = None
         self._page_before_why = self._page_before_comparison = Page.TIMELINE
         self.page = PAGES_BY_NAME.get(self.workspace.session.panel, Page.CLUSTER)
@@ -186,8 +182,6 @@ class WorkspaceScreen(Screen[None]):
         run = self.workspace.guiding_lesson
         self.set_class(run is not None, "-lesson")
         if run is None:
-            if self._lesson_step is not None:
-                self.workspace.clock.set_speed(self.workspace.settings.speed)
             self._lesson_step = None
             if self.lesson_panel is not None:
                 self.lesson_panel.text = None
@@ -201,19 +195,20 @@ class WorkspaceScreen(Screen[None]):
         self.lesson_panel.text = self.lessons.text
         if self._lesson_step != (run, run.index, run.session):
             self._lesson_step = run, run.index, run.session
-            self.workspace.clock.set_speed((run.step and run.step.speed) or self.workspace.settings.speed)
+            if self.workspace.clock.motion is Motion.PLAYING:
+                self.workspace.play()  # The new step can have another speed.
             if run.step is not None and any(step.compare for step in run.lesson.steps):
                 self.comparison.set_visible(run.step.compare)
             pages = (PAGES_BY_NAME[name] for name in self.lessons.shown_names if name in PAGES_BY_NAME)
             self.page = next(pages, Page.LOG if run.hides_cause else Page.CLUSTER)
         if self._lesson_step_size != (size := self.lessons.step_size):
-            self.step_size = self._lesson_step_size = size
+            self.workspace.step_size = self._lesson_step_size = size
 
     def redraw(self) -> None:
         """Update all visible widgets from the workspace, as soon as the terminal has displayed the previous frame."""
         self._throttle.draw_when_ready(self.redraw_now)
 
-    watch_selected_node = watch_step_size = watch_event_filter = watch_palette = redraw
+    watch_selected_node = watch_event_filter = watch_palette = redraw
 
     def watch_page(self, page: Page) -> None:
         self.views.page = self.header.page = self._tabs.page = page
@@ -231,7 +226,9 @@ class WorkspaceScreen(Screen[None]):
             self.selected_node if self.selected_node in workspace.state.nodes else 0,
             playing=clock.playing,
             speed=clock.speed,
-            is_lagging=clock.playing and clock.is_lagging,
+            step=workspace.step,
+            is_time_lapse=clock.is_time_lapse,
+            is_lagging=clock.is_lagging and not clock.is_stepping,
             hides_cause=self.hides_cause,
             in_lesson=workspace.guiding_lesson is not None,
             event_filter=self.event_filter,
@@ -261,14 +258,13 @@ class WorkspaceScreen(Screen[None]):
         if context.hides_cause:
             self._banner.update(Content(notice or HIDDEN_CAUSE_TEXT), layout=False)
         self.narration.palette = self.palette
-        self.narration.revealed = revealed
+        self.narration.revealed = workspace.layers
         self.narration.notice = notice
         self.narration.headline = workspace.headline
         self.narration.render_context = context if context.state.run and not context.hides_cause else None
         self.set_class(len(context.state.nodes) + FRAME_HEIGHT > self.size.height, "-many-nodes")
         self._update_comparison()
-        self.subjects.follow(context)
-        layers = revealed if context.in_lesson else SUBJECT_LAYERS[self.subjects.subject]
+        layers = revealed if context.in_lesson else SUBJECT_LAYERS[workspace.subject]
         self.views.show(context, self.palette, layers, time.monotonic() if context.playing else 0.0)
         self.footer.hints = self._choose_key_hints(context)
 
@@ -285,7 +281,7 @@ class WorkspaceScreen(Screen[None]):
             return choose_footer_hints(
                 context,
                 self.page,
-                self.step_size,
+                self.workspace.step_size,
                 has_lesson=self.workspace.lesson is not None,
                 suggested_model=self.workspace.suggested_model,
                 is_comparing=self.workspace.is_comparing,

@@ -2,24 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from itertools import islice, pairwise
 from typing import Any, NamedTuple
 
 from rich.segment import Segment
 from textual.screen import Screen
 
 from totemviz.events.timeline import Timeline
-from totemviz.model.debugger.step_sizes import StepSize
-from totemviz.session.jobs import EVENTS_PER_CHUNK, Job, run_job
-from totemviz.session.session import Session
+from totemviz.model.steps.step import Moment
+from totemviz.session.jobs import EVENTS_PER_CHUNK, Job
+from totemviz.session.pacer import get_hold_s
+from totemviz.session.stepper import Stepper
 from totemviz.tui.terminal.textual_internals import render_screen
+from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
 from totemviz.views.svg.renderer import Frame
 
 MAX_FRAMES = 48
-MAX_STEPPED_NS = SECOND
+WAIT_FRAMES = 2
+"""The frames that show the timers running during a wait of more than a second."""
 
-# How long an animation shows a step, a frame of a time lapse, and its last frame.
+# How long an animation shows a frame by default, a frame of a wait, and its last frame.
 STEP_DURATION_S = 1.2
 TIME_LAPSE_DURATION_S = 0.4
 FINAL_DURATION_S = 4.0
@@ -29,14 +34,14 @@ class Keyframe(NamedTuple):
     """A point in a timeline that becomes one frame of an animation.
 
     Attributes:
-        position: The ID of the event at the cursor.
-        time_ns: The virtual time, which can be later than that event.
+        moment: The position of the cursor.
         duration_s: How long the animation shows the frame, in real seconds.
+        is_wait: Whether the frame lies between two steps, so that it keeps the previous headline.
     """
 
-    position: int
-    time_ns: int
+    moment: Moment
     duration_s: float
+    is_wait: bool = False
 
 
 def capture_screen(screen: Screen[Any]) -> list[list[Segment]]:
@@ -54,49 +59,51 @@ def remove_footer(frames: list[Frame]) -> list[Frame]:
     return [frame._replace(rows=frame.rows[:-1]) for frame in frames]
 
 
-def choose_keyframes(timeline: Timeline, events: range, max_frames: int = MAX_FRAMES) -> list[Keyframe]:
-    """Return the points in a timeline that become the frames of an animation.
+def choose_keyframes(stepper: Stepper, events: range, max_frames: int = MAX_FRAMES) -> list[Keyframe]:
+    """Return the points in a timeline that become the frames of an animation, which are its steps.
 
-    The animation goes step by step if the range covers at most `MAX_STEPPED_NS` and its steps fit. Otherwise, it is a
-    time lapse with evenly spaced frames.
+    If there are too many steps, those of an idle ring are left out first, and then the rest are sampled evenly.
 
     Args:
-        timeline: The timeline to animate.
+        stepper: The session, whose cursor doesn't move, and the visible layers.
         events: The IDs of the events to cover. The range must not be empty.
         max_frames: The maximum number of frames, which must be at least 2.
     """
-    keyframes = (
-        _list_steps(timeline, events, StepSize.STAGE, max_frames)
-        or _list_steps(timeline, events, StepSize.ACTIVITY, max_frames)
-        or _list_even_times(timeline, events, max_frames)
-    )
-    return [*keyframes, Keyframe(events[-1], timeline[events[-1]].time_ns, FINAL_DURATION_S)][len(events) == 1 :]
+    timeline = stepper.session.timeline
+    first = Keyframe(Moment(timeline[events.start].time_ns, events.start), STEP_DURATION_S)
+    last = Keyframe(Moment(timeline[events[-1]].time_ns, events[-1]), FINAL_DURATION_S)
+    if len(events) == 1:
+        return [last]
+    room = max_frames - 2
+    steps = list(islice(_iter_steps(stepper, first.moment, last.moment), room + 1))
+    if len(steps) > room:
+        steps = list(_iter_steps(replace(stepper, skips_idle_ring=True), first.moment, last.moment)) or steps[:room]
+    if len(steps) > room:
+        steps = [steps[index * len(steps) // room] for index in range(room)]
+    keyframes = [first, *steps, last]
+    waits = [frame for pair in pairwise(keyframes) for frame in _list_wait_frames(timeline, *pair)]
+    return sorted(keyframes + waits) if len(steps) + len(waits) <= room else keyframes
 
 
-def _list_steps(timeline: Timeline, events: range, size: StepSize, max_frames: int) -> list[Keyframe]:
-    """Return the start of the range and each step before its end, or nothing if there are too many steps."""
-    session = Session(timeline)
-    keyframes = list[Keyframe]()
-    session.cursor.move_to(events.start)
-    while len(keyframes) < max_frames - 1:
-        keyframes.append(Keyframe(session.cursor.position, session.cursor_time_ns, STEP_DURATION_S))
-        if not run_job(session.step_job(size)) or session.cursor.position >= events[-1]:
-            # Steps can skip a long wait, and with it the timers that run out during that wait.
-            is_long = timeline[events[-1]].time_ns - keyframes[0].time_ns > MAX_STEPPED_NS
-            return [] if is_long else keyframes
-    return []
+def _iter_steps(stepper: Stepper, start: Moment, end: Moment) -> Iterator[Keyframe]:
+    viewer = stepper.session.create_viewer()
+    viewer.seek(start.event_id, start.time_ns)
+    for step in replace(stepper, session=viewer).iter_steps(end.time_ns):
+        if step.moment < end:
+            yield Keyframe(step.moment, max(STEP_DURATION_S, get_hold_s(step)))
 
 
-def _list_even_times(timeline: Timeline, events: range, max_frames: int) -> list[Keyframe]:
-    start_ns = timeline[events.start].time_ns
-    end_ns = timeline[events[-1]].time_ns
-    times_ns = (start_ns + (end_ns - start_ns) * index // (max_frames - 1) for index in range(1, max_frames - 1))
-    later = (Keyframe(timeline.position_at(time_ns), time_ns, TIME_LAPSE_DURATION_S) for time_ns in times_ns)
-    return [Keyframe(events.start, start_ns, STEP_DURATION_S), *later]
+def _list_wait_frames(timeline: Timeline, before: Keyframe, after: Keyframe) -> list[Keyframe]:
+    wait_ns = after.moment.time_ns - before.moment.time_ns
+    if wait_ns <= SECOND:
+        return []
+    times_ns = (before.moment.time_ns + wait_ns * (index + 1) // (WAIT_FRAMES + 1) for index in range(WAIT_FRAMES))
+    moments = (Moment(time_ns, timeline.position_at(time_ns)) for time_ns in times_ns)
+    return [Keyframe(moment, TIME_LAPSE_DURATION_S, is_wait=True) for moment in moments]
 
 
 def capture_keyframes_job(
-    screen: Screen[Any], session: Session, keyframes: list[Keyframe], redraw: Callable[[], None]
+    screen: Screen[Any], workspace: Workspace, keyframes: list[Keyframe], redraw: Callable[[], None]
 ) -> Job[list[Frame]]:
     """Capture a screenshot at each of several points in time, and then restore the cursor.
 
@@ -104,7 +111,7 @@ def capture_keyframes_job(
 
     Args:
         screen: The screen that displays the session.
-        session: The session whose cursor is moved.
+        workspace: The workspace whose cursor is moved.
         keyframes: The points in time, in the order of the frames.
         redraw: Updates the widgets of the screen immediately.
 
@@ -114,11 +121,12 @@ def capture_keyframes_job(
     Returns:
         One frame for each keyframe.
     """
-    origin = (session.cursor.position, session.cursor_time_ns)
+    session = workspace.session
+    origin = session.moment
     frames = list[Frame]()
 
-    def show(position: int, time_ns: int) -> None:
-        session.seek(position, time_ns)
+    def show(moment: Moment, *, is_wait: bool = False) -> None:
+        workspace.pose(moment, is_wait=is_wait)
         redraw()
         screen.query("*").refresh()  # Some widgets would invalidate their rows only after this job has yielded.
 
@@ -128,8 +136,8 @@ def capture_keyframes_job(
     try:
         for keyframe in keyframes:
             yield len(frames) / len(keyframes)
-            show(keyframe.position, keyframe.time_ns)
+            show(keyframe.moment, is_wait=keyframe.is_wait)
             frames.append(Frame(capture_screen(screen), keyframe.duration_s))
     finally:
-        show(*origin)
+        show(origin)
     return frames

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 
 from textual.message import Message
 
+from totemviz.model.steps.step import Step
+
 
 @dataclass
 class SeekToEvent(Message):
@@ -19,6 +21,13 @@ class SeekToTime(Message):
     """A message that asks the screen to move the cursor to the last event at or before the virtual time `time_ns`."""
 
     time_ns: int
+
+
+@dataclass
+class SeekToStep(Message):
+    """A message that asks the screen to move the cursor to a step."""
+
+    step: Step
 
 
 @dataclass

@@ -8,14 +8,12 @@ from textwrap import TextWrapper
 
 from textual.reactive import var
 
-from totemviz.events.status import Part
 from totemviz.formatting import wrap_around
-from totemviz.model.narration.headline import RING_PARTS, Topics, list_sentences
-from totemviz.model.narration.watched_value_text import describe_watched_values
-from totemviz.model.steps.layers import ALL_LAYERS, VALUE_ONLY, Layer
+from totemviz.model.steps.focus import get_focus
+from totemviz.model.steps.layers import ALL_LAYERS, Layer
+from totemviz.model.steps.text import describe_situation, describe_step
 from totemviz.sanitize import escape_controls
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
-from totemviz.views.cluster.scene_builder import is_too_fast_to_follow
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Tone
@@ -31,19 +29,10 @@ def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> li
 
     They mention only the parts of the cluster that `layers` makes visible.
     """
-    if layers == VALUE_ONLY:
-        return describe_watched_values(context.state)
-    shows_hosts = bool(layers & {Layer.QUORUM, Layer.DISK, Layer.GUESTS, Layer.WATCHDOG, Layer.LOCK})
-    parts = frozenset(Part) if shows_hosts else RING_PARTS
-    topics = Topics(
-        steps=not is_too_fast_to_follow(context),
-        stages=Layer.STAGES in layers,
-        copies=Layer.COPIES in layers,
-        sync=Layer.SYNC in layers,
-        writes=Layer.PMXCFS in layers,
-        parts=parts if Layer.WATCHDOG in layers else parts - {Part.WATCHDOG},
-    )
-    return list_sentences(context.state, context.now_ns, topics)
+    focus = get_focus(layers)
+    if context.step is not None:
+        return describe_step(context.step, context.state, focus)
+    return describe_situation(context.state, context.now_ns, focus, is_moving=context.playing)
 
 
 def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tuple[str, int]]:
@@ -83,7 +72,7 @@ class NarrationBar(CanvasWidget):
 
     Attributes:
         revealed: The layers that the narration can mention.
-        headline: The result of a lesson's task, which replaces the narration, or "".
+        headline: A sentence that replaces the narration, such as the result of a lesson's task, or "".
         notice: A message to the user, which replaces everything after the first sentence.
     """
 

@@ -1,103 +1,133 @@
-"""The playback clock, which advances virtual time in proportion to real time.
+"""The playback clock, which moves a session in real time, one frame after another.
 
-Each frame advances the session in chunks until it catches up or uses up its time budget. If the computer is too slow
-for the chosen speed, playback runs slower and `is_lagging` is set, but the UI stays responsive.
+Each frame has a time budget. If the computer is too slow, playback runs slower and `is_lagging` is set, but the UI
+stays responsive.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import closing
+from enum import Enum, auto
 
 from totemviz.model.debugger.speeds import SPEEDS, round_speed
-from totemviz.session.session import Session
-from totemviz.units import SECOND, US
+from totemviz.session.jobs import Job
+from totemviz.session.pacer import CIRCLING_SPEED, FRAME_S, Pacer
+from totemviz.session.stepper import Arrival, Stepper
+from totemviz.units import SECOND
 
-FRAMES_PER_SECOND = 12
+FRAMES_PER_SECOND = round(1 / FRAME_S)
 FRAME_BUDGET_S = 0.045
+WAIT_BUDGET_S = 0.15
+"""The budget of a frame while the user waits for a step, when arriving soon matters more than smooth motion."""
+PRESS_BUDGET_S = 0.3
+"""How long a key press can work before the rest of its move continues between frames."""
 MAX_FRAME_GAP_S = 0.25
-MAX_CHUNK_NS = SECOND
-"""The limit for the adaptive chunk size, which would otherwise grow forever when no events occur."""
+
+
+class Motion(Enum):
+    """How the cursor moves between frames.
+
+    Attributes:
+        PAUSED: It doesn't move.
+        PLAYING: It goes from step to step.
+        REWINDING: It goes backward by the clock.
+        WAITING: It plays the wait for the next step quickly, and stops there.
+        SKIPPING: It goes to the next step as fast as the computer can simulate, and stops there.
+    """
+
+    PAUSED = auto()
+    PLAYING = auto()
+    REWINDING = auto()
+    WAITING = auto()
+    SKIPPING = auto()
 
 
 class PlaybackClock:
-    """A clock that advances a session at a selectable speed.
-
-    Call `start`, and then call `advance_frame` once per frame.
+    """A clock that moves a session at a selectable speed. Call `start`, and then `advance_frame` once per frame.
 
     Args:
         now_s: Returns the real time in seconds.
-        speed: Virtual seconds per real second. It is rounded to the nearest value in `SPEEDS`.
+        speed: The factor by which playback is faster than normal. It is rounded to the nearest value in `SPEEDS`.
+
+    Attributes:
+        motion: How the cursor moves.
+        pacer: The stretch of playback that is running, or None if the clock is paused.
+        is_lagging: Whether the last frame ran out of time.
     """
 
     def __init__(self, now_s: Callable[[], float], speed: float = 1.0) -> None:
         self._now_s = now_s
-        self.set_speed(speed)
-        self.playing = self.backward = False
-        self.time_ns = 0
         self._last_s = 0.0
-        self._chunk_ns = 100 * US
+        self.set_speed(speed)
+        self.motion = Motion.PAUSED
+        self.pacer: Pacer | None = None
         self.is_lagging = False
 
     @property
+    def playing(self) -> bool:
+        """Whether the cursor is moving in any way."""
+        return self.motion is not Motion.PAUSED
+
+    @property
+    def is_stepping(self) -> bool:
+        """Whether the cursor is on its way to a step that the user has asked for."""
+        return self.motion in (Motion.WAITING, Motion.SKIPPING)
+
+    @property
+    def is_time_lapse(self) -> bool:
+        """Whether time passes too fast to follow the token."""
+        if self.motion is Motion.REWINDING:
+            return self.speed >= CIRCLING_SPEED
+        return self.pacer is not None and (self.is_stepping or self.pacer.is_time_lapse)
+
+    @property
     def speed(self) -> float:
-        """The playback speed, in virtual seconds per real second."""
+        """The factor by which playback is faster than normal. At 1, an idle ring runs in real time."""
         return SPEEDS[self.speed_index]
 
     def set_speed(self, speed: float) -> None:
-        """Set the speed to the value in `SPEEDS` that is nearest to `speed`, in virtual seconds per real second."""
+        """Set the speed to the value in `SPEEDS` that is nearest to `speed`."""
         self.speed_index = SPEEDS.index(round_speed(speed))
 
     def change_speed(self, steps: int) -> None:
         """Move up `steps` entries in `SPEEDS`, or down if `steps` is negative, and stop at either end."""
         self.speed_index = max(0, min(len(SPEEDS) - 1, self.speed_index + steps))
 
-    def start(self, time_ns: int, *, backward: bool = False) -> None:
-        """Start playback at the virtual time `time_ns`, in reverse if `backward` is true.
-
-        The session moves only when you call `advance_frame`.
-        """
-        self.playing = True
-        self.backward = backward
-        self.time_ns = time_ns
+    def start(self, motion: Motion, pacer: Pacer | None) -> None:
+        """Start a motion. The session moves only when you call `advance_frame`. Rewinding needs no pacer."""
+        self.motion = motion
+        self.pacer = pacer
         self._last_s = self._now_s()
         self.is_lagging = False
 
     def stop(self) -> None:
-        self.playing = False
+        self.start(Motion.PAUSED, None)
 
-    def advance_frame(self, session: Session) -> bool:
-        """Move the session by the virtual time that corresponds to the real time since the last frame.
+    def advance_frame(self, stepper: Stepper) -> Arrival:
+        """Move the session for the real time since the last frame. Return `Arrival.LIMIT` if the motion continues."""
+        now_s = self._now_s()
+        elapsed_s = min(MAX_FRAME_GAP_S, now_s - self._last_s)
+        self._last_s = now_s
+        if self.pacer is None:  # Moving backward costs the same for any distance, so it needs no budget.
+            has_more = stepper.session.rewind(max(1, int(elapsed_s * self.speed * SECOND)))
+            return Arrival.LIMIT if has_more else Arrival.PAUSE
+        if self.motion is Motion.PLAYING:
+            job = self.pacer.play_job(stepper, elapsed_s, self.speed)
+            return self.run_within(job, FRAME_BUDGET_S if stepper.is_idle else WAIT_BUDGET_S)
+        job = self.pacer.wait_job(stepper) if self.motion is Motion.WAITING else stepper.forward_job()
+        return self.run_within(job, WAIT_BUDGET_S)
 
-        If the computer can't keep up, the session moves less, and `is_lagging` is set.
-
-        Returns:
-            False if playback should stop, because a breakpoint triggered or the timeline ended, and otherwise True.
-        """
-        frame_start_s = self._now_s()
-        elapsed_s = min(MAX_FRAME_GAP_S, frame_start_s - self._last_s)
-        self._last_s = frame_start_s
+    def run_within(self, job: Job[Arrival], budget_s: float) -> Arrival:
+        """Run a move for at most about `budget_s`. If it is unfinished then, return `Arrival.LIMIT`."""
+        until_s = self._now_s() + budget_s
         self.is_lagging = False
-        if self.backward:  # Moving backward costs the same for any distance, so it needs no chunks.
-            has_more = session.rewind(max(1, int(elapsed_s * self.speed * SECOND)))
-            self.time_ns = session.cursor_time_ns
-            return has_more
-        target_ns = self.time_ns + int(elapsed_s * self.speed * SECOND)
-        while self.time_ns < target_ns:
-            before_s = self._now_s()
-            if before_s - frame_start_s > FRAME_BUDGET_S:
-                self.is_lagging = True  # This computer can't keep up with the speed.
-                break
-            self.time_ns = min(target_ns, self.time_ns + self._chunk_ns)
-            has_more = session.advance(max(0, self.time_ns - session.cursor_time_ns))
-            if session.pause_reason is not None:
-                self.time_ns = session.cursor_time_ns
-                return False
-            took_s = self._now_s() - before_s
-            if took_s < FRAME_BUDGET_S / 8:
-                self._chunk_ns = min(MAX_CHUNK_NS, 2 * self._chunk_ns)
-            elif took_s > FRAME_BUDGET_S / 2:
-                self._chunk_ns = max(US, self._chunk_ns // 4)
-            if not session.can_intervene and not has_more and session.cursor.at_end:
-                self.time_ns = session.cursor_time_ns
-                return False
-        return True
+        with closing(job):
+            while not self.is_lagging:
+                try:
+                    next(job)
+                except StopIteration as stop:
+                    arrival: Arrival = stop.value
+                    return arrival
+                self.is_lagging = self._now_s() > until_s
+        return Arrival.LIMIT

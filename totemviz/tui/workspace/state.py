@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -13,18 +13,32 @@ from textual.screen import Screen
 from textual.timer import Timer
 
 from totemviz.model.narration.formatting import format_sentence
+from totemviz.model.narration.headline import describe_result
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.steps.layers import SUBJECT_LAYERS, Layer, Subject
+from totemviz.model.steps.sizes import StepSize
+from totemviz.model.steps.step import Moment, Step
 from totemviz.session.jobs import Job
+from totemviz.session.pacer import Pacer
 from totemviz.session.session import Session
 from totemviz.session.simulation import WARM_UP_NS, Simulation
+from totemviz.session.stepper import NO_LIMIT_NS, Arrival, Stepper
+from totemviz.session.subjects import choose_opening_subject, choose_subject_after_action
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.settings import Settings
 from totemviz.tui.widgets import dialogs
 from totemviz.tui.widgets.delayed_call import call_after_delay
 from totemviz.tui.widgets.dialogs import JobRunner, ProgressDialog, TextDialog
-from totemviz.tui.workspace.playback_clock import FRAME_BUDGET_S, FRAMES_PER_SECOND, PlaybackClock
-from totemviz.units import MS, SECOND
+from totemviz.tui.workspace.omissions import OmissionNotices
+from totemviz.tui.workspace.playback_clock import (
+    FRAME_BUDGET_S,
+    FRAMES_PER_SECOND,
+    PRESS_BUDGET_S,
+    Motion,
+    PlaybackClock,
+)
+from totemviz.units import SECOND
 from totemviz.views.drawing.host_model_labels import list_model_labels
 from totemviz.views.names import Page
 
@@ -38,21 +52,15 @@ T = TypeVar("T")
 MAX_EVENTS_PER_PLAY = 2_000_000
 """Playback and "Go to" pause after this many new events, which take about half a gigabyte of memory."""
 
+MAX_UNPLAYED_WAIT_NS = SECOND
+"""A step that is at most this far away is shown immediately."""
+
 BOOTING_NOTICE = "The cluster is starting."
 BOOT_BUDGET_S = 0.12
 BOOT_PAUSE_S = 0.005
 
 NOTICE_MARGIN = 4
 """The columns of the screen that a notice can't use."""
-DEMO_SPEED = 5.0
-DEMO_BREAKPOINTS = (
-    "intervened",
-    "node_fenced",
-    "some(blocked > 1s)",
-    "some(state == OPERATIONAL and state_age > 1ms and state_age < 99ms)",
-    "rings > 1 and every(not quorate)",
-)
-"""The conditions that pause a demo: an intervention, fencing, a blocked node, a new membership, and quorum loss."""
 
 
 class Workspace:
@@ -65,6 +73,8 @@ class Workspace:
     Attributes:
         session: The session on the screen.
         lesson: The lesson that the session belongs to, or None.
+        subject: What the Cluster view is about, unless a lesson decides that.
+        step_size: How far an arrow key moves.
         notice: A message to the user, which stays until the cursor moves.
         is_comparing: Whether the Timeline view has a second run to compare the session with.
         picked_event_id: The event that the user jumped to, which the Timeline view can explain, or -1.
@@ -109,8 +119,11 @@ class Workspace:
         self.return_to_dial: Callable[[], None] | None = None
         self.exit_message = ""
         self._saved_progress: object = None
-        self._demo_end_ns: int | None = None
-        self._pause_names: Mapping[str, str] = {}
+        self.subject = Subject.TOKEN
+        self.step_size = StepSize.STEP
+        self._omissions = OmissionNotices(self.keymap)
+        self._queued_presses = 0
+        self._outcome_at: object = None
         self._boot_job: Iterator[int] | None = None
         self._frame_timer: Timer | None = None
         self._event_count_at_start = 0
@@ -158,21 +171,45 @@ class Workspace:
         return "measured" if session.scenario.host_model == "article" else "article"
 
     @property
-    def is_demo_unfinished(self) -> bool:
-        """Whether the session is a demo, and the cursor is before its end."""
-        return self._demo_end_ns is not None and self.session.cursor_time_ns < self._demo_end_ns
+    def layers(self) -> frozenset[Layer]:
+        """The layers that decide the steps: those of the lesson, of the Timeline view, or of the subject."""
+        if self.guiding_lesson is not None:
+            return self.guiding_lesson.layers
+        return SUBJECT_LAYERS[Subject.FAULT if self.session.panel in (Page.TIMELINE, Page.WHY) else self.subject]
+
+    @property
+    def stepper(self) -> Stepper:
+        """Moves the cursor through the steps of what is on the screen."""
+        return Stepper(self.session, self.layers)
+
+    @property
+    def step(self) -> Step | None:
+        """The step that the cursor has stopped at, or None. A step that playback only passes over doesn't count."""
+        if not self.clock.playing:
+            return self.stepper.step
+        step = self.clock.pacer.step if self.clock.pacer else None
+        return step if step is not None and step.moment == self.session.moment else None
 
     @property
     def headline(self) -> str:
-        """The result of a lesson's task or of a dial's run if the cursor is at its end, and otherwise ""."""
+        """The sentence that replaces the narration, or "".
+
+        On the way to a step, it is the previous step. After a lesson's task or the last step, it is the result.
+        """
+        if self.clock.pacer is not None and self.step is None:
+            return self.clock.pacer.headline
         if self.guiding_lesson is not None:
             return self.guiding_lesson.headline
-        if not self.conclusion or self._demo_end_ns is None:
+        if self._outcome_at != (self.session.timeline, self.session.moment):
             return ""
-        is_at_end = 0 <= self.session.cursor_time_ns - self._demo_end_ns <= SECOND
+        return self._get_conclusion() or describe_result(self.state, self.session.cursor_time_ns)
+
+    def _get_conclusion(self) -> str:
+        if not self.conclusion or self.session.cursor_time_ns != self.session.demo_end_ns:
+            return ""
         is_original = self.simulation.branch.parent is None
         is_scripted = all(applied.intervention.scripted for applied in self.simulation.world.applied)
-        return self.conclusion if is_at_end and is_original and is_scripted else ""
+        return self.conclusion if is_original and is_scripted else ""
 
     @cached_property
     def progress(self) -> ProgressStore:
@@ -199,7 +236,9 @@ class Workspace:
         self.lesson = lesson
         self._saved_progress = lesson.progress_key if lesson is not None else None
         self.picked_event_id = -1
-        self._demo_end_ns = None
+        self.subject = choose_opening_subject(session)
+        self.step_size = StepSize.STEP
+        self._omissions = OmissionNotices(self.keymap)
         self.is_comparing = False
         self.conclusion = ""
         self.return_to_dial = None
@@ -227,6 +266,12 @@ class Workspace:
                 call_after_delay(self._screen, BOOT_PAUSE_S, lambda: self._continue_boot(job))
                 return
         self._boot_job = None
+        self._show_start()
+
+    def _show_start(self) -> None:
+        session = self.session
+        if session.is_demo_unfinished:
+            self.stepper.return_to_first_step(session.timeline.position_at(session.cursor_time_ns - 1))
         self.show_notice(self.describe_pause() or self.describe_demo_start())
 
     def _read_in_background(self, session: Session) -> None:
@@ -239,6 +284,7 @@ class Workspace:
             if not session.is_growing:
                 timer.stop()
                 if self.session is session:
+                    self.subject = choose_opening_subject(session)
                     self.show_report(docked=session.panel == Page.TIMELINE)
             if self.session is session and not self.clock.playing:
                 self.refresh()
@@ -247,36 +293,26 @@ class Workspace:
         timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, read_events, pause=True)
         timer.resume()
 
-    def start_demo(self, end_ns: int, start_ns: int | None = None, pauses: Mapping[str, str] | None = None) -> None:
-        """Prepare the session to be watched as a demo, and tell the user how to start playback.
+    def start_demo(self, end_ns: int, start_ns: int | None = None) -> None:
+        """Make the session a demo, whose steps end at the virtual time `end_ns`, and tell the user how to watch it.
 
-        This sets a fast speed, and adds breakpoints for the key events and for the virtual time `end_ns`. If
-        `start_ns` is given, the session must be a new simulation, which first runs up to that virtual time.
-        `pauses` replaces `DEMO_BREAKPOINTS`, and has the name of each key event by its condition.
+        If `start_ns` is given, the session must be a new simulation, which first runs up to that virtual time.
         """
-        self._demo_end_ns = end_ns // MS * MS  # The time at which the last breakpoint pauses.
-        self._pause_names = pauses or {}
-        self.session.demo_breakpoints = (*(pauses or DEMO_BREAKPOINTS), f"time >= {end_ns // MS}ms")
-        for condition in self.session.demo_breakpoints:
-            self.session.add_breakpoint(condition)
-        self.clock.set_speed(DEMO_SPEED)
-        self.autosaver = None  # These breakpoints aren't the user's work, so start again without saving them.
-        self.set_autosave(True)
+        self.session.demo_end_ns = end_ns
         if start_ns is None:
-            self.show_notice(self.describe_demo_start())
+            self._show_start()
         else:
             self._boot_job = self.simulation.iter_run_until(start_ns)
             self._continue_boot(self._boot_job)
 
     def describe_demo_start(self) -> str:
         """Return the notice that says how to watch a demo, or "" if no demo lies ahead."""
-        if not self.is_demo_unfinished:
+        if not self.session.is_demo_unfinished:
             return ""
-        play = self.keymap.describe("play")
+        step, play, back = map(self.keymap.describe, ("step.next", "play", "back"))
         if self.return_to_dial is not None:
-            step = self.keymap.describe("step.next")
-            return f"Press {step} to step, {play} to run, or {self.keymap.describe('back')} to return to the dial."
-        return f"Press {play} to run. The simulation pauses at each key event."
+            return f"Press {step} to step, {play} to run, or {back} to return to the dial."
+        return f"Press {step} to step or {play} to run."
 
     def _offer_comparison(self, beginning: str = "", ending: str = ".") -> str:
         """Return a notice that offers `suggested_model`, or "" if there is none.
@@ -290,11 +326,6 @@ class Workspace:
         long, short, name = list_model_labels(self.suggested_model)
         notices = [f"{offer} {rest}" for rest in (long + ending, short + ending, f"{short}.", name + ending)]
         return next((text for text in notices if len(text) <= self._screen.size.width - NOTICE_MARGIN), notices[-1])
-
-    def remove_demo_pauses(self) -> None:
-        """Let a demo play to its end without pausing at the key events. This has no effect on other sessions."""
-        for condition in self.session.demo_breakpoints[:-1]:  # The last one marks the end.
-            self.session.breakpoints.pop(condition, None)
 
     def set_autosave(self, enabled: bool) -> None:
         """Turn autosave on or off for the open session. Only a simulation can be autosaved.
@@ -386,24 +417,31 @@ class Workspace:
         return TextDialog.get_text_width(self._screen.size.width)
 
     def describe_pause(self) -> str:
-        """Return a notice that says why a lesson, demo, or breakpoint paused the session, or "" if none is needed."""
+        """Return a notice that says why a lesson or a breakpoint paused the session, or "" if none is needed."""
         reason = self.session.pause_reason
-        describe = self.keymap.describe
         if reason is None or (self.lesson is not None and self.lesson.is_paused):
             return ""
         if self.lesson is not None and self.lesson.has_failed:
             return "The task can't be completed from here. Follow the advice marked ✗."
-        if self._demo_end_ns is None:
-            paused = f"Paused: {reason.text.removesuffix('.')}."
-            return self._offer_comparison(f"{paused} ") or paused
-        is_later = isinstance(self.session, Simulation) and reason.time_ns > self._demo_end_ns + SECOND
-        if reason.time_ns >= self._demo_end_ns and not is_later:
-            end = f"This is the end of the {self._name_demo()}. "
-            why = f"{describe('tab.why')} to see why it happened."
-            return self._offer_comparison(end, f", or {why}") or f"{end}Press {why}"
-        if name := self._pause_names.get(reason.text):
-            return f"Key event: {name}. Press {describe('play')} to continue."
-        return f"Press {describe('play')} to continue, or {describe('tab.why')} to see why this happened."
+        paused = f"Paused: {reason.text.removesuffix('.')}."
+        return self._offer_comparison(f"{paused} ") or paused
+
+    def _describe_arrival(self, arrival: Arrival) -> str:
+        """Return the notice for the place at which a move has ended, or "" if none is needed."""
+        if arrival not in (Arrival.OUTCOME, Arrival.END):
+            return self.describe_pause()
+        describe = self.keymap.describe
+        end = f"This is the end of the {self._name_demo()}." if arrival is Arrival.END else "The cluster has settled."
+        if self.guiding_lesson is not None:
+            return f"{end} Follow the instruction marked ▸."
+        why = f"{describe('tab.why')} to see why it happened."
+        if arrival is Arrival.OUTCOME:
+            advice = f"Press {describe('fault')} to inject a fault or to repair one."
+        elif self.session.demo_end_ns < 0:
+            advice = f"Press {describe('start')} to rewind."
+        else:
+            advice = f"Press {why}"
+        return self._offer_comparison(f"{end} ", f", or {why}") or f"{end} {advice}"
 
     def _name_demo(self) -> str:
         if self.return_to_dial is not None:
@@ -450,43 +488,98 @@ class Workspace:
         else:
             self._screen.app.push_screen(ProgressDialog(heading, runner), on_close)
 
-    # Playback
+    # The subject
+
+    def show_action(self, since_id: int, *, keeps_subject: bool = False) -> None:
+        """Show the first step of the action that the user has taken after the event `since_id`, in a suitable subject.
+
+        With `keeps_subject`, the subject changes only if it can't show the result.
+        """
+        self.subject = choose_subject_after_action(self.state, self.subject, keeps_subject=keeps_subject)
+        self._omissions.allow_offer()
+        if self.lesson is not None:
+            self.lesson.update()
+        if self.lesson is None or not self.lesson.is_paused:
+            self.stepper.return_to_first_step(since_id)
+        if self.clock.motion is Motion.PLAYING:
+            pacer = self._create_pacer()
+            pacer.hold(self.stepper)
+            self.clock.start(Motion.PLAYING, pacer)
+        else:
+            self.pause()
+
+    def change_subject(self) -> None:
+        """Show the step that the notice offers, or else switch to the next subject."""
+        if link := self._omissions.get_offered_link(self.session.moment):
+            self.pause()
+            self.subject = Subject.FAULT
+            self.session.show(link)
+        else:
+            subjects = list(Subject)
+            self.subject = subjects[(subjects.index(self.subject) + 1) % len(subjects)]
+        self._omissions.allow_offer()
+        if self.clock.pacer is not None:
+            self.clock.pacer = self._create_pacer()
+
+    # Stepping and playback
+
+    def step_forward(self) -> None:
+        """Go to the next step. A long wait plays quickly, and another call skips the rest of it."""
+        if self.clock.motion is Motion.SKIPPING:
+            self._queued_presses += 1
+            return
+        if self.clock.motion is Motion.WAITING:
+            self.clock.motion = Motion.SKIPPING
+            limit_ns = NO_LIMIT_NS
+        else:
+            self.pause()
+            self._start(Motion.WAITING)
+            limit_ns = self.session.cursor_time_ns + MAX_UNPLAYED_WAIT_NS
+        self._finish_frame(self.clock.run_within(self.sized_stepper.forward_job(limit_ns), PRESS_BUDGET_S))
+
+    @property
+    def sized_stepper(self) -> Stepper:
+        """The stepper of the arrow keys."""
+        return Stepper(self.session, self.layers, self.step_size)
 
     def play(self, *, backward: bool = False) -> None:
-        """Start playback, forward or backward. At the end of a recording, forward playback only shows a notice."""
+        """Start playback, forward or backward."""
         self.pause()
-        session = self.session
-        if not backward and (notice := self._describe_recording_end()):
-            self.show_notice(notice)
-            return
-        self.clock.start(session.cursor_time_ns, backward=backward)
-        self._event_count_at_start = len(session.timeline)
-        self._frame_timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, self._play_frame)
-        self.show_notice("")
+        self._start(Motion.REWINDING if backward else Motion.PLAYING)
+        self._finish_frame(Arrival.LIMIT)
+
+    def pose(self, moment: Moment, *, is_wait: bool) -> None:
+        """Put the cursor at a moment for a screenshot. With `is_wait`, it looks as if it were on its way to a step."""
+        if not is_wait:
+            self.pause()
+        elif not self.clock.playing:
+            self._start(Motion.WAITING)
+        self.session.seek(moment.event_id, moment.time_ns)
+        if step := self.step:
+            self.session.show(step)
+
+    def _start(self, motion: Motion) -> None:
+        self.clock.start(motion, None if motion is Motion.REWINDING else self._create_pacer())
+        self._event_count_at_start = len(self.session.timeline)
+        self._omissions.start = self.session.moment
+        self.notice = ""
+
+    def _create_pacer(self) -> Pacer:
+        run = self.guiding_lesson
+        return Pacer(self.stepper) if run is None else run.create_pacer()
 
     def pause(self) -> None:
         """Stop playback. This also stops a new simulation's startup."""
         self.cancel_boot()
         self.clock.stop()
+        self._queued_presses = 0
         if self._frame_timer is not None:
             self._frame_timer.stop()
             self._frame_timer = None
 
-    def _describe_recording_end(self) -> str:
-        """Return a notice if the cursor is at the end of a recording, and otherwise ""."""
-        if not self.session.cursor.at_end or self.session.can_intervene:
-            return ""
-        return f"This is the end of the recording. Press {self.keymap.describe('start')} to rewind."
-
     def cancel_boot(self) -> None:
         """Stop running a new simulation through its startup, and leave the cursor where it is."""
         self._boot_job = None
-
-    def _show_effects_of_intervention(self) -> None:
-        """If the cursor is on a scripted intervention, move it past the immediate effects, so that they are visible."""
-        cursor = self.session.cursor
-        while not cursor.at_end and self.state.find_scripted_cause(cursor.timeline[cursor.position + 1]):
-            cursor.move_to(cursor.position + 1)
 
     def describe_event_limit(self) -> str:
         """Return the notice that the simulation has paused because it has produced `MAX_EVENTS_PER_PLAY` events."""
@@ -494,20 +587,29 @@ class Workspace:
         return f"Paused after {MAX_EVENTS_PER_PLAY:,} events to limit memory use. Press {key} to continue."
 
     def _play_frame(self) -> None:
-        if not self.clock.playing:
-            return
-        if not self._screen.is_active:  # Don't advance behind a dialog.
-            self.clock.start(self.clock.time_ns, backward=self.clock.backward)
-            return
-        notice = self.notice
-        if not self.clock.advance_frame(self.session):
+        if self.clock.playing and self._screen.is_active:  # Don't advance behind a dialog.
+            self._finish_frame(self.clock.advance_frame(self.sized_stepper if self.clock.is_stepping else self.stepper))
+
+    def _finish_frame(self, arrival: Arrival) -> None:
+        """Show where a move has ended, and either schedule its next frame or pause."""
+        if arrival in (Arrival.OUTCOME, Arrival.END):
+            self._outcome_at = self.session.timeline, self.session.moment
+        new_events = len(self.session.timeline) - self._event_count_at_start
+        if arrival is Arrival.STEP and self._queued_presses:
+            self._queued_presses -= 1
+            self.clock.pacer = self._create_pacer()
+        elif arrival is not Arrival.LIMIT:
             self.pause()
-            if self.is_demo_unfinished and not self.clock.backward:
-                self._show_effects_of_intervention()
-            notice = self.describe_pause() or ("" if self.lesson else self._describe_recording_end())
-        elif (
-            self.session.can_intervene and len(self.session.timeline) - self._event_count_at_start > MAX_EVENTS_PER_PLAY
-        ):
+            self.notice = self._describe_omission() or self._describe_arrival(arrival)
+        elif self.session.can_intervene and new_events > MAX_EVENTS_PER_PLAY:
             self.pause()
-            notice = self.describe_event_limit()
-        self.show_notice(notice)
+            self.notice = self.describe_event_limit()
+        elif self.step is not None and self.session.moment != self._omissions.start:
+            self.notice = self._describe_omission()
+        if self.clock.playing and self._frame_timer is None:
+            self._frame_timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, self._play_frame)
+        self.refresh()
+
+    def _describe_omission(self) -> str:
+        is_free = self.guiding_lesson is None and self.session.pause_reason is None
+        return self._omissions.describe(self.stepper) if is_free else ""

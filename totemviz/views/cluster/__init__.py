@@ -2,7 +2,7 @@
 
 A picture is made in three steps:
 
-1. `subjects` chooses the subject, and the table in `revealable_layers` says which rows and which panel it has.
+1. The table in `totemviz.model.steps.layers` says which rows and which panel the subject has.
 2. `scene_builder` reads the cluster state and returns an immutable `ClusterScene`, with the help of the `*_labels`
    modules. Everything that is said about a fault comes from the open spans, through `status_labels`.
 3. `scene_renderer` draws the scene on a `Canvas`, as a `round_ring`, as cards, or as `compact_node_rows`. The `layout`

@@ -87,7 +87,7 @@ def _choose_focus(scene: ClusterScene) -> int:
         is_writer = scene.write is not None and scene.write.node == node.nodeid
         problem_count = sum(label.tone is Tone.PROBLEM for label in node.labels)
         is_visited = node.has_turn and Layer.STAGES in scene.layers
-        return is_writer, problem_count, node.is_forming, is_visited
+        return bool(node.highlight), is_writer, problem_count, node.is_forming, is_visited
 
     return max(scene.nodes.values(), key=rank).nodeid
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
+from totemviz.events.events import WORLD
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_count, format_seconds
 from totemviz.model.narration.formatting import format_guest
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.guest import GuestSnapshot
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.spans import Span
 from totemviz.views.cluster.scene import NO_LABEL, Label, create_label
@@ -33,8 +35,14 @@ def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span], now
         return status._replace(wordings=(*wordings, status.wordings[-1]))
     if not state.guests and state.spans.get_state(nodeid, Part.DISK) is State.UNKNOWN:  # The host isn't in sight.
         return create_label("unknown", Tone.FAINT, "?")
-    running = [guest.name for guest in state.guests.values() if nodeid in guest.runs_on]
+    running = [guest.name for guest in state.guests.values() if nodeid in _list_hosts(state, guest)]
     return create_label("guests", Tone.TEXT, *_list_names(running)).add_prefix("● ") if running else NO_LABEL
+
+
+def _list_hosts(state: ClusterState, guest: GuestSnapshot) -> Collection[int]:
+    """Return where a guest runs. It stays on a node that has just gone down until its own step reports that."""
+    span = state.spans.get_current(WORLD, Part.GUEST, guest.name)
+    return guest.runs_on or (span.status.peers if span and span.state is State.OK else ())
 
 
 def _list_names(service_ids: Sequence[str]) -> list[str]:

@@ -32,19 +32,21 @@ def draw_card(
         for y in frame.line_range:
             left, middle, right = "┌─┐" if y == frame.y else "└─┘" if y == frame.bottom - 1 else "│ │"
             canvas.put(x, y, left + middle * (frame.width - 2) + right, Tone.FAINT)
-    _draw_title(card, is_selected)
     for row, lines in plan.card_rows.items():
         card.y = lines.start
         card.height = len(lines)
         row.draw(card)
+    _draw_title(card, is_selected)
 
 
 def _draw_title(card: Card, is_selected: bool) -> None:
     canvas = card.canvas
     node = card.node
-    y = card.y
+    y = card.frame.y
+    # A small screen might have no room for the row that the step is about.
+    label = node.status if card.has_highlight else node.highlight or node.status
     right = card.right
-    status = node.status.fit(card.width - min(len(node.short_name), 6) - 4) if node.status else ""
+    status = label.fit(card.width - min(len(node.short_name), 6) - 4) if label else ""
     name = choose_fitting_wording(card.width - 2 - (len(status) + 2 if status else 0), node.short_name)
     if is_selected:
         end = canvas.put_chip(card.x, y, name, Tone.TEXT) + 1
@@ -52,8 +54,8 @@ def _draw_title(card: Card, is_selected: bool) -> None:
         end = canvas.put(card.x, y, f" {name} ", Tone.HEAD, bold=True)
     if node.host_name != node.short_name:
         canvas.put(end, y, choose_fitting_wording(right - end - len(status) - 2, f"{node.host_name} ", ""), Tone.DIM)
-    if status and node.status.solid:
-        canvas.put_chip(right - len(status) - 2, y, status, node.status.tone)
+    if status and label.solid:
+        canvas.put_chip(right - len(status) - 2, y, status, label.tone)
     elif status:
-        canvas.put_right(right, y, f" {status} ", node.status.tone, bold=node.status.tone is Tone.PROBLEM)
-    canvas.hotspots.append(node.status.create_hotspot(Region(right - len(status) - 1, y, len(status), 1)))
+        canvas.put_right(right, y, f" {status} ", label.tone, bold=label.tone is Tone.PROBLEM)
+    canvas.hotspots.append(label.create_hotspot(Region(right - len(status) - 1, y, len(status), 1)))

@@ -105,6 +105,7 @@ class Card:
         height: The number of lines that this row was granted.
         rows: All rows that the card shows.
         has_neighbors: Whether the cards of all nodes are side by side, so that a row can compare them.
+        has_highlight: Whether a row has drawn the highlight of the current step.
     """
 
     def __init__(
@@ -117,6 +118,7 @@ class Card:
         has_neighbors: bool,
     ) -> None:
         self.has_neighbors = has_neighbors
+        self.has_highlight = False
         self.canvas = canvas
         self.scene = scene
         self.node = node
@@ -152,7 +154,9 @@ class Card:
         x = self.x + indent
         y = self.y + line
         width = self.width - indent
-        if state.tone in (Tone.PROBLEM, Tone.MEMBERSHIP) and len(name) + len(state.wordings[-1]) >= width:
+        self.has_highlight |= state.is_highlight
+        is_urgent = state.is_highlight or state.tone in (Tone.PROBLEM, Tone.MEMBERSHIP)
+        if is_urgent and len(name) + len(state.wordings[-1]) >= width:
             term = term or name
             name = ""
         room = width - len(name) - 1
@@ -178,7 +182,11 @@ class Card:
         y = self.y + line
         width = self.width - indent
         self.canvas.fill(Region(x, y, width, 1), self.choose_background(state))
-        self.canvas.put(x + 1, y, label.fit(width - 2), label.tone, bold=label.tone is Tone.PROBLEM)
+        self.has_highlight |= label.is_highlight
+        if label.is_highlight:
+            self.canvas.put_chip(x, y, label.fit(width - 2).ljust(width - 2), label.tone)
+        else:
+            self.canvas.put(x + 1, y, label.fit(width - 2), label.tone, bold=label.tone is Tone.PROBLEM)
         if term:
             self.canvas.explain(x, y, width, term)
 
@@ -190,6 +198,7 @@ class Card:
     def put_connector(self, label: Label, term: str) -> None:
         """Draw the line between two layers, which `label` begins with. `term` is the glossary entry for the tooltip."""
         text = label.fit(self.width - 3)
+        self.has_highlight |= label.is_highlight
         if not label:
             self.canvas.put(self.x + 2, self.y, "" if self.node.is_offline else "│", Tone.LINE)
         elif label.solid:

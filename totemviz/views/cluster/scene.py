@@ -35,6 +35,7 @@ class Label(NamedTuple):
         tooltip: The text that explains the label instead of a glossary entry, or "".
         link: The (source, target) node IDs of the faulty link that a click opens, or None.
         share: The fraction of a running timer that has passed, or None.
+        is_highlight: Whether the current step is about this label.
     """
 
     kind: str = ""
@@ -45,6 +46,7 @@ class Label(NamedTuple):
     tooltip: str = ""
     link: tuple[int, int] | None = None
     share: float | None = None
+    is_highlight: bool = False
 
     def __bool__(self) -> bool:
         return bool(self.kind)
@@ -124,6 +126,7 @@ class NodeScene:
             is outdated, differs, or was lost.
         link: A problem with the packets that this node sends or receives.
         qdevice: The node's connection to the QDevice.
+        highlight: What the current link of a cascade says about the node, in words that can stand anywhere.
     """
 
     nodeid: int
@@ -151,6 +154,7 @@ class NodeScene:
     value_notice: Label
     link: Label
     qdevice: Label
+    highlight: Label = NO_LABEL
 
     @property
     def labels(self) -> Iterator[Label]:

@@ -17,9 +17,11 @@ from totemviz.model.state.watched_values import choose_lost_line, find_watched_l
 from totemviz.model.state.writes import WriteProgress
 from totemviz.model.steps.layers import ALL_LAYERS, HA_LAYERS, SUBJECT_LAYERS, Layer
 from totemviz.protocols.totem.states import COMMIT, RECOVERY
+from totemviz.session.subjects import choose_opening_subject
 from totemviz.units import MS
 from totemviz.views.cluster import ha_labels, network_labels
 from totemviz.views.cluster.corosync_labels import CorosyncLabels, label_ring, label_token_fields
+from totemviz.views.cluster.highlight import highlight_link
 from totemviz.views.cluster.scene import (
     NO_LABEL,
     ClusterScene,
@@ -32,14 +34,11 @@ from totemviz.views.cluster.scene import (
     create_label,
 )
 from totemviz.views.cluster.status_labels import DISK_PARTS, PMXCFS_PARTS, TITLE_PARTS, StatusLabels
-from totemviz.views.cluster.subjects import suggest_subject
 from totemviz.views.cluster.value_labels import ValueLabels, choose_sender_tones, find_displayed_loss
 from totemviz.views.cluster.write_labels import WriteLabels, find_current_write, label_disk_type
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Tone
 
-CIRCLING_SPEED = 0.1
-"""From this playback speed on, a lap takes less than a frame, so the token is drawn circling at a steady pace."""
 CIRCLING_LAP_S = 2.5
 """The wall-clock time of one lap of a circling token."""
 MAX_UNSEEN_HOP_NS = 5 * MS
@@ -49,28 +48,24 @@ _WRITE_PATH = (*PMXCFS_PARTS, Part.QUORUM, Part.COROSYNC, Part.TOKEN)
 """The parts that a write to /etc/pve can wait for. Renewing the HA lock is such a write."""
 
 
-def is_too_fast_to_follow(context: RenderContext) -> bool:
-    """Return whether playback is running at `CIRCLING_SPEED` or faster, so that the token's position can't be seen."""
-    return context.playing and context.speed >= CIRCLING_SPEED
-
-
 def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, phase: float = 0.0) -> ClusterScene:
     """Return everything that the Cluster view shows at the cursor, as immutable data for `draw_scene`.
 
     Args:
         context: The session and the playback state.
-        layers: The parts to show. With `ALL_LAYERS`, these are the parts of the subject that suits the moment.
+        layers: The parts to show. With `ALL_LAYERS`, these are the parts of the subject that suits the run.
         phase: The wall-clock time in seconds, which moves the token during fast playback.
     """
     if layers == ALL_LAYERS:
-        layers = SUBJECT_LAYERS[suggest_subject(context.state, context.now_ns)]
-    return _SceneBuilder(context, layers, phase).build()
+        layers = SUBJECT_LAYERS[choose_opening_subject(context.session)]
+    scene = _SceneBuilder(context, layers, phase).build()
+    return highlight_link(scene, context.step) if context.step and context.step.spans else scene
 
 
 def _find_absent_layers(state: ClusterState) -> set[Layer]:
     """Return the layers that the cluster isn't known to have."""
     absent: set[Layer] = set()
-    watchdogs = (span for span in state.spans.list_current() if span.status.part in (Part.WATCHDOG, Part.LOCK, Part.HA))
+    watchdogs = (span for span in state.spans if span.status.part in (Part.WATCHDOG, Part.LOCK, Part.HA))
     has_ha = any(node.lrm_state for node in state.nodes.values()) or not all(span.is_neutral for span in watchdogs)
     if not (state.guests or has_ha):
         absent |= HA_LAYERS
@@ -112,7 +107,7 @@ class _SceneBuilder:
         rings = {nodeid: ring for ring in self._rings for nodeid in ring.nodeids}
         order = _order_nodes(self._rings)
         qdevice = network_labels.label_qdevice(state, self._problems, self._now_ns)
-        is_fast = is_too_fast_to_follow(self._context)
+        is_fast = self._context.is_time_lapse
         ring_scenes = tuple(map(self._build_ring, self._rings))
         return ClusterScene(
             state=state,
@@ -220,14 +215,14 @@ class _SceneBuilder:
     def _is_circling(self, ring: RingGroup) -> bool:
         if ring.position is None or ring.status is not RingStatus.OPERATIONAL or self._is_stalled(ring):
             return False
-        return ring.position.status in ("at", "held", "flying") and is_too_fast_to_follow(self._context)
+        return ring.position.status in ("at", "held", "flying") and self._context.is_time_lapse
 
     def _rank_ring(self, ring: RingScene) -> tuple[int, ...]:
         """Rank the ring that acted last highest. During fast playback, that would flicker, so it doesn't count."""
         event = self._state.last_event
         is_forming = ring.status is RingStatus.FORMING
         actor = event.node if event and is_forming else self._state.token.node
-        has_acted = actor in ring.nodeids and not is_too_fast_to_follow(self._context)
+        has_acted = actor in ring.nodeids and not self._context.is_time_lapse
         return ring.status is not RingStatus.NONE, has_acted, is_forming, len(ring.nodeids)
 
     def _build_ring(self, ring: RingGroup) -> RingScene:

@@ -45,6 +45,11 @@ def label_span(state: ClusterState, span: Span, now_ns: int) -> Label:
     return label.add_prefix("≈ ") if span.is_inferred else label
 
 
+def name_part(label: Label, span: Span) -> Label:
+    """Return a span's label in a form that can stand alone, such as "pmxcfs blocked" instead of "blocked"."""
+    return label.add_prefix(f"{_get_title(span)} ") if span.status.part in _NAMED_PARTS else label
+
+
 def _add_countdown(span: Span, wordings: list[str], left: str) -> list[str]:
     """Return the wordings with the remaining time added. For the watchdog, every wording includes the time."""
     if span.status.part is not Part.WATCHDOG:
@@ -89,8 +94,7 @@ class StatusLabels:
         span = self.find(*_SUMMARIZED_PARTS)
         if span is None:
             return NO_LABEL
-        label = label_span(self._state, span, self._now_ns)
-        return label.add_prefix(f"{_get_title(span)} ") if span.status.part in _NAMED_PARTS else label
+        return name_part(label_span(self._state, span, self._now_ns), span)
 
     def label_wait(self, arrow: str, waiting: Sequence[Part], awaited: Sequence[Part]) -> Label:
         """Return a "waits for" label if a part in `waiting` is waiting for a part in `awaited`, or else `NO_LABEL`."""

@@ -10,6 +10,7 @@ from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.steps.step import Step
 from totemviz.session.session import Session
 
 
@@ -21,7 +22,9 @@ class RenderContext(msgspec.Struct, frozen=True):
         now_ns: The displayed virtual time. During playback, it can be later than the last event.
         selected_node: The ID of the selected node, or 0 for none.
         playing: Whether playback is running.
-        speed: The playback speed, in virtual seconds per real second.
+        speed: The factor by which playback is faster than normal.
+        step: The step that the cursor has stopped at, or None.
+        is_time_lapse: Whether time passes too fast to follow the token.
         is_lagging: Whether this computer is too slow for the playback speed.
         hides_cause: Whether a lesson asks the user to diagnose an outage, so that only logs and status output can be
             shown.
@@ -37,6 +40,8 @@ class RenderContext(msgspec.Struct, frozen=True):
     selected_node: int = 0
     playing: bool = False
     speed: float = 1.0
+    step: Step | None = None
+    is_time_lapse: bool = False
     is_lagging: bool = False
     hides_cause: bool = False
     in_lesson: bool = False

@@ -116,16 +116,14 @@ class TimelineScene:
         return sorted(explained, key=lambda card: card.event_id not in (event_ids[0], event_ids[-1]))
 
     def list_stops(self) -> list[Stop]:
-        """Return the places that the arrow keys move the cursor to, in order: the causes, or else all cards."""
+        """Return where the arrow keys stop apart from the steps: at the causes, or else at the second run's cards."""
         if self.explanation is not None:
             events = (reason.event for reason in self.explanation.reasons)
             return sorted(Stop(event.time_ns, event.id) for event in events if event is not None)
         first, *others = self.runs
-        stops = [Stop(card.time_ns, card.event_id) for card in first.history.cards]
         other_times_ns = {card.time_ns - run.origin_ns for run in others for card in run.history.cards}
-        other_times_ns -= {stop.time_ns for stop in stops}
-        stops += [Stop(time_ns) for time_ns in other_times_ns if 0 <= time_ns <= first.end_ns]
-        return sorted(stops)
+        other_times_ns -= {card.time_ns for card in first.history.cards}
+        return sorted(Stop(time_ns) for time_ns in other_times_ns if 0 <= time_ns <= first.end_ns)
 
     @property
     def start_ns(self) -> int:

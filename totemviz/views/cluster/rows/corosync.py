@@ -67,7 +67,7 @@ def _summarize(scene: ClusterScene, node: NodeScene) -> Label:
     if state.kind == "has_token" and Layer.STAGES in scene.layers:
         return create_label("stage", Tone.TOKEN, f"{node.stop} {STAGE_NAMES[node.stop - 1]}")
     problems = (label for label in (node.status, state, activity) if label.tone is Tone.PROBLEM)
-    return next(problems, state or node.status)
+    return node.highlight or next(problems, state or node.status)
 
 
 def _draw_activity(card: Card) -> None:

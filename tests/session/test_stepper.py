@@ -1,0 +1,230 @@
+"""One press shows one thing, and the other arrow key takes it back."""
+
+from __future__ import annotations
+
+from itertools import islice, pairwise
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from tests.views.cluster.situations import CUT, DROP, HANG, at, simulate, start_write
+from totemviz.events.status import State
+from totemviz.lessons.catalog import list_demo_paths
+from totemviz.lessons.recordings import ExampleRecording, list_recordings
+from totemviz.model.steps.cascade import Cascade
+from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
+from totemviz.model.steps.sizes import STEP_DESCRIPTIONS, StepSize
+from totemviz.model.steps.step import Step, StepKind
+from totemviz.protocols.totem import effects as totem
+from totemviz.session.jobs import run_job
+from totemviz.session.pacer import FRAME_S, ROUTINE_HOLD_S, Pacer
+from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import NO_LIMIT_NS, Arrival, Stepper
+from totemviz.session.subjects import choose_opening_subject
+from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import build_cluster_conf, load_scenario, make_default_scenario
+from totemviz.tui.faults.catalog import ALL_FAULTS, FaultMenuEntry
+from totemviz.tui.widgets.narration_bar import narrate
+from totemviz.units import SECOND
+from totemviz.views.cluster.highlight import MARKER
+from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.cluster.scene_renderer import draw_scene
+from totemviz.views.drawing.context import RenderContext
+
+TOKEN = SUBJECT_LAYERS[Subject.TOKEN]
+WRITE = SUBJECT_LAYERS[Subject.WRITE]
+FAULT = SUBJECT_LAYERS[Subject.FAULT]
+VIEW_SIZES = ((80, 19), (120, 33))
+MAX_STEPS = 60
+
+
+class Frame(NamedTuple):
+    """What the user sees at a step. The pictures are plain text, so a difference in color doesn't count."""
+
+    step: Step
+    headline: list[str]
+    pictures: list[str]
+
+
+def look(stepper: Stepper) -> Frame:
+    context = RenderContext(stepper.session, stepper.session.cursor_time_ns, step=stepper.step)
+    scene = build_scene(context, stepper.layers)
+    canvases = [draw_scene(scene, *size) for size in VIEW_SIZES]
+    pictures = ["\n".join(map("".join, canvas._characters)) for canvas in canvases]
+    return Frame(stepper.step, narrate(context, stepper.layers), pictures)
+
+
+def check_steps(stepper: Stepper, limit_ns: int = NO_LIMIT_NS, count: int = MAX_STEPS) -> list[Step]:
+    """Step forward and back again, check what every step promises, and return the steps."""
+    session = stepper.session
+    frames = []
+    for step in islice(stepper.iter_steps(limit_ns), count):
+        frame = look(stepper)
+        frames.append(frame)
+        assert frame.headline
+        assert all((MARKER in picture) == bool(step.spans) for picture in frame.pictures), frame.headline
+        assert not isinstance(session, Simulation) or session.world.now_ns == step.moment.time_ns
+    for before, after in pairwise(frames):
+        assert set(before.pictures).isdisjoint(after.pictures), after.headline
+
+    session.show(frames[-1].step)
+    for frame in frames[-2::-1]:
+        assert stepper.back()
+        assert look(stepper) == frame
+
+    in_one_pass = Cascade(session.timeline)
+    in_one_pass.read_until(frames[-1].step.moment.time_ns)
+    assert in_one_pass.links == session.cascade.links[: len(in_one_pass.links)]
+    return [frame.step for frame in frames]
+
+
+def open_stepper(session) -> Stepper:
+    return Stepper(session, SUBJECT_LAYERS[choose_opening_subject(session)])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("path", list_demo_paths(), ids=lambda path: path.stem)
+def test_steps_of_a_demo(path: Path) -> None:
+    session = Simulation(*load_scenario(path))
+    session.advance(SECOND)
+    check_steps(open_stepper(session), session.scenario.stop_after)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("recording", list_recordings(), ids=lambda recording: recording.name)
+def test_steps_of_a_recording(recording: ExampleRecording) -> None:
+    session = recording.open_session()
+    session.seek(0, 0)
+    check_steps(open_stepper(session))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", ALL_FAULTS, ids=lambda fault: fault.label)
+def test_steps_of_a_fault_from_the_menu(fault: FaultMenuEntry) -> None:
+    scenario = make_default_scenario()
+    session = Simulation(scenario, build_cluster_conf(scenario))
+    session.warm_up()
+    start = session.moment
+    nodes = list(session.cursor.state.nodes.values())
+    intervention = fault.build_intervention(3, fault.default.format(half="A"), nodes)
+    if session.find_intervention_error(intervention):  # A repair needs something to repair.
+        for damage in do.CutLinks(nodes=(3,)), do.InjectDiskFault(node=3, fault="stuck"), do.CutPower(node=3):
+            session.intervene(damage)
+    if not session.find_intervention_error(intervention):
+        session.intervene(intervention)
+    session.seek(start.event_id, start.time_ns)
+    check_steps(open_stepper(session), 80 * SECOND, count=20)
+
+
+def test_article_stall_topples_one_domino_per_step_and_explains_each() -> None:
+    faults = do.StallDisk(at=at(5), node=3, duration=at(7)), do.WriteFile(at=at(5), node=1)
+    steps = check_steps(Stepper(simulate(4.9, *faults, ha=True, host_model=HostModel.ARTICLE), FAULT), at(25))
+    states = [step.spans[0].state for step in steps if step.kind is StepKind.BEGINS]
+    dominoes = "fsync_stalled pmxcfs_blocked corosync_blocked token_stuck write_slow token_timeout removed"
+    assert states[:7] == dominoes.split()
+    assert states.index(State.PMXCFS_DISCONNECTED) == states.index(State.LOCK_LOST) - 1
+    assert State.WRITE_SLOW in [step.spans[0].state for step in steps if step.kind is StepKind.ENDS]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("nodes", [2, 5, 9])
+def test_steps_have_a_highlight_in_other_cluster_sizes(nodes: int) -> None:
+    check_steps(Stepper(simulate(4.9, do.CutLinks(at=at(5), nodes=(1,)), nodes=nodes, ha=True), FAULT), at(22))
+
+
+def test_guest_stays_on_its_node_until_its_own_step() -> None:
+    scenario = make_default_scenario()
+    session = Simulation(scenario, build_cluster_conf(scenario))
+    session.warm_up()
+    since_id = session.cursor.position
+    session.intervene(do.CutPower(node=3))
+    stepper = Stepper(session, FAULT)
+    stepper.return_to_first_step(since_id)
+    assert stepper.step.kind is StepKind.ACTION
+    assert "130" in look(stepper).pictures[0]
+    assert next(stepper.iter_steps()).spans[0].state is State.GUEST_DOWN
+
+
+def test_last_step_is_followed_by_the_outcome_where_a_fault_needs_no_branch() -> None:
+    session = simulate(4.9, CUT)
+    stepper = Stepper(session, FAULT)
+    *_, last = stepper.iter_steps()
+    outcome = session.moment
+    assert stepper.back() and stepper.step == last
+    for _ in range(2):
+        assert (stepper.forward(), session.moment) == (Arrival.OUTCOME, outcome)
+    session.intervene(do.CutPower(node=1))
+    assert len(session.branches) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [{"nodes": 5}, {"ha": True}, {"host_model": HostModel.ARTICLE}], ids=str)
+def test_save_takes_at_most_16_steps_and_its_content_is_followed_in_detail(options) -> None:
+    session = simulate(5, **options)
+    save = do.WriteFile(node=2)
+    session.intervene(save)
+    session.advance(save.settle_ns)
+    stages = []
+    for _ in Stepper(session, WRITE, skips_idle_ring=True).iter_steps(at(45)):
+        state = session.cursor.state
+        stages.append(state.write_step.stage if state.write_step else type(state.last_event.body))
+    assert len(stages) <= 16
+    visit = [totem.TokenReceived, totem.RetransmitChecked, "sent", totem.TokenPassed]
+    assert stages[1:9] == ["called", "queued", *visit, "delivered", "applied"]
+    assert stages[-1] == "durable"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("layers", [TOKEN, WRITE], ids=["token", "write"])
+@pytest.mark.parametrize("fault", [DROP, CUT, HANG], ids=["drop", "cut", "hang"])
+def test_stages_during_a_fault(fault, layers) -> None:
+    steps = check_steps(Stepper(start_write(fault), layers, skips_idle_ring=True), at(20))
+    assert any(step.kind is StepKind.WRITE for step in steps) == (layers == WRITE)
+
+
+def send_and_lose() -> Simulation:
+    session = simulate(3)
+    for action in do.DropMessage(target=2), do.SendMessage(node=1), do.SendMessage(node=3):
+        session.intervene(action)
+    return session
+
+
+def test_message_behind_a_lost_one_is_held_back_and_then_both_are_delivered() -> None:
+    session = send_and_lose()
+    steps = check_steps(Stepper(session, TOKEN, skips_idle_ring=True), at(3.5))
+    events = [session.timeline[step.moment.event_id] for step in steps if step.kind is StepKind.ARRIVAL]
+    held, resent, released = (event.body for event in events if event.node == 2)
+    assert not isinstance(held, totem.PacketDelivered)
+    assert released.seq == resent.seq + 1
+
+
+@pytest.mark.parametrize(("size", "nodes"), [(StepSize.HOP, 3), (StepSize.LAP, 1)])
+def test_hops_and_laps_stop_at_arrivals_of_the_token(size: StepSize, nodes: int) -> None:
+    session = simulate(3)
+    stepper = Stepper(session, TOKEN, size)
+    events = [session.cursor.event for _ in islice(stepper.iter_steps(), 6)]
+    assert {type(event.body) for event in events} == {totem.TokenReceived}
+    assert len({event.node for event in events}) == nodes
+    assert stepper.back() and session.cursor.event == events[-2]
+
+
+def test_four_sizes_remain_and_the_old_names_still_work() -> None:
+    assert list(STEP_DESCRIPTIONS) == list(StepSize) == ["step", "hop", "lap", "event"]
+    assert [StepSize("activity"), StepSize("rotation")] == [StepSize.STEP, StepSize.LAP]
+
+
+@pytest.mark.parametrize("speed", [1, 2])
+def test_playback_holds_the_same_steps_and_then_runs_by_the_clock(speed: float) -> None:
+    expected = list(Stepper(send_and_lose(), skips_idle_ring=True).iter_steps(at(4)))
+    stepper = Stepper(send_and_lose())
+    pacer = Pacer(stepper)
+    moments = []
+    while stepper.session.cursor_time_ns < at(4):
+        assert run_job(pacer.play_job(stepper, FRAME_S, speed)) is Arrival.LIMIT
+        moments.append(stepper.session.moment)
+    shortest_s = min(moments.count(step.moment) for step in expected) * FRAME_S
+    assert shortest_s == pytest.approx(ROUTINE_HOLD_S / speed, abs=2 * FRAME_S)
+    assert pacer.step == expected[-1]
+    assert moments[-1].time_ns - moments[-2].time_ns == pytest.approx(FRAME_S * speed * SECOND)

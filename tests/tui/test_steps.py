@@ -1,0 +1,109 @@
+"""The keys that step and play, and the subject that they follow."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.tui.harness import User, drive
+from tests.tui.sessions import started
+from totemviz.events.status import State
+from totemviz.lessons.recordings import find_recording
+from totemviz.model.steps.layers import Subject
+from totemviz.model.steps.step import StepKind
+from totemviz.sim import interventions as do
+from totemviz.sim.scenario import make_default_scenario
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.workspace import state
+from totemviz.tui.workspace.playback_clock import Motion
+
+pytestmark = pytest.mark.slow
+
+HANG = do.InjectDiskFault(node=3, fault="stuck")
+
+
+@pytest.fixture(autouse=True)
+def fast_frames(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(state, "FRAMES_PER_SECOND", 200)
+
+
+def open_sandbox() -> TotemvizApp:
+    return TotemvizApp(started(make_default_scenario()))
+
+
+def open_example(name: str) -> TotemvizApp:
+    session = find_recording(name).open_session()
+    return TotemvizApp(None, on_start=lambda app: app.session_opener.open_session(session))
+
+
+async def act(user: User, intervention: do.Intervention, *, keeps_subject: bool = False) -> None:
+    user.app.call_later(user.simulator.interventions.apply, [intervention], keeps_subject=keeps_subject)
+    await user.settle()
+
+
+async def list_states(user: User, key: str, count: int) -> list[State]:
+    states = []
+    for _ in range(count):
+        await user.press(key)
+        states.append(user.workspace.step.spans[0].state)
+    return states
+
+
+async def test_subject_changes_only_when_the_user_acts_or_asks() -> None:
+    async with drive(open_sandbox(), (80, 24)) as user:
+        workspace = user.workspace
+        await act(user, HANG, keeps_subject=True)
+        assert (workspace.subject, workspace.step.kind) == (Subject.FAULT, StepKind.ACTION)
+        moment = workspace.session.moment
+        await user.press("v")
+        assert (workspace.subject, workspace.session.moment) == (Subject.TOKEN, moment)
+
+        await user.press("w", "enter")
+        assert workspace.subject is Subject.WRITE
+        nodes = user.simulator.views.visible_content.scene.nodes
+        assert nodes[1].corosync.detail and nodes[3].disk.state.kind == State.DISK_HUNG, "both are drawn"
+        await act(user, do.CutPower(node=2))
+        await user.press(*["right"] * 6)
+        assert workspace.subject is Subject.WRITE
+
+
+async def test_one_notice_offers_the_step_that_the_ring_has_passed() -> None:
+    async with drive(open_sandbox(), (80, 24)) as user:
+        await act(user, do.CutPower(node=3), keeps_subject=True)
+        await user.press("right")
+        assert user.workspace.subject is Subject.TOKEN and user.workspace.notice
+        await user.press("v")
+        assert user.workspace.subject is Subject.FAULT
+        assert user.workspace.step.spans[0].state is State.GUEST_DOWN
+
+
+async def test_second_press_skips_a_wait_and_no_press_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with drive(open_sandbox(), (80, 24)) as user:
+        workspace = user.workspace
+        await act(user, HANG)
+        assert (await list_states(user, "right", 2))[-1] is State.WATCHDOG_OVERDUE
+        headline = user.simulator.narration.sentences[0]
+        monkeypatch.setattr(state, "PRESS_BUDGET_S", 0.0)  # This computer is too slow to skip the wait at once.
+        with user.app._context():
+            workspace.step_forward()
+            assert (workspace.clock.motion, workspace.headline) == (Motion.WAITING, headline)
+            workspace.step_forward()
+            assert workspace.clock.motion is Motion.SKIPPING
+            workspace.step_forward()
+        await user.settle()
+        assert workspace.step.spans[0].state is State.FENCED
+
+
+async def test_recording_reaches_the_fence_and_the_timeline_has_the_same_steps() -> None:
+    async with drive(open_example("hung-disk"), (80, 24)) as user:
+        await user.press("1")
+        states = await list_states(user, "right", 8)
+        assert State.FENCED in states
+        await user.press("2")
+        assert await list_states(user, "up", 7) == states[-2::-1]
+
+        await user.press("1", "v")
+        notices = []
+        for _ in range(12):
+            await user.press("right")
+            notices.append(user.workspace.notice)
+        assert sum("pve1" in notice for notice in notices) == 1, "only pve1 was captured"

@@ -1,0 +1,70 @@
+"""What a picture draws, and therefore which steps it has and what its headline can mention."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cache
+
+from totemviz.events.status import Part, State
+from totemviz.model.steps.layers import HA_LAYERS, VALUE_ONLY, Layer
+from totemviz.model.steps.step import Step, StepKind
+
+_RING_PARTS = (Part.HOST, Part.COROSYNC, Part.NETWORK, Part.KNET, Part.TOKEN, Part.MEMBERSHIP)
+
+_LAYER_PARTS = {
+    Layer.QUORUM: (Part.QUORUM, Part.QDEVICE),
+    Layer.PMXCFS: (Part.PMXCFS, Part.REPLICATION, Part.QUORUM, Part.CLIENT),
+    Layer.DISK: (Part.DISK, Part.FSYNC),
+    Layer.LOCK: (Part.LOCK, Part.HA_DAEMON, Part.HA, Part.CLOCK),
+    Layer.WATCHDOG: (Part.WATCHDOG,),
+    Layer.GUESTS: (Part.GUEST, Part.HA),
+}
+
+_SLOW_LAYERS = HA_LAYERS | {Layer.QUORUM, Layer.MEMBERSHIP, Layer.FILE, Layer.PMXCFS}
+"""The layers that are about something slower than the token. Beside them, it has steps only if its stages are drawn."""
+
+
+@dataclass(frozen=True)
+class Focus:
+    """What a picture draws. Use `get_focus` to get an instance.
+
+    Attributes:
+        layers: The visible layers.
+        parts: The parts whose states are drawn.
+        has_visits: Whether the token's visits are steps.
+        has_phases: Whether the phases of a membership change are steps.
+    """
+
+    layers: frozenset[Layer]
+    parts: frozenset[Part]
+    has_visits: bool
+    has_phases: bool
+
+    @property
+    def has_stages(self) -> bool:
+        """Whether anything other than the links of a cascade can be a step."""
+        return self.has_visits or self.has_phases or Layer.FILE in self.layers
+
+    def draws(self, link: Step) -> bool:
+        """Return whether the picture has a place for a link of a cascade. Every picture shows the actions."""
+        return link.spans[0].status.part in self.parts
+
+    def stops_at(self, link: Step) -> bool:
+        """Return whether a link of a cascade is a step, because it is drawn and no stage says the same."""
+        match link.spans[0].state:
+            case State.FILE_WRITTEN:
+                return Layer.FILE in self.layers
+            case State.MESSAGE_RESENT:
+                return not (self.has_visits and Layer.MESSAGES in self.layers)
+            case State.TOKEN_TIMEOUT:
+                return not self.has_phases
+        return link.kind is StepKind.ACTION or self.draws(link)
+
+
+@cache
+def get_focus(layers: frozenset[Layer]) -> Focus:
+    """Return what a picture with these layers draws."""
+    parts = frozenset(_RING_PARTS).union(*(_LAYER_PARTS.get(layer, ()) for layer in layers))
+    has_visits = Layer.STAGES in layers or layers.isdisjoint(_SLOW_LAYERS)
+    has_phases = Layer.MEMBERSHIP in layers or (has_visits and Layer.FILE not in layers)
+    return Focus(layers, frozenset() if layers == VALUE_ONLY else parts, has_visits, has_phases)

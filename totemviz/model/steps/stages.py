@@ -1,0 +1,152 @@
+"""Recognizes the steps that are stages of the protocols, from the cluster state after an event."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from totemviz.events import events as ev
+from totemviz.events.message_contents import Purpose
+from totemviz.model.narration.token_text import describe_copy_decision
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.file_sync import is_state_transfer
+from totemviz.model.state.kept_copies import find_message_at_stake
+from totemviz.model.state.multicasts import MulticastProgress
+from totemviz.model.state.node import FORMING_STATES
+from totemviz.model.steps.focus import Focus
+from totemviz.model.steps.layers import Layer
+from totemviz.model.steps.step import Moment, Step, StepKind
+from totemviz.model.steps.writes import is_at_write_stop, is_background, is_sending_visit, list_followed_writes
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
+from totemviz.units import MS
+
+VISIT_STAGE_TYPES = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
+"""The observations that end the four stages of a token visit, in order."""
+
+
+def find_stage(state: ClusterState, focus: Focus) -> Step | None:
+    """Return the step that the latest event completes in a picture, or None if it completes no stage."""
+    event = state.last_event
+    if event is None:
+        return None
+    if Layer.FILE in focus.layers and is_at_write_stop(state, focus.layers):
+        return _create_step(event, StepKind.WRITE)
+    if focus.has_phases and _is_membership_phase(state, event):
+        return _create_step(event, StepKind.MEMBERSHIP)
+    if Layer.SYNC in focus.layers and is_state_transfer(event.body):
+        return _create_step(event, StepKind.SYNC)
+    if not focus.has_visits:
+        return None
+    if isinstance(event.body, VISIT_STAGE_TYPES):
+        return _find_visit_stage(state, event, focus.layers)
+    return _find_message_stage(state, event, focus.layers) if Layer.MESSAGES in focus.layers else None
+
+
+def is_ring_idle(state: ClusterState, focus: Focus) -> bool:
+    """Return whether a picture's only steps are the visits of a token that carries nothing of interest."""
+    if not focus.has_visits or state.token.status in ("none", "lost", "waiting"):
+        return False
+    if _is_awaiting_step(state, focus.layers):
+        return False
+    if any(node.has_test_message and node.queue > 0 for node in state.nodes.values()):
+        return False
+    return not any(message.in_flight and _is_users(state, message) for message in state.multicasts.messages.values())
+
+
+def find_arrived_message(state: ClusterState, event: ev.Event) -> MulticastProgress | None:
+    """Return the message that a node receives or delivers in an event, or None."""
+    body = event.body
+    if isinstance(body, totem.PacketDelivered):
+        return state.multicasts.messages.get((body.ring_id, body.seq))
+    return state.multicasts.find_by_event(body.sent) if isinstance(body, ev.DatagramReceived) else None
+
+
+def _create_step(event: ev.Event, kind: StepKind, *, is_routine: bool = False) -> Step:
+    return Step(Moment(event.time_ns, event.id), kind, is_routine=is_routine)
+
+
+def _is_membership_phase(state: ClusterState, event: ev.Event) -> bool:
+    body = event.body
+    if isinstance(body, totem.StateEntered):
+        return body.state != OPERATIONAL  # `MembershipInstalled` stands for that phase.
+    if isinstance(body, totem.MessagesMulticast):
+        return body.count > 0 and state.nodes[event.node].state == RECOVERY
+    return isinstance(body, totem.MembershipInstalled)
+
+
+def _find_visit_stage(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> Step | None:
+    if state.visit is None or state.visit.node != event.node:  # A capture can begin in the middle of a visit.
+        return None
+    node = state.nodes[event.node]
+    if node.state == RECOVERY or node.state_since_ns == event.time_ns:  # The visit belongs to a membership change.
+        return None
+    if Layer.MESSAGES in layers and _is_eventful_stage(state, event, layers):
+        return _create_step(event, StepKind.VISIT)
+    if Layer.STAGES not in layers and not isinstance(event.body, totem.TokenReceived):
+        return None
+    writes = list_followed_writes(state, layers) if Layer.FILE in layers else []
+    is_writers_turn = any(is_sending_visit(write, event.node, event.time_ns) for write in writes)
+    if is_writers_turn or not _is_awaiting_step(state, layers):
+        return _create_step(event, StepKind.VISIT, is_routine=True)
+    return None
+
+
+def _is_eventful_stage(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> bool:
+    """Return whether a stage of a token visit sends one of the user's messages, or deals with a lost message."""
+    match event.body:
+        case totem.RetransmitChecked() as check:
+            is_new_gap = any(visits == 1 for _, visits in check.missing)
+            return bool(check.resent or check.requested or is_new_gap)
+        case totem.MessagesMulticast() as multicast:
+            return any(_is_users(state, message) for message in _find_messages(state, event.node, multicast.seqs))
+        case totem.TokenPassed() as passed:
+            received = state.visit.received if state.visit else None
+            lowers_aru = received is not None and passed.aru < received.aru <= received.seq
+            return bool(passed.rtr) or (lowers_aru and Layer.ARU in layers)
+    return Layer.COPIES in layers and bool(describe_copy_decision(state, event.node))
+
+
+def _find_messages(state: ClusterState, nodeid: int, seqs: Iterable[int]) -> Iterable[MulticastProgress]:
+    ring_id = state.nodes[nodeid].ring_id
+    return filter(None, (state.multicasts.messages.get((ring_id, seq)) for seq in seqs)) if ring_id else ()
+
+
+def _is_awaiting_step(state: ClusterState, layers: frozenset[Layer]) -> bool:
+    """Return whether something is going on whose next step hundreds of routine token visits would bury."""
+    if Layer.FILE in layers:
+        return bool(
+            state.is_recorded or list_followed_writes(state, layers) or state.spans.list_problems(state.time_ns)
+        )
+    if any(node.state in FORMING_STATES for node in state.nodes.values()):
+        return True
+    if Layer.COPIES in layers:
+        return find_message_at_stake(state, state.nodes) is not None
+    return Layer.MESSAGES in layers and bool(state.multicasts.list_lacking_nodes())
+
+
+def _find_message_stage(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> Step | None:
+    if isinstance(event.body, totem.MessageSubmitted) and state.nodes[event.node].has_test_message:
+        is_test_message = event.time_ns - state.last_intervention_ns < MS
+        return _create_step(event, StepKind.QUEUED) if is_test_message else None
+    return _create_step(event, StepKind.ARRIVAL) if _is_notable_arrival(state, event, layers) else None
+
+
+def _is_notable_arrival(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> bool:
+    """Return whether a message is held back, or has reached its last recipient. The other recipients get no step."""
+    message = find_arrived_message(state, event)
+    if message is None or event.node == message.origin:
+        return False
+    is_followed = Layer.FILE not in layers and _is_users(state, message)  # A write has stages of its own.
+    if isinstance(event.body, ev.DatagramReceived):
+        is_behind_gap = message.seq > state.multicasts.get_aru(event.node, message.ring_id) >= 0
+        return is_followed and is_behind_gap and event.node in message.received
+    return event.node in message.missed_by or (is_followed and not message.in_flight)
+
+
+def _is_users(state: ClusterState, message: MulticastProgress) -> bool:
+    """Return whether a message stems from the user, as opposed to the traffic that a cluster always has."""
+    if message.is_user_write:
+        changes = state.write_tracker.find_changes_in_packet(message.ring_id, message.seq)
+        return not all(is_background(state, write) for write, _ in changes)
+    sent = state.deliveries.find_message(message.ring_id, message.seq)
+    return sent is not None and any(content.purpose is Purpose.TEST_MESSAGE for content in sent.contents)

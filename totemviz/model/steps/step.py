@@ -1,0 +1,69 @@
+"""One stop of the arrow keys."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum, auto
+from typing import NamedTuple
+
+from totemviz.events.events import EventId
+from totemviz.model.state.spans import Span
+
+
+class Moment(NamedTuple):
+    """A position of the cursor: a virtual time, and the last event that is applied. Moments sort in time order."""
+
+    time_ns: int
+    event_id: EventId
+
+
+class StepKind(StrEnum):
+    """What happens in a step.
+
+    Attributes:
+        ACTION: The user or a script injects a fault or runs a command.
+        BEGINS: A part enters a notable state.
+        ENDS: A part recovers.
+        VISIT: A node completes a stage of a token visit.
+        QUEUED: The user's test message enters a send queue.
+        ARRIVAL: A message arrives, and is delivered or held back.
+        WRITE: A write to /etc/pve reaches its next stage.
+        MEMBERSHIP: A node enters the next phase of a membership change.
+        SYNC: pmxcfs brings an outdated node up to date.
+    """
+
+    ACTION = auto()
+    BEGINS = auto()
+    ENDS = auto()
+    VISIT = auto()
+    QUEUED = auto()
+    ARRIVAL = auto()
+    WRITE = auto()
+    MEMBERSHIP = auto()
+    SYNC = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One stop of the arrow keys.
+
+    Attributes:
+        moment: Where the cursor stops.
+        kind: What happens.
+        spans: For a link of a cascade, the spans that begin or end, which have the same state. For a stage, this is
+            empty, because the event at `moment` gives the node and the part.
+        effects: For an action, the spans that only restate it, such as the disk that it has made hang.
+        is_routine: Whether the step is a stage of a token visit in which nothing of interest is sent or missed.
+        waited_ns: The time since the previous step if both are links, and otherwise 0.
+    """
+
+    moment: Moment
+    kind: StepKind
+    spans: tuple[Span, ...] = ()
+    effects: tuple[Span, ...] = ()
+    is_routine: bool = False
+    waited_ns: int = 0
+
+    def is_about(self, event_id: EventId) -> bool:
+        """Return whether the step shows the action or the status report with this ID."""
+        return any(event_id == (span.end_id or span.id) for span in (*self.spans, *self.effects))

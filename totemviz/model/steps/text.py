@@ -1,0 +1,92 @@
+"""The headline of a step."""
+
+from __future__ import annotations
+
+from totemviz.events.actions import describe_action
+from totemviz.events.events import DatagramReceived, Event
+from totemviz.formatting import format_duration, join_with_and, pluralize
+from totemviz.model.narration import membership_text, token_text, write_text
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.narration.event_text import describe_event
+from totemviz.model.narration.formatting import format_node, format_nodes
+from totemviz.model.narration.headline import Topics, list_sentences
+from totemviz.model.narration.watched_value_text import describe_watched_values
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.steps.focus import Focus
+from totemviz.model.steps.layers import VALUE_ONLY, Layer
+from totemviz.model.steps.stages import find_arrived_message
+from totemviz.model.steps.step import Step, StepKind
+from totemviz.units import SECOND
+
+
+def describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
+    """Say what happens in a step, and then what that means. `state` is the cluster at that step."""
+    event = state.last_event
+    assert event is not None
+    phraser = Phraser.with_labels(state, step.moment.time_ns)
+    if step.spans:
+        return _describe_link(step, state, phraser)
+    if focus.layers == VALUE_ONLY:
+        return describe_watched_values(state)
+    match step.kind:
+        case StepKind.WRITE:
+            return write_text.describe_write_step(state)
+        case StepKind.MEMBERSHIP:
+            return membership_text.describe_membership_step(state, event.node)
+        case StepKind.SYNC:
+            return [phraser.to_sentence(describe_event(event, state))]
+        case StepKind.QUEUED:
+            return [f"{format_node(state, event.node)} queues a message, which has to wait for the token."]
+        case StepKind.ARRIVAL:
+            return _describe_arrival(state, event)
+    names_stage = Layer.STAGES in focus.layers or not step.is_routine
+    return token_text.describe_visit(state, names_stage=names_stage, explains_copies=Layer.COPIES in focus.layers)
+
+
+def describe_situation(state: ClusterState, now_ns: int, focus: Focus, *, is_moving: bool = False) -> list[str]:
+    """Return the headline for a position between two steps. If time `is_moving`, fleeting facts are left out."""
+    layers = focus.layers
+    if layers == VALUE_ONLY:
+        return describe_watched_values(state)
+    topics = Topics(
+        steps=not is_moving and focus.has_stages,
+        stages=Layer.STAGES in layers,
+        copies=Layer.COPIES in layers,
+        sync=Layer.SYNC in layers,
+        writes=Layer.FILE in layers,
+        parts=focus.parts,
+    )
+    return list_sentences(state, now_ns, topics)
+
+
+def _describe_link(step: Step, state: ClusterState, phraser: Phraser) -> list[str]:
+    spans = step.spans
+    match step.kind:
+        case StepKind.ACTION:
+            actions = filter(None, (span.intervention for span in spans))
+            commands = dict.fromkeys(describe_action(action, phraser.name_nodes) for action in actions)
+            clause = f"action: {join_with_and(commands)}"
+            details = [span.row.meaning for span in step.effects[:1] if not span.has_recovered]
+        case StepKind.ENDS:
+            clause = phraser.describe_end(spans)
+            details = [phraser.to_sentence(phraser.describe_past(spans))]
+        case _:
+            clause = phraser.describe_fully(spans)
+            details = [phraser.describe_timer(spans), spans[0].row.meaning]
+    if step.waited_ns >= SECOND and state.has_times:
+        clause = f"{format_duration(step.waited_ns)} later, {clause}"
+    return [phraser.to_sentence(clause), *filter(None, details)]
+
+
+def _describe_arrival(state: ClusterState, event: Event) -> list[str]:
+    message = find_arrived_message(state, event)
+    assert message is not None
+    node = format_node(state, event.node)
+    name = f"message {message.seq}"
+    if isinstance(event.body, DatagramReceived):
+        missing = state.multicasts.get_aru(event.node, message.ring_id) + 1
+        return [f"{node} receives {name}, but holds it back.", f"It has to deliver message {missing} first."]
+    if event.node in message.missed_by:
+        return [f"{node} now has {name}, which it had missed, and delivers it."]
+    nodeids = sorted(message.delivered)
+    return [f"{format_nodes(state, nodeids)} {pluralize(nodeids, 'has', 'have')} now delivered {name}."]

@@ -1,0 +1,102 @@
+"""The stages of a write to /etc/pve at which stepping stops.
+
+A save takes three messages, each of which passes through the same stages on every node. Stepping follows only the
+message with the content in detail, and only on the client's node. The other nodes share one step.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from itertools import islice
+
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.durability import is_flush_pending
+from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage
+from totemviz.model.steps.layers import Layer
+from totemviz.units import SECOND
+
+MAX_FLUSH_WAIT_NS = 40 * SECOND
+"""How long a write is followed after it has returned. By then, Linux has flushed it, unless a disk has a fault."""
+
+_MAX_FOLLOWED_WRITES = 4
+_PREPARATIONS = ("create", "truncate")
+
+_STAGE_LAYERS = {
+    WriteStage.CALLED: Layer.CLIENT,
+    WriteStage.QUEUED: Layer.MESSAGES,
+    WriteStage.SENT: Layer.MESSAGES,
+    WriteStage.DELIVERED: Layer.COROSYNC,
+    WriteStage.APPLIED: Layer.FILE,
+    WriteStage.CACHED: Layer.DISK,
+    WriteStage.SYNCING: Layer.DISK,
+    WriteStage.DURABLE: Layer.DISK,
+    WriteStage.FINISHED: Layer.CLIENT,
+}
+"""The layer that draws each stage."""
+
+
+def is_at_write_stop(state: ClusterState, layers: frozenset[Layer]) -> bool:
+    """Return whether the latest event took a write to a stage at which stepping stops, if `layers` are visible."""
+    step = state.write_step
+    if step is None or _STAGE_LAYERS[step.stage] not in layers:
+        return False
+    write = state.writes[step.write]
+    if is_background(state, write):
+        return False
+    if step.stage in (WriteStage.SENT, WriteStage.FINISHED):
+        return True
+    change = write.changes[step.change]
+    if change.operation in _PREPARATIONS:
+        return step.stage is WriteStage.QUEUED and change is write.changes[0]
+    is_effective = change in write.list_effective_changes()
+    if step.stage is WriteStage.DURABLE:
+        return is_effective and _has_all_members(state, step.node, change.durable)
+    if step.stage is WriteStage.APPLIED and Layer.DISK not in layers:  # Only the value shows the progress.
+        return is_effective
+    if step.node == write.node:
+        return _carries_content(write, change)
+    return step.stage is WriteStage.CACHED and _is_stored_by_others(state, write, change, step.node)
+
+
+def is_background(state: ClusterState, write: WriteProgress) -> bool:
+    """Return whether a write is one of a series that an earlier action has started. Steps pass over such writes."""
+    return write.started_ns > state.last_intervention_ns
+
+
+def list_followed_writes(state: ClusterState, layers: frozenset[Layer]) -> list[WriteProgress]:
+    """Return the latest writes that have a visible stage ahead of them."""
+    latest = islice(reversed(state.writes.values()), _MAX_FOLLOWED_WRITES)
+    own = (write for write in latest if not is_background(state, write))
+    return [write for write in own if write.finished_ns < 0 or (Layer.DISK in layers and _awaits_flush(state, write))]
+
+
+def is_sending_visit(write: WriteProgress, nodeid: int, time_ns: int) -> bool:
+    """Return whether a token visit is at the writer's node, and began while the write's content was queued."""
+    return nodeid == write.node and any(
+        0 <= change.submitted_ns < time_ns and not 0 <= change.ordered_ns < time_ns
+        for change in write.changes
+        if _carries_content(write, change)
+    )
+
+
+def _awaits_flush(state: ClusterState, write: WriteProgress) -> bool:
+    if write.failed or not write.changes or state.time_ns - write.finished_ns >= MAX_FLUSH_WAIT_NS:
+        return False
+    change = write.changes[-1]
+    members = (state.nodes[nodeid] for nodeid in state.nodes[write.node].members if nodeid not in change.lost)
+    return any(is_flush_pending(change, node) for node in members if node.pmxcfs_alive)
+
+
+def _carries_content(write: WriteProgress, change: FileOperationProgress) -> bool:
+    return change.operation == write.operation
+
+
+def _is_stored_by_others(state: ClusterState, write: WriteProgress, change: FileOperationProgress, nodeid: int) -> bool:
+    version = change.get_version(nodeid)
+    stored = [member for member in change.applied if state.nodes[member].committed_version >= version]
+    return _has_all_members(state, nodeid, [*stored, write.node])
+
+
+def _has_all_members(state: ClusterState, nodeid: int, done: Collection[int]) -> bool:
+    """Return whether `done` contains every member of the node's ring that is running pmxcfs."""
+    return all(member in done for member in state.nodes[nodeid].members if state.nodes[member].pmxcfs_alive)

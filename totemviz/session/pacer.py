@@ -1,0 +1,125 @@
+"""Plays the steps of a session at a pace that can be read. The caller supplies the real time."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from totemviz.model.steps.layers import Layer
+from totemviz.model.steps.step import Step
+from totemviz.model.steps.text import describe_step
+from totemviz.session.jobs import Job
+from totemviz.session.stepper import Arrival, Stepper
+from totemviz.units import MS, SECOND, US
+
+FRAME_S = 1 / 12
+
+# How long a step stays on the screen at normal speed.
+LINK_HOLD_S = 2.2
+STAGE_HOLD_S = 1.5
+ROUTINE_HOLD_S = 0.7
+
+MIN_PACE = 0.2
+"""The slowest speed that applies to steps. Lower speeds only slow down an idle ring further."""
+
+CIRCLING_SPEED = 0.1
+"""From this many virtual seconds per real second on, a lap takes less than a frame."""
+
+FLIGHT_NS = 60 * US
+FLIGHT_FRAME_NS = 15 * US
+"""After a step, time passes this slowly for `FLIGHT_NS`, so that the packets on a LAN can be seen to move."""
+
+MIN_WAIT_FRAME_NS = 200 * MS
+
+
+def get_hold_s(step: Step | None) -> float:
+    """Return how long it takes to read a step, or any other news if `step` is None."""
+    if step is None or step.spans:
+        return LINK_HOLD_S
+    return ROUTINE_HOLD_S if step.is_routine else STAGE_HOLD_S
+
+
+def _choose_wait_frame_ns(waited_ns: int) -> int:
+    """Return the virtual time that the next frame of a wait covers. A wait's length is unknown, so it speeds up."""
+    return max(MIN_WAIT_FRAME_NS, waited_ns // 4)
+
+
+class Pacer:
+    """One stretch of playback, which holds each step and hurries through the waits. An idle ring runs by the clock.
+
+    Args:
+        stepper: The session and the layers at the start.
+        clock_speed: The virtual seconds per real second between all steps, if a lesson has chosen that.
+        is_endless: Whether playback continues by the clock after the outcome. It does so anyway if it starts there.
+
+    Attributes:
+        step: The last step that was shown, or None.
+        headline: Its first sentence, which stays on the screen until the next step.
+        is_time_lapse: Whether time passes too fast to follow the token.
+    """
+
+    def __init__(self, stepper: Stepper, clock_speed: float | None = None, *, is_endless: bool = False) -> None:
+        self.step: Step | None = None
+        self.headline = ""
+        self.is_time_lapse = False
+        self._clock_speed = clock_speed
+        self._is_endless = is_endless or stepper.is_at_outcome
+        self._is_past_outcome = False
+        self._credit_s = 0.0
+        """The playing time that is yet to be used. It is negative while a step is being held."""
+        self._wait_start_ns = stepper.session.cursor_time_ns
+        self._remember(stepper)
+
+    def hold(self, stepper: Stepper) -> None:
+        """Keep the cursor where it is for as long as it takes to read the step there."""
+        self._remember(stepper)
+        self._credit_s -= get_hold_s(self.step)
+
+    def play_job(self, stepper: Stepper, elapsed_s: float, speed: float = 1.0) -> Job[Arrival]:
+        """Return a job that plays for `elapsed_s` of real time. It returns `Arrival.LIMIT` if playback can continue.
+
+        Yields:
+            0.0 now and then. If the job is canceled, playback falls behind, but it skips no step.
+        """
+        pace = max(MIN_PACE, speed)
+        self._credit_s = min(0.0, self._credit_s) + elapsed_s * pace
+        while self._credit_s > 0:
+            stepper = replace(stepper, skips_idle_ring=True, stops_at_outcome=not self._is_past_outcome)
+            frame_ns = self._spend_credit_ns(stepper, speed)
+            arrival = yield from stepper.forward_job(stepper.session.cursor_time_ns + frame_ns)
+            if arrival is Arrival.STEP:
+                self.hold(stepper)
+            elif arrival is Arrival.OUTCOME and self._is_endless:
+                self._is_past_outcome = True
+            elif arrival is not Arrival.LIMIT:
+                return arrival
+            yield 0.0
+        return Arrival.LIMIT
+
+    def wait_job(self, stepper: Stepper) -> Job[Arrival]:
+        """Return a job that plays one frame of the wait for the next step."""
+        now_ns = stepper.session.cursor_time_ns
+        return stepper.forward_job(now_ns + _choose_wait_frame_ns(now_ns - self._wait_start_ns))
+
+    def _remember(self, stepper: Stepper) -> None:
+        self.step = stepper.step
+        self.is_time_lapse = False
+        self._wait_start_ns = stepper.session.cursor_time_ns
+        sentences = describe_step(self.step, stepper.session.cursor.state, stepper.focus) if self.step else []
+        self.headline = next(iter(sentences), "")
+
+    def _spend_credit_ns(self, stepper: Stepper, speed: float) -> int:
+        """Use some of the playing time, and return the virtual time that passes in it."""
+        is_idle = stepper.is_idle
+        if is_idle and self.step is not None and self.step.is_routine:
+            self.headline = ""  # The token is no longer at that node.
+        if is_idle or self._is_past_outcome or self._clock_speed:
+            clock_speed = speed * (self._clock_speed or 1)
+            elapsed_s = self._credit_s / max(MIN_PACE, speed)
+            self._credit_s = 0.0
+            self._wait_start_ns = stepper.session.cursor_time_ns
+            self.is_time_lapse = clock_speed >= CIRCLING_SPEED
+            return int(elapsed_s * clock_speed * SECOND)
+        self._credit_s -= FRAME_S
+        waited_ns = stepper.session.cursor_time_ns - self._wait_start_ns
+        self.is_time_lapse = waited_ns >= FLIGHT_NS or Layer.MESSAGES not in stepper.layers
+        return _choose_wait_frame_ns(waited_ns) if self.is_time_lapse else FLIGHT_FRAME_NS

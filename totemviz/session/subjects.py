@@ -1,0 +1,74 @@
+"""Chooses the subject of the Cluster view when a session opens, and when the user acts. Nothing else changes it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from totemviz.events.events import Intervened
+from totemviz.events.state_table import Severity
+from totemviz.events.status import State
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.guarantees import Guarantee, Status, check_guarantees
+from totemviz.model.steps.layers import Subject
+from totemviz.model.steps.step import Step
+from totemviz.model.steps.writes import list_followed_writes
+from totemviz.session.session import Session
+from totemviz.session.simulation import DISK_FAULT_ACTIONS, Simulation
+
+_WRITE_ACTIONS = ("write", "write_in_place", "mkdir", "rename", "delete", "create_guest")
+_PACKET_ACTIONS = ("drop_token", "drop_message", "drop_packet", "delay_packet", "duplicate_packet", "reorder_packet")
+
+
+def choose_opening_subject(session: Session) -> Subject:
+    """Return the subject that shows what a run is about, including the part of it that lies ahead of the cursor."""
+    state = session.cursor.state
+    if _has_damaged_files(state):
+        return Subject.WRITE
+    if not isinstance(session, Simulation):
+        session.cascade.read_until(session.now_ns)
+        return Subject.FAULT if state.is_from_logs else _choose_for_links(session.cascade.links)
+    subjects = [_choose_for_action(each.to_event_body()) for each in session.to_scenario().interventions]
+    if Subject.FAULT in subjects:
+        return Subject.FAULT
+    return subjects[-1] if subjects else Subject.TOKEN
+
+
+def choose_subject_after_action(state: ClusterState, current: Subject, *, keeps_subject: bool = False) -> Subject:
+    """Return the subject that shows the user's latest action.
+
+    Args:
+        state: The cluster after the action.
+        current: The subject before the action.
+        keeps_subject: Whether the user has acted on the picture itself, which then stays if it can show the result.
+    """
+    assert state.last_intervention is not None
+    action = state.last_intervention.body
+    assert isinstance(action, Intervened)
+    if action.action in (*_WRITE_ACTIONS, "send"):
+        return _choose_for_action(action)
+    is_following_write = current is Subject.WRITE and bool(list_followed_writes(state, frozenset()))
+    if is_following_write or (keeps_subject and action.action not in DISK_FAULT_ACTIONS):
+        return current
+    return _choose_for_action(action)
+
+
+def _choose_for_action(action: Intervened) -> Subject:
+    if action.action in (*_PACKET_ACTIONS, "send"):
+        return Subject.TOKEN
+    is_single_write = action.action in _WRITE_ACTIONS and action.arguments.get("count", 1) == 1
+    return Subject.WRITE if is_single_write else Subject.FAULT
+
+
+def _choose_for_links(links: Iterable[Step]) -> Subject:
+    spans = [span for link in links for span in (*link.spans, *link.effects)]
+    if any(span.row.severity is Severity.FAULT for span in spans):
+        return Subject.FAULT
+    states = {span.state for span in spans}
+    return Subject.WRITE if State.FILE_WRITTEN in states and State.MESSAGE_RESENT not in states else Subject.TOKEN
+
+
+def _has_damaged_files(state: ClusterState) -> bool:
+    """Return whether a write was lost since the last action, or a missing rule has made the replicas diverge."""
+    if any(lost.lost_ns >= state.last_intervention_ns for lost in state.files.lost_writes):
+        return True
+    return bool(state.missing_rules) and check_guarantees(state)[Guarantee.SAME_FILES].status is Status.BROKEN

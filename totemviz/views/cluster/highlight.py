@@ -1,0 +1,109 @@
+"""Highlights the part that a link of a cascade is about. The stages of the protocols mark their parts themselves."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from functools import partial
+from typing import Any, NamedTuple
+
+from totemviz.events.actions import describe_action_card
+from totemviz.events.status import Part, State
+from totemviz.model.narration.formatting import format_guest, format_nodes
+from totemviz.model.narration.status_text import fill_wording, list_labels
+from totemviz.model.state.spans import Span
+from totemviz.model.steps.layers import Layer
+from totemviz.model.steps.step import Step
+from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, create_label
+from totemviz.views.cluster.status_labels import label_span, name_part
+from totemviz.views.drawing.palette import Tone
+
+MARKER = "» "
+"""The prefix of a highlighted label, which sets it apart without color."""
+
+
+class _Place(NamedTuple):
+    """A label of `NodeScene`, or one `line` of a group of labels, and the layer that draws it."""
+
+    layer: Layer | None
+    field: str
+    line: str = ""
+
+    def get(self, node: NodeScene) -> Label:
+        value = getattr(node, self.field)
+        label: Label = getattr(value, self.line) if self.line else value
+        return label
+
+    def put(self, node: NodeScene, label: Label) -> NodeScene:
+        value: Any = getattr(node, self.field)._replace(**{self.line: label}) if self.line else label
+        return replace(node, **{self.field: value})
+
+
+_TITLE = _Place(None, "status")
+
+_PLACES = {
+    Part.DISK: _Place(Layer.DISK, "disk", "state"),
+    Part.FSYNC: _Place(Layer.DISK, "disk", "detail"),
+    Part.PMXCFS: _Place(Layer.PMXCFS, "pmxcfs", "state"),
+    Part.REPLICATION: _Place(Layer.PMXCFS, "pmxcfs", "state"),
+    Part.COROSYNC: _Place(Layer.COROSYNC, "corosync", "state"),
+    Part.TOKEN: _Place(Layer.COROSYNC, "corosync", "content"),
+    Part.CLIENT: _Place(Layer.FUSE, "fuse"),
+    Part.HA_DAEMON: _Place(Layer.LOCK, "feed"),
+    Part.LOCK: _Place(Layer.LOCK, "lock"),
+    Part.WATCHDOG: _Place(Layer.WATCHDOG, "watchdog"),
+    Part.GUEST: _Place(Layer.GUESTS, "guests"),
+}
+"""Where a card shows each part. Any other part is highlighted in the title."""
+
+
+def highlight_link(scene: ClusterScene, link: Step) -> ClusterScene:
+    """Return a scene in which only the link's part is solid. Recoveries and instantaneous states get a label too."""
+    nodes = {nodeid: _remove_emphasis(node) for nodeid, node in scene.nodes.items()}
+    for span in link.effects or link.spans:
+        place = _PLACES.get(span.status.part, _TITLE)
+        if place.layer not in scene.layers:
+            place = _TITLE
+        for nodeid in _list_nodes(scene, span):
+            if nodes[nodeid].highlight:  # An action's first effect is its most direct one.
+                continue
+            label = _choose_label(scene, span, place.get(nodes[nodeid]))._replace(solid=True, is_highlight=True)
+            standalone = name_part(label, span).add_prefix(MARKER)
+            node = place.put(nodes[nodeid], standalone if place is _TITLE else label.add_prefix(MARKER))
+            nodes[nodeid] = replace(node, highlight=standalone, problem=standalone)
+    return replace(scene, nodes=nodes)
+
+
+def _remove_emphasis(node: NodeScene) -> NodeScene:
+    for place in (_TITLE, *_PLACES.values()):
+        if (label := place.get(node)).solid:
+            node = place.put(node, label._replace(solid=False))
+    return node
+
+
+def _list_nodes(scene: ClusterScene, span: Span) -> Iterable[int]:
+    """Return the nodes that show a span. A guest appears where it is now, and a state of the cluster everywhere."""
+    latest = span if span.end_id is None else scene.state.spans[span.end_id]
+    nodeids = [span.node] if span.node else latest.status.peers
+    return [nodeid for nodeid in nodeids if nodeid in scene.nodes] or scene.nodes
+
+
+def _choose_label(scene: ClusterScene, span: Span, shown: Label) -> Label:
+    """Return the words for a span, in a place that otherwise has the label `shown`."""
+    name_nodes = partial(format_nodes, scene.state)
+    if span.intervention is not None:
+        lines = describe_action_card(span.intervention, name_nodes)
+        return create_label("action", Tone.DATA, " ".join(lines), lines[-1])
+    if span.has_recovered:
+        verb = fill_wording(span.row.end_card[1], [span], name_nodes, scene.now_ns) if span.row.end_card else "done"
+        label = create_label("recovered", Tone.SUCCESS, verb, "OK")
+    elif shown.kind == span.state:
+        return shown
+    elif span.state is State.TOKEN_TIMEOUT:  # Its timer is the consensus timeout, which has its own label.
+        label = create_label(span.state, Tone.PROBLEM, *list_labels(span, name_nodes, scene.now_ns))
+    else:
+        label = label_span(scene.state, span, scene.now_ns)
+    if span.status.part is not Part.GUEST:
+        return label
+    named = label.add_prefix(f"{format_guest(span.status.name)} ")
+    return label._replace(wordings=named.wordings + label.wordings)
