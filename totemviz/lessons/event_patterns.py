@@ -19,10 +19,18 @@ from totemviz.errors import UserError, suggest_names
 from totemviz.events.events import BODY_BY_KIND, Event, get_event_fields
 from totemviz.units import SignedDuration
 
+
+def _contains(whole: Any, part: Any) -> bool:
+    """Return whether a text or a list contains a value, or a table has all entries of another table."""
+    if isinstance(part, dict):
+        return isinstance(whole, dict) and part.items() <= whole.items()
+    return part in whole
+
+
 COMPARISONS: dict[str, Callable[[Any, Any], bool]] = {
     "at_least": operator.ge,
     "at_most": operator.le,
-    "contains": operator.contains,
+    "contains": _contains,
     "not": operator.ne,
     "is": operator.eq,
 }
