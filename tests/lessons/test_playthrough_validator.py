@@ -14,7 +14,7 @@ from tests.paths import ROOT
 from tests.tiers import mark_all_but
 from totemviz.events.events import WatchdogExpired
 from totemviz.lessons.catalog import find_lesson, load_all_lessons
-from totemviz.lessons.learner_actions import StepBackAction, StepForwardAction, UndoAction, WaitAction
+from totemviz.lessons.learner_actions import StepBackAction, StepForwardAction, UndoAction
 from totemviz.lessons.playthrough_validator import validate_lesson
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import load_lesson, parse_lesson
@@ -22,7 +22,7 @@ from totemviz.lessons.task_solver import choose_answers, complete_phase, perform
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
 from totemviz.session.stepper import Stepper
-from totemviz.sim.interventions import DropToken, RestoreLinks, StallDisk, WriteFile
+from totemviz.sim.interventions import DropPacket, RestoreLinks, StallDisk
 from totemviz.tui.lesson.fit import find_overflows
 from totemviz.tui.lesson.placeholders import validate_ui_references
 from totemviz.units import SECOND, Duration
@@ -48,7 +48,7 @@ def test_bundled_lesson_is_valid(name: str) -> None:
 @pytest.mark.parametrize("steps", range(11))
 def test_first_lesson_tolerates_extra_steps_and_undo(steps: int) -> None:
     """Check that the scripted write still counts if it ends early, and that undo doesn't remove it."""
-    run = LessonRun.open(find_lesson("token"))
+    run = LessonRun.open(find_lesson("the-problem"))
     while run.step is not None:
         if run.phase is Phase.TASK:
             run_job(perform_actions_job(run, [StepForwardAction("hop", steps)] * bool(steps)))
@@ -87,11 +87,9 @@ def test_lesson_continues_at_the_furthest_point_after_stepping_back() -> None:
     assert (run.step_counter, run.session.cursor.position) == ((3, 4), position)
     while (run.index, run.phase) != (3, Phase.TASK):
         complete_phase(run)
-    run_job(
-        perform_actions_job(run, [DropToken(), StepBackAction("hop", 5), WriteFile(node=1), WaitAction(Duration(1))])
-    )
+    run_job(perform_actions_job(run, [StepBackAction("hop", 5), DropPacket(kind="orf_token")]))
     assert run.step_counter == (4, 4)
-    assert [done for _, done in run.tasks] == [True, True, False]
+    assert [done for _, done in run.tasks] == [True, False]
 
 
 @pytest.mark.slow

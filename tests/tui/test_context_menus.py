@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.tui.harness import User, drive
+from tests.tui.lesson_player import open_lesson
 from tests.tui.sessions import started
 from totemviz.events.events import MANUAL_DROP_REASON, DatagramDropped, DatagramReceived, Event
 from totemviz.model.steps.sizes import StepSize
@@ -131,3 +132,20 @@ async def test_simultaneous_writes_default_to_different_values() -> None:
         first, second = (applied.intervention for applied in session.world.applied)
         assert (first.node, second.node) == (1, 3)
         assert first.content != second.content
+
+
+@pytest.mark.slow
+async def test_lesson_waits_for_the_learner_and_offers_only_the_requested_drop() -> None:
+    async with drive(open_lesson("lost-packet"), (80, 24)) as user:
+        await user.press("right", "d")
+        await click(user, Selection(1))
+        await user.press("enter", "m", *["right"] * 8)
+        to_b, to_c, _ = list_visible_packets(user.simulator.query_one(ClusterView).canvas)
+        await click(user, to_b)
+        assert len(user.app.screen.entries) == 1
+        await user.press("escape")
+        await click(user, to_c)
+        await user.press("enter")
+        assert user.workspace.lesson.has_performed_task
+        applied = user.workspace.simulation.world.applied
+        assert [type(each.intervention) for each in applied] == [do.SendMessage, do.DropPacket]

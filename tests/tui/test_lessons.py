@@ -117,6 +117,10 @@ async def follow_instruction(user: User) -> None:
     before = (run.progress_key, run.tasks)
     if "{key:write}" in task:
         await user.press("w")
+    elif "{key:send}" in task:
+        await user.press("m")
+    elif "{key:packets}" in task:
+        await user.press("d")
     elif "{key:fault}" in task:
         await user.press("x")
     elif "{key:play}" in task:
@@ -205,7 +209,9 @@ async def test_last_lesson_shows_its_packet_and_announces_the_next_track() -> No
 @pytest.mark.parametrize("name", ["four-stages", "aru", "write-path"])
 @pytest.mark.slow
 def test_writer_is_the_next_node_to_get_the_token(name: str) -> None:
-    session = LessonRun.open(find_lesson(name)).session
+    run = LessonRun.open(find_lesson(name))
+    run.start_free_play()  # Otherwise, the simulation would wait for the learner's message.
+    session = run.session
     Stepper(session, size=StepSize.HOP).forward()
     assert session.cursor.event.node == 1
 
@@ -287,7 +293,7 @@ def test_term_has_the_color_of_its_object() -> None:
 @pytest.mark.slow
 async def test_step_size_follows_the_open_task() -> None:
     async with drive(open_lesson("four-stages")) as user:
-        await user.press("w")
+        await user.press("m")
         assert user.workspace.step_size is StepSize.HOP
         await user.press("right", "enter")
         assert user.workspace.step_size is StepSize.STEP

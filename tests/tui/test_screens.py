@@ -77,7 +77,7 @@ async def test_simulator(size: tuple[int, int], snapshot: SnapshotAssertion) -> 
 @ALL_SIZES
 async def test_lesson(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
     async with drive(open_lesson("four-stages"), size) as user:
-        await user.press("w", "right")
+        await user.press("m", "right")
         assert matches(user, snapshot, "task"), user.text
 
 

@@ -28,6 +28,7 @@ pytestmark = BROWSER_TEST
 EXAMPLE_LOGS = TESTS / "recording" / "logs" / "data"
 SWITCH_OUTAGE_LOG = TESTS / "session/explain/cases/log-switch-outage-two-fenced.txt"
 MIN_TAP_SIZE_PX = 44
+MAX_STEPS = 25
 FREE_PLAY_SELECTOR = ".running:not(:has(#lesson > *)) #toolbar"
 
 USES_WEBGL_JS = """() => !document.querySelector(".xterm-rows") && [...document.querySelectorAll("#terminal canvas")]
@@ -53,6 +54,7 @@ def test_site_works_in_chromium(site: Path, tmp_path: Path, sent_bytes: list[int
         check_first_lesson_on_a_phone(user, sent_bytes)
         check_dialogs_on_a_phone(user)
         check_lesson_on_a_phone(user)
+        check_experiments_on_a_phone(user)
         check_log_scrolls_on_a_phone(user)
         check_puzzle_on_a_phone(user)
         user.page.set_viewport_size({"width": 1280, "height": 800})
@@ -177,6 +179,39 @@ def check_lesson_on_a_phone(user: BrowserUser) -> None:
     assert page.locator("#toolbar").bounding_box()["y"] > 600, "the toolbar is at the bottom of the screen"
 
 
+def check_experiments_on_a_phone(user: BrowserUser) -> None:
+    """In the sandbox, send two messages, drop one copy, drop the token, and cut the power to a node."""
+    page = user.page
+
+    def choose(target: str, entry: str) -> None:
+        user.tap_terminal_text(target)
+        page.tap(f"#dialog >> text={entry}")
+        page.wait_for_selector("#dialog", state="hidden")
+
+    def step_until(pattern: str) -> None:
+        for _ in range(MAX_STEPS):
+            headline = page.inner_text("#headline")
+            if re.search(pattern, headline):
+                return
+            page.tap("#toolbar [data-key=right]")
+            wait_until(lambda old=headline: page.inner_text("#headline") not in (old, ""), f"no step after {headline}")
+        pytest.fail(f"no headline matched {pattern}:\n{user.visible_text}")
+
+    user.wait_for_text("receives the token")
+    choose("pve1", "Send a message")
+    choose("pve3", "Send a message")
+    wait_until(lambda: user.visible_text.count("■ 1") == 2, "two nodes should have a message in their queues")
+    step_until("multicasts")
+    choose("hello", "Drop it")
+    step_until("is missing message")
+    step_until("resends message")
+    choose("◆", "Drop it")
+    user.wait_for_text("✕ token lost", "✕ lost")
+    step_until("receives the token")
+    choose("pve3", "Cut the power")
+    step_until("without C")
+
+
 def check_log_scrolls_on_a_phone(user: BrowserUser) -> None:
     user.page.goto("#lesson=challenge-1")
     user.page.wait_for_selector(".running .choice")
@@ -220,14 +255,7 @@ def check_lesson_by_keyboard(user: BrowserUser) -> None:
     first_step, second_step, *_ = find_lesson("lost-packet").steps
     user.page.goto("#lesson=lost-packet")
     user.wait_for_text(first_step.title)
-    user.press("x")
-    user.wait_for_text("Inject a fault")
-    user.press("Enter")  # The fault menu preselects the fault and the node that the task mentions.
-    user.wait_for_text("Action: ")
-    user.press("w")
-    user.wait_for_text("Path in /etc/pve")
-    user.press("Enter")
-    user.press(" ")
+    user.press("m", "ArrowRight", "ArrowRight", "ArrowRight", "d")
     user.wait_for_text("to continue.")
     user.press("Enter")
     user.wait_for_text(second_step.title)

@@ -18,7 +18,7 @@ from totemviz.session.jobs import run_job
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
-from totemviz.sim.interventions import AnyIntervention
+from totemviz.sim.interventions import AnyIntervention, Intervention, PacketIntervention, SendMessage, WriteFile
 from totemviz.units import Duration
 
 
@@ -63,6 +63,16 @@ class WhatIfAction(_NavigationAction, frozen=True, tag="what_if"):
 NavigationAction: TypeAlias = WaitAction | StepForwardAction | StepBackAction | UndoAction | WhatIfAction
 LessonAction: TypeAlias = AnyIntervention | NavigationAction
 
+TIMED_COMMANDS = ("send", "packets")
+"""The commands whose effect depends on the exact moment. The simulation waits while a task names one of their keys."""
+
+_COMMAND_IDS = {WriteFile: "write", SendMessage: "send", PacketIntervention: "packets", Intervention: "fault"}
+
+
+def get_command_id(action: LessonAction) -> str:
+    """Return the ID of the command with which the learner performs an intervention, or "" for any other action."""
+    return next((command_id for kind, command_id in _COMMAND_IDS.items() if isinstance(action, kind)), "")
+
 
 def perform_action(session: Session, action: LessonAction, layers: frozenset[Layer]) -> None:
     """Perform a learner action at the cursor. A step action moves by one step of `layers`, regardless of `times`.
@@ -92,3 +102,5 @@ def perform_action(session: Session, action: LessonAction, layers: frozenset[Lay
         run_job(session.what_if_job(cause.id))
     else:
         session.intervene(action)
+        if isinstance(action, SendMessage):  # The next task can begin only when the message is in the queue.
+            session.advance(action.settle_ns)

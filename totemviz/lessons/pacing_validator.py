@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
 from totemviz.lessons.event_patterns import EventMatcher
-from totemviz.lessons.learner_actions import LessonAction
+from totemviz.lessons.learner_actions import LessonAction, get_command_id
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import LessonStep, TaskCheck
 from totemviz.lessons.task_solver import perform_actions_job, wait_for_task_job
@@ -20,7 +20,7 @@ from totemviz.protocols.totem.effects import TokenReceived
 from totemviz.session.jobs import run_job
 from totemviz.session.pacer import FRAME_S, Pacer
 from totemviz.session.stepper import Arrival, Stepper
-from totemviz.sim.interventions import Intervention, WriteFile
+from totemviz.sim.interventions import Intervention
 from totemviz.units import MS, SECOND
 
 # How long playback takes to complete a task, in real seconds.
@@ -35,8 +35,6 @@ MAX_OVERSHOOT_NS = 100 * MS
 """How long after the predicted event a task can stop, for example to let a new membership form."""
 
 PLAY_KEY = "{key:play}"
-WRITE_KEY = "{key:write}"
-FAULT_KEY = "{key:fault}"
 STEP_KEY = re.compile(r"\{key:(\w+\.next|down)\}")
 
 
@@ -79,9 +77,8 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
 
 def _get_key(action: LessonAction) -> str:
     """Return the placeholder of the key that performs an intervention, or "" for any other action."""
-    if not isinstance(action, Intervention):
-        return ""
-    return WRITE_KEY if isinstance(action, WriteFile) else FAULT_KEY
+    command_id = get_command_id(action)
+    return command_id and f"{{key:{command_id}}}"
 
 
 def _report_unchecked_task(run: LessonRun, key: str, remaining: Sequence[LessonAction]) -> Iterator[str]:

@@ -13,6 +13,7 @@ import msgspec
 from totemviz.events.events import Event
 from totemviz.lessons.free_play_bookmark import Bookmark
 from totemviz.lessons.hints import find_performed_actions, list_hints
+from totemviz.lessons.learner_actions import TIMED_COMMANDS, get_command_id
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lessons.quiz import Question, QuizAnswer
 from totemviz.lessons.recordings import find_recording
@@ -26,7 +27,7 @@ from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import AnyIntervention, Intervention, WriteFile
+from totemviz.sim.interventions import AnyIntervention, Intervention
 from totemviz.sim.scenario import Scenario
 from totemviz.units import MS, Duration
 
@@ -460,21 +461,40 @@ class LessonRun:
         return () if self.step is None else list_hints(self.step, self._find_performed_actions())
 
     def find_requested_interventions(self, command_id: str) -> list[AnyIntervention]:
-        """Return what the key of the command `write` or `fault` does, or [] unless the current task names that key.
+        """Return what the key of a command such as `write` does, or [] unless the current task names that key.
 
         Each task that names the key stands for the next writes or faults of the solution. Consecutive actions of one
-        type belong to the same task.
+        type belong to the same task, except for `TIMED_COMMANDS`.
         """
         key = f"{{key:{command_id}}}"
         done = [text for text, _ in takewhile(lambda task: task[1], self.tasks)]
         if self.step is None or key not in self.tasks[len(done)][0]:
             return []
-        groups = (
-            cast("list[AnyIntervention]", list(actions))
-            for kind, actions in groupby(self.step.solution, type)
-            if issubclass(kind, Intervention) and issubclass(kind, WriteFile) == (command_id == "write")
-        )
+        runs = groupby(self.step.solution, id if command_id in TIMED_COMMANDS else type)
+        all_groups = (cast("list[AnyIntervention]", list(actions)) for _, actions in runs)
+        groups = (group for group in all_groups if get_command_id(group[0]) == command_id)
         return next(islice(groups, sum(key in text for text in done), None), [])
+
+    @property
+    def awaited_intervention(self) -> AnyIntervention | None:
+        """The message or the change to a packet that the current task asks for, or None."""
+        if self._tracker is None or not self._tracker.has_timed_task or self.in_free_play:
+            return None
+        requested = (each for name in TIMED_COMMANDS for each in self.find_requested_interventions(name))
+        return next(requested, None)
+
+    @property
+    def is_awaiting_intervention(self) -> bool:
+        """Whether the simulation waits at the cursor, so that the learner can't miss the moment for an action."""
+        awaited = self.awaited_intervention
+        if awaited is None:
+            return False
+        since_id = max((event.id for event in self.subtask_events), default=self._task_start_id)
+        cursor = self.session.cursor
+        action = cursor.state.last_intervention
+        if awaited.settle_ns and action is not None and action.id > since_id:  # Let the action take effect first.
+            return self.session.cursor_time_ns > action.time_ns + awaited.settle_ns
+        return cursor.position >= since_id
 
     def _find_performed_actions(self) -> set[str]:
         """Return the tags of the solution's actions that the learner has performed on the right node."""
@@ -572,6 +592,8 @@ class LessonRun:
         if tracker is not None and event is not None and not tracker.is_relevant(event, self.session):
             return False
         self._check_task()
+        if self.is_awaiting_intervention:
+            return True
         failed_at = self._tracker.failed_at if self._tracker is not None and not self.in_free_play else None
         return (self.is_paused and self.is_at_pause_point) or (
             failed_at is not None and self.session.cursor.position >= failed_at

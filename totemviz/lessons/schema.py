@@ -144,6 +144,11 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     dial: str = ""
     why: str = ""
 
+    def names_key(self, command_id: str) -> bool:
+        """Return whether the task or one of its subtasks names the key of a command."""
+        tasks = self.task, *(check.task for check in self.check)
+        return any(f"{{key:{command_id}}}" in task for task in tasks)
+
 
 class _LessonFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     title: str

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from totemviz.lessons.learner_actions import (
+    TIMED_COMMANDS,
     LessonAction,
     StepBackAction,
     StepForwardAction,
     UndoAction,
     WhatIfAction,
+    get_command_id,
     perform_action,
 )
 from totemviz.lessons.runner import LessonRun, Phase
@@ -36,7 +38,11 @@ def solve_task_job(run: LessonRun) -> Job[None]:
     index = run.index
     if step is None or run.phase is not Phase.TASK:
         return
-    yield from perform_actions_job(run, step.solution)
+    timed_ids = [command_id for command_id in TIMED_COMMANDS if step.names_key(command_id)]
+    for action in step.solution:
+        is_done = get_command_id(action) in timed_ids and action != run.awaited_intervention
+        if run.index == index and not is_done:
+            yield from perform_actions_job(run, [action])
     yield from wait_for_task_job(run, index)
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from totemviz.events.events import Event, NodeInfo, RunStarted
 from totemviz.lessons.event_patterns import EventMatcher
+from totemviz.lessons.learner_actions import TIMED_COMMANDS
 from totemviz.lessons.schema import AnticipatedMistake, LessonStep, TaskCheck
 from totemviz.model.debugger.conditions import Condition, compile_condition
 from totemviz.model.state.cluster import ClusterState
@@ -82,6 +83,7 @@ class TaskTracker:
 
     Attributes:
         done: Whether the task is complete.
+        has_timed_task: Whether the task or a subtask names the key of one of the `TIMED_COMMANDS`.
         completed_at: The ID of the event that completed the task. Until then, this is `start_event_id`.
         named_events: The event that met each named check, by check name. Empty until the task is complete.
         near_miss: The anticipated mistake that the learner has made and the event that revealed it, or None.
@@ -93,6 +95,7 @@ class TaskTracker:
         self.named_events: dict[str, Event] = {}
         self.near_miss: tuple[AnticipatedMistake, Event] | None = None
         self.done = False
+        self.has_timed_task = any(map(step.names_key, TIMED_COMMANDS))
         start = self.timeline[0].body if len(self.timeline) else None
         nodes = start.nodes if isinstance(start, RunStarted) else ()
         self._checks = _compile_checks(step, nodes)
@@ -113,7 +116,7 @@ class TaskTracker:
     def is_relevant(self, event: Event, session: Session) -> bool:
         """Return whether an event of `session` could affect the task. If not, the caller can skip `update`."""
         might_match = type(event.body) in self._relevant_types or session.timeline is not self.timeline
-        return might_match or self._has_required_events
+        return might_match or self.has_timed_task or self._has_required_events
 
     def update(self, session: Session) -> bool:
         """Process all new events up to the cursor, and return whether the task is complete."""

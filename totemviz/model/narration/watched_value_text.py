@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from totemviz.formatting import join_with_and
 from totemviz.model.narration.formatting import format_nodes
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue
@@ -40,4 +41,5 @@ def describe_watched_values(state: ClusterState) -> list[str]:
         f"{format_nodes(state, nodeids)} {'have' if len(nodeids) > 1 else 'has'} {text}"
         for text, nodeids in holders.items()
     ]
-    return [f"{', but '.join(clauses)}."] if clauses else []
+    text = ", but ".join(clauses) if len(clauses) <= 2 else join_with_and(clauses)
+    return [f"{text}."] if text else []

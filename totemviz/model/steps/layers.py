@@ -28,6 +28,7 @@ class Layer(StrEnum):
         WINDOW: How much of the flow control window each node uses.
         QUORUM: The votes and the QDevice.
         FILE: The watched line, and the progress of the latest write.
+        ARRIVALS: The latest values of that line, in the order in which they arrived.
         WAL: The gauge of the write-ahead log.
         CLIENT: The process that writes to /etc/pve.
         NAMES: The names of FUSE, memdb, and CPG on every node, even while they are idle.
@@ -55,6 +56,7 @@ class Layer(StrEnum):
     FUSE = "fuse"
     PMXCFS = "pmxcfs"
     FILE = "file"
+    ARRIVALS = "arrivals"
     DISK = "disk"
     WAL = "wal"
     NAMES = "names"
@@ -93,7 +95,7 @@ ROUND_RING_LAYERS = SUBJECT_LAYERS[Subject.TOKEN] | _parse("copies order configu
 """The layers that the round ring can show. All other layers require cards."""
 NODE_DETAIL_LAYERS = _parse("slots timers phases")
 """The layers that the round ring draws inside its nodes."""
-VALUE_ONLY = _parse("pmxcfs file messages")
+VALUE_ONLY = _parse("pmxcfs file arrivals messages")
 """The layers for `show = ["value"]`: the watched line and the messages, without corosync, the ring, or the token."""
 
 _LAYERS_BY_NAME: dict[str, frozenset[Layer]] = {
@@ -110,6 +112,7 @@ _LAYERS_BY_NAME: dict[str, frozenset[Layer]] = {
     "copies": _parse("copies messages seq aru"),
     "window": _parse("window stages messages seq"),
     "pmxcfs": _parse("pmxcfs file"),
+    "arrivals": _parse("arrivals pmxcfs file"),
     "sync": _parse("sync pmxcfs file"),
     "client": _parse("client fuse pmxcfs file"),
     "disk": _parse("disk pmxcfs file"),

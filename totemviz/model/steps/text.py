@@ -12,6 +12,7 @@ from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.headline import Topics, list_sentences
 from totemviz.model.narration.watched_value_text import describe_watched_values
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.writes import WriteStage
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import VALUE_ONLY, Layer
 from totemviz.model.steps.stages import find_arrived_message
@@ -27,6 +28,8 @@ def describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
     if step.spans:
         return _describe_link(step, state, phraser)
     if focus.layers == VALUE_ONLY:
+        if state.write_step and state.write_step.stage is WriteStage.SENT:
+            return [f"{format_node(state, event.node)} sends its change to all nodes."]
         return describe_watched_values(state)
     match step.kind:
         case StepKind.WRITE:

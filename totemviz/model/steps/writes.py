@@ -40,6 +40,8 @@ def is_at_write_stop(state: ClusterState, layers: frozenset[Layer]) -> bool:
     step = state.write_step
     if step is None or _STAGE_LAYERS[step.stage] not in layers:
         return False
+    if step.stage is WriteStage.QUEUED and Layer.COROSYNC not in layers:  # The send queue is drawn inside corosync.
+        return False
     write = state.writes[step.write]
     if is_background(state, write):
         return False

@@ -21,6 +21,7 @@ from totemviz.sim.interventions import (
     AnyIntervention,
     CutLinks,
     Intervention,
+    PacketIntervention,
     RunHaManager,
     SendMessage,
     SetExpectedVotes,
@@ -131,16 +132,23 @@ class InterventionController:
         run = self.workspace.guiding_lesson
         requested = run.find_requested_interventions(command_id) if run is not None else []
         if requested:
-            self.apply(requested)
+            self.apply([*map(self._identify_packet, requested)])
         return bool(requested)
 
+    def _identify_packet(self, action: AnyIntervention) -> AnyIntervention:
+        """If a lesson's action names only a type of packet, return it for the latest such packet in flight."""
+        if not isinstance(action, PacketIntervention):
+            return action
+        deliveries = self.workspace.simulation.world.find_packets_in_flight(0, action.target, action.kind)
+        if not deliveries:
+            return action
+        _, _, sent_event, _ = deliveries[0].args
+        return msgspec.structs.replace(action, sent_event=sent_event)
+
     def send_message(self, nodeid: int) -> None:
-        """Send a test message from a node. For 0, use the node that a lesson asks for, or else a running node."""
-        run = self.workspace.guiding_lesson
-        pending = run.pending_interventions if run is not None else []
-        requested = (each.node for each in pending if isinstance(each, SendMessage))
+        """Send a test message from a node, or for 0, from the first node that is running."""
         running = max(self.workspace.nodes, key=lambda node: node.corosync_alive)
-        self.apply([SendMessage(node=nodeid or next(requested, running.info.nodeid))])
+        self.apply([SendMessage(node=nodeid or running.info.nodeid)])
 
     def prompt_for_write(self, nodeid: int) -> None:
         """Open a dialog in which the user describes a write to /etc/pve, and then apply that write.

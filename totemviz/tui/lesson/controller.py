@@ -11,7 +11,7 @@ from functools import cached_property, partial
 from totemviz.errors import UserError
 from totemviz.lessons.catalog import load_all_lessons
 from totemviz.lessons.challenges import is_challenge
-from totemviz.lessons.learner_actions import WhatIfAction
+from totemviz.lessons.learner_actions import WhatIfAction, get_command_id
 from totemviz.lessons.outage_variants import STARTUP_NS, LessonVariant
 from totemviz.lessons.paper_scenarios import PAPER_LESSON
 from totemviz.lessons.runner import LessonRun, Phase
@@ -21,7 +21,6 @@ from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
-from totemviz.sim.interventions import Intervention, WriteFile
 from totemviz.sim.scenario import build_cluster_conf, make_default_scenario
 from totemviz.tui.lesson.paper_differences import PaperDifferenceController
 from totemviz.tui.lesson.placeholders import find_mentioned_commands, find_mentioned_step_size, validate_ui_references
@@ -159,8 +158,8 @@ class LessonController:
         mentioned = find_mentioned_commands(" ".join(self._list_instructions()))
         if run.is_paused:
             return [*mentioned, "step.back"]
-        interventions = [action for action in run.step.solution if isinstance(action, Intervention)]
-        needed = ["write" if isinstance(action, WriteFile) else "fault" for action in interventions]
+        commands = filter(None, map(get_command_id, run.step.solution))
+        needed = [each for each in commands if each in mentioned or not run.step.names_key(each)]
         return [*dict.fromkeys(("step.next", *needed, "lesson.hint", *mentioned, "play"))]
 
     # What the lesson allows
@@ -184,6 +183,8 @@ class LessonController:
         between the start of the run and that point.
         """
         run = self.run
+        if direction == 1 and run.is_awaiting_intervention:
+            return "The simulation waits for you. Follow the instruction marked ▸."
         is_looking_back = direction == -1 or (direction == 1 and not run.is_at_pause_point)
         if not run.is_paused or is_looking_back:
             return ""

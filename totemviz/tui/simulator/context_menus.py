@@ -13,7 +13,7 @@ from totemviz.formatting import format_duration
 from totemviz.model.narration.formatting import format_node
 from totemviz.model.state.token import InFlightPacket
 from totemviz.session.session import Session
-from totemviz.sim.interventions import DelayPacket, DropPacket, DropToken, Intervention, PacketIntervention
+from totemviz.sim.interventions import DelayPacket, DropPacket, DropToken, Intervention
 from totemviz.tui.faults.catalog import list_node_faults
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.pages.details.packet_page import list_packet_lines
@@ -52,19 +52,13 @@ class ContextMenuController:
         self._view = screen.query_one(ClusterView)
 
     def select_first_packet(self) -> None:
-        """Open the menu of the packet that a lesson asks for, or else of the first packet in the picture."""
+        """Open the menu of the first packet in the picture."""
         self._pause()
         packets = list_visible_packets(self._view.canvas)
         if packets:
-            self.select(max(packets, key=self._is_requested))
+            self.select(packets[0])
         else:
             self._workspace.show_notice("No packet is visible. Step until a node sends a packet.")
-
-    def _is_requested(self, packet: Selection) -> bool:
-        run = self._workspace.guiding_lesson
-        return run is not None and any(
-            isinstance(each, PacketIntervention) and each.target == packet.nodeid for each in run.pending_interventions
-        )
 
     def select(self, selection: Selection) -> None:
         """Pause playback, mark a node or a packet, and open its menu. A node stays selected after the menu closes."""
@@ -83,12 +77,21 @@ class ContextMenuController:
         self._screen.redraw_now()
 
     @property
-    def _can_change(self) -> bool:
-        run = self._workspace.lesson
-        return self._workspace.session.can_intervene and not (run is not None and run.is_paused)
+    def _can_experiment(self) -> bool:
+        run = self._workspace.guiding_lesson
+        return self._workspace.session.can_intervene and (run is None or run.finished)
 
-    def _apply(self, intervention: Intervention) -> Action:
-        return partial(self._screen.interventions.apply, [intervention], keeps_subject=True)
+    def _offer(self, interventions: dict[str, Intervention]) -> dict[str, Action]:
+        """Return an entry for each intervention that is allowed. A lesson allows only what its task asks for."""
+        apply = partial(self._screen.interventions.apply, keeps_subject=True)
+        if self._can_experiment:
+            return {label: partial(apply, [each]) for label, each in interventions.items()}
+        run = self._workspace.guiding_lesson
+        if run is None or not run.is_awaiting_intervention:
+            return {}
+        awaited = run.awaited_intervention
+        assert awaited is not None
+        return {label: partial(apply, [each]) for label, each in interventions.items() if _fulfills(each, awaited)}
 
     def _request(self, command_id: str) -> Action:
         return partial(self._screen.post_message, CommandRequested(command_id))
@@ -114,14 +117,16 @@ class ContextMenuController:
     # Nodes
 
     def _list_node_entries(self, nodeid: int, name: str) -> dict[str, Action]:
-        details = {"Show the details": self._request("tab.node")}
-        if not self._can_change:
-            return details | {"Show the log": self._request("tab.log")}
-        entries = {}
-        for fault in list_node_faults(self._workspace.state, nodeid):
-            intervention = fault.build_intervention(nodeid, fault.default, self._workspace.nodes)
-            entries[fault.label.format(node=name)] = self._apply(intervention)
-        return entries | details | {"More…": self._request("fault")}
+        state = self._workspace.state
+        faults = list_node_faults(state, nodeid) if self._workspace.session.can_intervene else []
+        interventions = {
+            fault.label.format(node=name): fault.build_intervention(nodeid, fault.default, self._workspace.nodes)
+            for fault in faults
+        }
+        entries = self._offer(interventions) | {"Show the details": self._request("tab.node")}
+        if self._can_experiment:
+            return entries | {"More…": self._request("fault")}
+        return entries | {"Show the log": self._request("tab.log")}
 
     # Packets
 
@@ -153,28 +158,31 @@ class ContextMenuController:
 
     def _list_packet_entries(self, packet: InFlightPacket, heading: str, show_fields: Action) -> dict[str, Action]:
         inspect = {"Show its fields": show_fields}
-        if not self._can_change:
-            return inspect
         cursor = self._workspace.session.cursor
         sent = packet.send_event_id
         if sent <= cursor.position and (sent, packet.target) not in cursor.state.packets_in_flight:
             if packet.kind != "orf_token":
                 return inspect
-            return {"Drop the next token": self._apply(DropToken())} | inspect
+            return self._offer({"Drop the next token": DropToken()}) | inspect
         duration = TOKEN_DELAY if packet.kind in _TOKEN_KINDS else MESSAGE_DELAY
         delay = DelayPacket(sent_event=sent, target=packet.target, kind=packet.kind, duration=duration)
-        return {
-            "Drop it": self._apply(DropPacket(sent_event=sent, target=packet.target, kind=packet.kind)),
-            f"Delay it by {format_duration(duration)}": self._apply(delay),
-            **inspect,
-            "More…": partial(self._screen.interventions.show_packet_menu, heading, packet),
-        }
+        drop = DropPacket(sent_event=sent, target=packet.target, kind=packet.kind)
+        entries = self._offer({"Drop it": drop, f"Delay it by {format_duration(duration)}": delay}) | inspect
+        if self._can_experiment:
+            entries["More…"] = partial(self._screen.interventions.show_packet_menu, heading, packet)
+        return entries
 
     def _show_fields(self, heading: str, event: Event) -> None:
         assert self._screen.render_context is not None
         lines = list_packet_lines(self._screen.render_context, event, self._workspace.text_width)
         texts = ("".join(text for text, _ in line).rstrip() for line in lines)
         self._workspace.show_dialog(TextDialog(heading, texts))
+
+
+def _fulfills(intervention: Intervention, awaited: Intervention) -> bool:
+    """Return whether an intervention has the type of a lesson's action, and every value that the lesson has set."""
+    required = {name: value for name, value in awaited.arguments.items() if value}
+    return type(intervention) is type(awaited) and required.items() <= intervention.arguments.items()
 
 
 def _find_token_packet(session: Session, nodeid: int) -> int | None:

@@ -41,7 +41,7 @@ def choose_lesson_footer_hints(context: RenderContext, page: Page, command_ids: 
         page: The visible view or page. Its own keys are added, unless it is the Cluster view.
         command_ids: The IDs of the commands that the lesson's step needs, which come first.
     """
-    captions = {"play": _describe_play_key(context), "step.back": "look back"}
+    captions = {"play": _describe_play_key(context), "step.back": "look back", "packets": "packet"}
     hints = [KeyHint(each, captions.get(each, "")) for each in command_ids]
     hints += _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS) if page is not Page.CLUSTER else ()
     hints = [hint for hint in hints if hint.command_id not in _COMMANDS_ON_ANSWER_KEYS]

@@ -332,8 +332,17 @@ class SimulatorScreen(WorkspaceScreen):
 
     # Changing the cluster
 
+    def _follow_timed_task(self, command_id: str) -> bool:
+        """If a lesson's step names a command's key, perform its action when it is due, and return True."""
+        run = self.workspace.guiding_lesson
+        if run is None or run.step is None or not run.step.names_key(command_id):
+            return False
+        if self._can_change() and not self.interventions.apply_requested(command_id):
+            self.workspace.show_notice("Follow the instruction marked ▸.")
+        return True
+
     def action_send(self) -> None:
-        if self._can_change():
+        if self._can_change() and not self._follow_timed_task("send"):
             self.interventions.send_message(self.selected_node)
 
     def action_write(self) -> None:
@@ -345,6 +354,8 @@ class SimulatorScreen(WorkspaceScreen):
             self.interventions.show_fault_menu(self.selected_node, search)
 
     def action_select_packet(self) -> None:
+        if self._follow_timed_task("packets"):
+            return
         if self._allow("" if self.page is Page.CLUSTER else "To select a packet, switch to the Cluster view."):
             self.context_menus.select_first_packet()
 

@@ -421,6 +421,8 @@ class Workspace:
         reason = self.session.pause_reason
         if reason is None or (self.lesson is not None and self.lesson.is_paused):
             return ""
+        if self.lesson is not None and self.lesson.awaited_intervention:
+            return ""
         if self.lesson is not None and self.lesson.has_failed:
             return "The task can't be completed from here. Follow the advice marked ✗."
         paused = f"Paused: {reason.text.removesuffix('.')}."

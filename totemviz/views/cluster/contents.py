@@ -28,6 +28,7 @@ CARD_ROWS: tuple[CardRow, ...] = (
     pmxcfs.HEADER,
     value.VALUE,
     value.NOTICE,
+    value.ARRIVALS,
     tree_version.VERSION,
     pmxcfs.DISK,
     pmxcfs.LOG,

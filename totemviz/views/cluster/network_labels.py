@@ -76,7 +76,7 @@ def _label_message(state: ClusterState, progress: MulticastProgress, layers: Col
     wordings = *(f"{number}: {content}" for content in contents), f"message {number}", number, str(progress.seq)
     if layers == VALUE_ONLY and contents:
         wordings = *contents, *list_line_wordings(contents[-1])
-    tone = choose_message_tone(state, message) if Layer.SLOTS in layers else Tone.DATA
+    tone = choose_message_tone(state, message) if Layer.SLOTS in layers or Layer.ARRIVALS in layers else Tone.DATA
     return create_label("packet", Tone.MEMBERSHIP if progress.recovery_seq else tone, *wordings, term="multicast")
 
 

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from rich.cells import cell_len
 
+from totemviz.model.state.deliveries import Message
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.parts import Card, CardRow, Column, Space
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Blend, Paint, Tone
 from totemviz.views.drawing.text import choose_label, fit_text
+
+_MAX_ARRIVALS = 3
 
 
 def _draw_value(card: Card) -> None:
@@ -100,7 +103,26 @@ def _draw_notice(card: Card) -> None:
         card.canvas.put(card.x + 1, card.y, text, Tone.INK, Tone.PROBLEM, bold=True)
 
 
+def _draw_arrivals(card: Card) -> None:
+    """Draw the last values that the node has delivered for the watched line, in their senders' colors."""
+    line = card.scene.watched
+    if line is None:
+        return
+    deliveries = card.scene.state.deliveries.list_deliveries(card.node.nodeid)
+    messages = (item for _, item in deliveries if isinstance(item, Message))
+    arrivals = [
+        (line.select(change.data).text.rpartition(" ")[2], card.scene.get_sender_tone(message.sender))
+        for message in messages
+        for change in message.file_changes
+        if line.matches(change.file)
+    ]
+    card.canvas.put_line(card.x + 1, card.y, [("order of arrival", Tone.DIM)], card.right)
+    spans = [span for arrival in arrivals[-_MAX_ARRIVALS:] for span in ((" → ", Tone.DIM), arrival)]
+    card.canvas.put_line(card.x + 1, card.y + 1, spans[1:], card.right)
+
+
 VALUE = CardRow(
     {Layer.FILE}, [Space(0), Space(8, 2)], _draw_value, Column("value", 15, 1, _summarize_value, "watched line")
 )
+ARRIVALS = CardRow({Layer.ARRIVALS}, [Space(1, 2)], _draw_arrivals)
 NOTICE = CardRow({Layer.PMXCFS}, [Space(3)], _draw_notice)
