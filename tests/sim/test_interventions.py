@@ -87,7 +87,9 @@ def test_delivered_packet_cannot_be_dropped() -> None:
     session = start_simulation()
     flight = step_until_in_flight(session, "orf_token")
     session.advance(SECOND)
-    session.intervene(do.DropPacket(sent_event=flight.send_event_id, target=flight.target))
+    drop = do.DropPacket(sent_event=flight.send_event_id, target=flight.target)
+    assert session.find_intervention_error(drop)
+    session.world.intervene(drop)  # A scenario can still schedule it.
     assert session.advance(SECOND)
     assert not any(isinstance(event.body, ev.DatagramDropped) for event in session.timeline)
 

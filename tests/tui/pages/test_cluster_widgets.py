@@ -61,8 +61,8 @@ async def test_mouse_selects_nodes_and_packets_and_explains_terms():
         left, right, packet = (message.selection for message in app.received)
         assert (left, right, packet.nodeid) == (Selection(2), Selection(3), 2)
         assert app.session.timeline[packet.event_id].body.kind == "mcast"
-        await pilot.hover(offset=app.find("seq "))
-        assert GLOSSARY["seq"] in app.view.tooltip.plain
+        await pilot.hover(offset=app.find("◆"))
+        assert GLOSSARY["token"] in app.view.tooltip.plain
         await pilot.hover(offset=(0, 2))
         assert app.view.tooltip is None
 
