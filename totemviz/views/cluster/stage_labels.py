@@ -1,6 +1,6 @@
 """The labels that say what each stage of a token visit and each phase of a membership change did.
 
-Each stage or phase has up to two labels. The first one makes sense alone.
+The labels of a stage or phase are in order of importance, and the first one makes sense alone.
 """
 
 from __future__ import annotations
@@ -135,6 +135,8 @@ def _label_gather(state: ClusterState, node: NodeSnapshot) -> Iterator[Label]:
     elif node.state == GATHER and state.is_simulated:  # A recording might lack the answers.
         name = get_short_label(state, node.info.nodeid)
         yield from _label_nodes(state, "unanswered", Tone.TEXT, f"{name} waits for {{}}", node.unanswered)
+        peers = node.answered - {node.info.nodeid}
+        yield from _label_nodes(state, "agreed", Tone.TEXT, f"{{}} {pluralize(peers, 'has', 'have')} agreed", peers)
 
 
 def _label_lap(state: ClusterState, lap: int, nodeids: Sequence[int]) -> Iterator[Label]:

@@ -76,7 +76,7 @@ def _describe(scene: ClusterScene, ring: RingScene) -> _Contents:
         return _Contents(create_label("no_token", Tone.FAINT, "no token" if state.is_simulated else "token not seen"))
     title = create_label("token", token.tone, _TOKEN_TITLES[token.motion].format(format_node(state, token.node)))
     visit = state.visit
-    if visit is None or visit.node != token.node or token.motion in (TokenMotion.CIRCLING, TokenMotion.UNREAD):
+    if visit is None or visit.node != token.node or token.motion not in (TokenMotion.VISITING, TokenMotion.IN_FLIGHT):
         return _Contents(title, ring.token_fields)
     results = label_stages(state, visit, scene.layers)
     return _Contents(title, ring.token_fields, _STAGES, results, visit.stage * (token.motion is TokenMotion.VISITING))
