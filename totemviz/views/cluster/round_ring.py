@@ -62,6 +62,7 @@ class RoundRing:
             self._draw_route(packet, target)
         for nodeid, box in self._boxes.items():
             draw_ring_node(self._canvas, scene, scene.nodes[nodeid], box, is_selected=nodeid == selected)
+            self._draw_highlight(scene.nodes[nodeid].highlight, box)
         for ring in rings:
             if ring.token is not None:
                 self._draw_token(ring, ring.token)
@@ -138,20 +139,34 @@ class RoundRing:
         box = self._boxes[node.nodeid]
         _, activity, queue = node.corosync
         self._draw_note(queue._replace(tone=scene.get_sender_tone(node.nodeid)), box, prefers_above=True)
-        captions = scene.find_ring(node.nodeid).captions
-        repeats_caption = any(caption.wordings[-1] in node.problem.wordings for caption in captions)
-        if node.is_offline and find_title(scene, box).bottom + 1 < box.bottom:
-            self._canvas.put_line(box.x + 1, box.y + 1, [(node.problem.fit(box.width - 2), node.problem.tone)])
-        elif node.problem and not repeats_caption:
-            self._draw_note(node.problem, box)
-        elif node.link.kind != "packet_lost":
-            self._draw_note(node.link, box)
+        if not node.highlight:
+            self._draw_problem(node, box)
         if node.timeout.tone is not Tone.FAINT:
             self._draw_note(node.timeout, box)
         elif node.gap and Layer.MESSAGES in scene.layers:
             self._draw_note(node.gap, box)
         elif node.stop and not self._panel:
             self._draw_note(activity, box)
+
+    def _draw_problem(self, node: NodeScene, box: Region) -> None:
+        captions = self._scene.find_ring(node.nodeid).captions
+        repeats_caption = any(caption.wordings[-1] in node.problem.wordings for caption in captions)
+        if node.is_offline and find_title(self._scene, box).bottom + 1 < box.bottom:
+            self._canvas.put_line(box.x + 1, box.y + 1, [(node.problem.fit(box.width - 2), node.problem.tone)])
+        elif node.problem and not repeats_caption:
+            self._draw_note(node.problem, box)
+        elif node.link.kind != "packet_lost":
+            self._draw_note(node.link, box)
+
+    def _draw_highlight(self, highlight: Label, box: Region) -> None:
+        """Draw what the current step says about a node next to it or, if there is no room, on top of it."""
+        if not highlight:
+            return
+        text = highlight.fit(max(box.width + 2, self._area.width // 3, cell_len(highlight.wordings[-1])))
+        region = self._claim_beside(box, cell_len(text) + 2, prefers_above=True)
+        region = region or Region(box.x, box.bottom - 1, box.width, 1)
+        self._canvas.put_chip(region.x, region.y, highlight.fit(region.width - 2), highlight.tone)
+        self._canvas.hotspots.append(highlight.create_hotspot(region))
 
     def _draw_note(self, note: Label, anchor: Region, *, prefers_above: bool = False) -> None:
         max_width = max(self._area.width * 9 // 20, cell_len(note.wordings[-1]))
