@@ -14,13 +14,16 @@ from tests.views.cluster.mechanism_situations import open_recording
 from tests.views.cluster.situations import at, seek, simulate
 from totemviz.model.state.slots import SlotStatus, list_slots
 from totemviz.model.steps.layers import resolve_layers
+from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 from totemviz.session.session import Session
+from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.sim.world import World
 from totemviz.units import MS, US
+from totemviz.views.cluster.highlight import MARKER
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
 from totemviz.views.cluster.selection import Selection, locate_selections
@@ -148,6 +151,21 @@ def test_each_phase_of_a_membership_change_has_its_own_picture_and_no_node_moves
     assert len({locate_selections(canvas)[Selection(nodeid)] for canvas in canvases for nodeid in (1, 2, 3)}) == 3
     assert sum(any(spot.term == "commit token" for spot in canvas.hotspots) for canvas in canvases) == 2 * 2
     assert any("C ✕" in read_node(canvas, 1)[1] for canvas in canvases)
+
+
+def test_steps_of_a_power_loss_show_their_highlight_and_the_join_messages():
+    session = simulate(3, do.CutPower(at=at(3.1), node=3))
+    seen = Counter()
+    for step in Stepper(session, RING).iter_steps(at(7)):
+        scene = build_scene(RenderContext(session, session.cursor_time_ns, step=step), RING)
+        canvas = draw_scene(scene, *PHONE_LESSON)
+        if step.spans:
+            assert MARKER in "".join(read(canvas, Region(0, 0, *PHONE_LESSON)))
+            seen["links"] += 1
+        elif step.kind is StepKind.MEMBERSHIP:
+            assert sum(spot.term == "join message" for spot in canvas.hotspots) == 2
+            seen["gathers"] += 1
+    assert seen["links"] and seen["gathers"]
 
 
 @pytest.mark.slow

@@ -17,7 +17,7 @@ from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.model.steps.writes import is_at_write_stop, is_background, is_sending_visit, list_followed_writes
 from totemviz.protocols.totem import effects as totem
-from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL, RECOVERY
 from totemviz.units import MS
 
 VISIT_STAGE_TYPES = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
@@ -68,7 +68,11 @@ def _create_step(event: ev.Event, kind: StepKind, *, is_routine: bool = False) -
 def _is_membership_phase(state: ClusterState, event: ev.Event) -> bool:
     body = event.body
     if isinstance(body, totem.StateEntered):
+        if body.state == GATHER:
+            return not state.is_simulated  # A simulation stops one event later, when the join message is visible.
         return body.state != OPERATIONAL  # `MembershipInstalled` stands for that phase.
+    if isinstance(body, ev.DatagramSent) and body.kind == "memb_join":
+        return state.is_simulated and state.nodes[event.node].state_since_ns == event.time_ns
     if isinstance(body, totem.MessagesMulticast):
         return body.count > 0 and state.nodes[event.node].state == RECOVERY
     return isinstance(body, totem.MembershipInstalled)

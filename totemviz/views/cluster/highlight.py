@@ -70,7 +70,7 @@ def highlight_link(scene: ClusterScene, link: Step) -> ClusterScene:
             label = _choose_label(scene, span, place.get(nodes[nodeid]))._replace(solid=True, is_highlight=True)
             standalone = name_part(label, span).add_prefix(MARKER)
             node = place.put(nodes[nodeid], standalone if place is _TITLE else label.add_prefix(MARKER))
-            nodes[nodeid] = replace(node, highlight=standalone, problem=standalone)
+            nodes[nodeid] = replace(node, highlight=standalone)
     return replace(scene, nodes=nodes)
 
 

@@ -84,7 +84,7 @@ def _draw_title(canvas: Canvas, scene: ClusterScene, node: NodeScene, box: Regio
     name = choose_fitting_wording(title.width - 4, node.short_name, f"node {node.nodeid}", str(node.nodeid))
     x = canvas.put(title.x + 1, title.y, name, name_tone, bold=True) + 1
     if is_selected:
-        canvas.put(title.x, title.y, f"[{name}]", name_tone, bold=True)
+        x = canvas.put(title.x, title.y, f"[{name}] ", name_tone, bold=True)
     end = title.right - len(" ◆ ")
     if node.is_forming:
         text = choose_label(phase.wordings, end - x)

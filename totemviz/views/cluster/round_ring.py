@@ -139,11 +139,11 @@ class RoundRing:
         box = self._boxes[node.nodeid]
         _, activity, queue = node.corosync
         self._draw_note(queue._replace(tone=scene.get_sender_tone(node.nodeid)), box, prefers_above=True)
-        if not node.highlight:
+        if not node.highlight or node.highlight.kind != node.problem.kind:
             self._draw_problem(node, box)
         if node.timeout.tone is not Tone.FAINT:
             self._draw_note(node.timeout, box)
-        elif node.gap and Layer.MESSAGES in scene.layers:
+        elif node.gap and not node.highlight and Layer.MESSAGES in scene.layers:
             self._draw_note(node.gap, box)
         elif node.stop and not self._panel:
             self._draw_note(activity, box)
