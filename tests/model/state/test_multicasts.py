@@ -125,7 +125,7 @@ def test_stepping_through_ring_formation_and_back():
         assert stepper.step == step
     bodies = [session.timeline[step.moment.event_id].body for step in steps if step.kind is StepKind.MEMBERSHIP]
     formation = [getattr(body, "state", type(body).__name__) for body in bodies]
-    assert formation[:8] == [*["GATHER"] * 4, *["COMMIT"] * 2, *["RECOVERY"] * 2]
+    assert formation[:8] == [*["DatagramSent"] * 4, *["COMMIT"] * 2, *["RECOVERY"] * 2], "gather stops at its join"
     assert formation[8] == "MessagesMulticast", "A's last message is sent again"
 
 

@@ -112,7 +112,8 @@ class CorosyncLabels:
         status = create_label("holds_token", Tone.TOKEN, "has the token", "has token", "token")
         if self._visit is None:
             return LayerLabels(status, self._label_hold(), queue)
-        activity = join_labels(label_stages(self._state, self._visit, self._layers)[self.stop - 1])
+        results = label_stages(self._state, self._visit, self._layers)[self.stop - 1]
+        activity = join_labels([label for label in results if label.kind != "raises_seq"])  # The token shows its seq.
         if Layer.STAGES not in self._layers and activity.tone in (Tone.TEXT, Tone.DIM):
             activity = NO_LABEL if self._visit.multicast else create_label("can_send", Tone.TOKEN, "can send")
         return LayerLabels(status._replace(kind="has_token", solid=True), activity, queue)

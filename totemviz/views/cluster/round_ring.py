@@ -8,6 +8,7 @@ from statistics import fmean
 
 from rich.cells import cell_len
 
+from totemviz.events.status import State
 from totemviz.model.state.rings import RingStatus
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import GATHER
@@ -201,6 +202,9 @@ class RoundRing:
     def _draw_token(self, ring: RingScene, token: TokenScene) -> None:
         """Draw the token on the loop or in the title of its node, with the labels that the stage panel lacks."""
         tags = () if self._panel and token.tags == ring.token_fields else token.tags
+        highlights = (self._scene.nodes[nodeid].highlight for nodeid in ring.nodeids)
+        if any(highlight.kind == State.TOKEN_LOST for highlight in highlights):
+            tags = ()  # The highlight already says so.
         region = self._draw_token_on_loop(ring, token, tags) or self._draw_token_at_node(token, tags)
         term = "commit token" if token.tone is Tone.MEMBERSHIP else "token"
         self._canvas.hotspots.append(Hotspot(region, term, token_node=token.node))
