@@ -133,7 +133,7 @@ def test_upstream_functions_and_sections_exist() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name, claim in CLAIMS.items() if claim.scenario])
 def test_scenario_shows_what_is_claimed(name: str) -> None:
-    scenario, conf = resolve_scenario(parse_scenario(CLAIMS[name].scenario, name), name)
+    scenario, conf = resolve_scenario(parse_scenario(f"idle_writes = false\n{CLAIMS[name].scenario}", name), name)
     world = World(scenario, conf)
     world.run_until(int(scenario.stop_after))
     failures = []

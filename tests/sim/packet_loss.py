@@ -14,6 +14,8 @@ from pathlib import Path
 from statistics import mean
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from tests.paths import ROOT
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
@@ -65,7 +67,8 @@ def read_real_row(nodes: int, percent: int) -> Figures:
 def simulate_run(nodes: int, percent: int, seed: int) -> Figures:
     """Simulate one run as `run --headless` does. The memory is the peak of this process."""
     faults = (f"loss percent={percent} at={LOSS_START_S}s", f"loss percent=0 at={LOSS_END_S}s")
-    simulation = create_simulation(*build_scenario(ClusterOptions(nodes=nodes, ha=False, fault=faults, seed=seed)))
+    scenario, conf = build_scenario(ClusterOptions(nodes=nodes, ha=False, fault=faults, seed=seed))
+    simulation = create_simulation(replace(scenario, idle_writes=False), conf)  # The real nodes had no LRM.
     Run(simulation).advance("230s").outcome()
 
     links_down = 0

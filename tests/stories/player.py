@@ -82,16 +82,19 @@ class _Settings(msgspec.Struct, forbid_unknown_fields=True):
     nodes: int | None = None
     qdevice: bool = False
     ha: bool | None = None
+    idle_writes: bool | None = None
     host_model: str | None = None
     seed: int | None = None
 
 
 def _simulate(settings: list[str], faults: list[Line]) -> Simulation:
     values = dict(setting.split("=", 1) for setting in settings)
-    options = ClusterOptions(
-        **msgspec.structs.asdict(msgspec.convert(values, _Settings, strict=False)),
-        fault=tuple(shlex.join(fault.words[1:]) for fault in faults),
-    )
-    simulation = Simulation(*build_scenario(options))
+    fields = msgspec.structs.asdict(msgspec.convert(values, _Settings, strict=False))
+    idle_writes = fields.pop("idle_writes")
+    options = ClusterOptions(**fields, fault=tuple(shlex.join(fault.words[1:]) for fault in faults))
+    scenario, conf = build_scenario(options)
+    if idle_writes is not None:
+        scenario = msgspec.structs.replace(scenario, idle_writes=idle_writes)
+    simulation = Simulation(scenario, conf)
     simulation.seek_to_simulated_end()
     return simulation

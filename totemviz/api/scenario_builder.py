@@ -86,8 +86,7 @@ def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
     if options.host_model not in (None, *HostModel):
         raise UserError(f"Unknown host model {options.host_model!r}; {suggest_names(HostModel)}.")
     scenario = replace(
-        scenario,
-        ha=scenario.ha if options.ha is None else _configure_ha(scenario, conf, options),
+        scenario if options.ha is None else _configure_ha(scenario, conf, options),
         disks=_configure_disks(scenario, conf, options),
         seed=scenario.seed if options.seed is None else options.seed,
         host_model=HostModel(options.host_model or scenario.host_model),
@@ -190,16 +189,16 @@ def _configure_corosync(
     return scenario, build_cluster_conf(scenario)
 
 
-def _configure_ha(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> HaSpec:
-    """Return the HA settings for the option `ha`. If there are no guests, enabling HA adds one to each node."""
+def _configure_ha(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> Scenario:
+    """Apply the option `ha`. If there are no guests, enabling HA adds one to each node."""
     if not options.ha:
-        return replace(scenario.ha, managed=False)
+        return scenario.without_ha()
     if scenario.start.database_compressed:
         option = f"{options.prefix}ha"
         raise UserError(f"{option} can't add guests to a scenario that starts from a config.db. Remove {option}.")
     guests = scenario.ha.get_placement(conf) or HaSpec(tuple(node.nodeid for node in conf.nodes)).get_placement(conf)
     # Listing the guests by name distinguishes this from a bare --conf, for which the UI would ask about HA.
-    return replace(scenario.ha, nodes=(), guests=guests, managed=True)
+    return replace(scenario, ha=replace(scenario.ha, nodes=(), guests=guests, managed=True))
 
 
 def _configure_disks(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> dict[str, str]:

@@ -189,7 +189,7 @@ def check_answer_job(assignment: Assignment, answer: Scenario, conf: CorosyncCon
     Raises:
         UserError: A requirement names a node that the student has removed from the cluster.
     """
-    answer = extract_current_branch(answer)
+    answer = replace(extract_current_branch(answer), idle_writes=assignment.scenario.idle_writes)
     end = assignment.scenario.stop_after
     if violation := next(_iter_rule_violations(assignment, answer), None):
         return violation

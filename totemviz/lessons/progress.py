@@ -246,7 +246,7 @@ def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
     source: Scenario | str = lesson.get_recording_name(record.completed_steps)
     if record.scenario or not source:
         try:
-            source = parse_scenario(record.scenario, lesson.name)
+            source = parse_scenario(record.scenario, lesson.name, is_saved=True)
             validate_scenario(source, lesson.conf, lesson.name)
         except (ScenarioError, ConfError):
             return None

@@ -1,4 +1,4 @@
-"""Keeps the meaning of the runs that version 1.0 saved."""
+"""Keeps the meaning of the runs that earlier versions saved."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ def upgrade_scenario(document: dict[str, Any], *, is_saved: bool = False) -> Any
 
     In version 1.0, a killed daemon was never restarted, so `kill` becomes `kill_permanently` in the runs that it saved.
     Its `write` didn't use a temporary file by default. In a handwritten scenario, both act as on a real node.
+    Likewise, only a handwritten scenario has `idle_writes` by default.
 
     Args:
         document: The parsed TOML document.
@@ -30,6 +31,8 @@ def upgrade_scenario(document: dict[str, Any], *, is_saved: bool = False) -> Any
                 table["action"] = "kill_permanently"
             elif table.get("action") == "write":
                 table.setdefault("replace", False)
+    else:
+        document.setdefault("idle_writes", True)
     return document
 
 

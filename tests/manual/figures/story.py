@@ -84,7 +84,9 @@ class Story:
 
         At the default time, the ring is still busy from the write in `VM_100`, so no node holds the token back.
         """
-        self.session = Simulation(*resolve_scenario(parse_scenario(settings, "figure"), "figure"))
+        self.session = Simulation(
+            *resolve_scenario(parse_scenario(f"idle_writes = false\n{settings}", "figure"), "figure")
+        )
         self.wait(at_s)
         self.run_until("happened(token_received, A)")
 

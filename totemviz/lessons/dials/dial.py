@@ -144,7 +144,7 @@ class Dial:
             scenario = _move_to_cluster(scenario, conf, self.conf)
             conf = _validate_scenario(scenario)
         if not self.allows_ha:
-            scenario = msgspec.structs.replace(scenario, ha=msgspec.structs.replace(scenario.ha, managed=False))
+            scenario = scenario.without_ha()
         label = self._format_value(value)
         target = _name_target([find_first_fault(scenario)], conf)
         writer = _name_target([action for action in scenario.interventions if isinstance(action, WriteFile)], conf)

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from random import Random
 from typing import Any, Literal
@@ -20,7 +20,7 @@ from totemviz.sim.host.guests import GuestManager
 from totemviz.sim.host.ha_file_access import PENDING, HaFileAccess
 from totemviz.sim.host.ha_process import ExitCallback, HaProcess, HaTask
 from totemviz.sim.host.processes import HostProcesses
-from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS, PVE_HA_CRM, PVE_HA_LRM, WATCHDOG_MUX, ThreadTask
+from totemviz.sim.host.threads import COROSYNC, PMXCFS, PVE_HA_CRM, PVE_HA_LRM, WATCHDOG_MUX, ThreadTask
 from totemviz.sim.host.watchdog import WatchdogDevice
 from totemviz.units import SECOND
 
@@ -71,13 +71,13 @@ class HaDaemons:
 
     # Starting and stopping
 
-    def start_all(self, cause: EventId, rng: Random | None = None) -> None:
-        """Schedule the start of watchdog-mux and pve-ha-crm in 2 seconds, and of pve-ha-lrm in 3 seconds.
+    def start_all(self, names: Sequence[str], cause: EventId, rng: Random | None = None) -> None:
+        """Schedule the start of the named daemons, each after its delay in `START_DELAY_S`.
 
         With `rng`, the first iteration of each daemon's main loop is cut short after a random 1 to 10 seconds. This
         spreads the lock renewals of the nodes over time, as in a real cluster whose nodes booted at different times.
         """
-        for name in reversed(HA_DAEMONS):
+        for name in reversed(names):
             first_round_s = 1 + rng.randrange(10) if rng is not None else 0
             self.processes.scheduler.after(START_DELAY_S[name] * SECOND, self.start, name, cause, first_round_s)
 

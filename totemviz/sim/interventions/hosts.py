@@ -90,7 +90,7 @@ class StartNode(Intervention, frozen=True, kw_only=True, tag="restart"):
 
     def explain_no_effect(self, world: SimulationApi) -> str:
         processes = world.hosts[self.node].processes
-        daemons = (COROSYNC, PMXCFS, *(HA_DAEMONS if world.has_ha else ()))
+        daemons = (COROSYNC, PMXCFS, *world.ha_daemons)
         if not all(map(processes.is_alive, daemons)):
             return ""
         is_stuck = any(processes.threads[name].blocked for name in (COROSYNC, PMXCFS))

@@ -66,8 +66,7 @@ class HostReporter(Reporter):
             self._read_pmxcfs(host),
             self._read_corosync(host),
         ]
-        if self._world.has_ha:
-            statuses += [self._read_ha_daemon(host, name) for name in HA_DAEMONS]
+        statuses += [self._read_ha_daemon(host, name) for name in self._world.ha_daemons]
         for status in statuses:
             self._board.report(node, status)
 
