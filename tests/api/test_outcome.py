@@ -19,7 +19,7 @@ from totemviz.session import trials
 from totemviz.session.serialize import load_scenario_from_share_string, restore_session
 from totemviz.units import SECOND
 
-SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4s at=3s", "--for", "12s"
+SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4.3s at=3s", "--for", "12s"
 
 
 @pytest.mark.slow

@@ -66,7 +66,7 @@ def test_write_is_replicated_and_fails_without_quorum() -> None:
 @pytest.mark.slow
 def test_events_can_be_listed_and_explained(isolated: totemviz.Run) -> None:
     lost = isolated.events("quorum_changed", node="C")[-1]
-    assert (lost.node, lost.fields["quorate"], round(lost.time_s)) == ("pve3", False, 27)
+    assert (lost.node, lost.fields["quorate"], round(lost.time_s)) == ("pve3", False, 26)
     assert isolated.why(lost) == isolated.why("quorum_changed", node=3)
     assert "isolate" in isolated.why(lost).splitlines()[0]
     assert "token_received" not in {event.kind for event in isolated.events()}

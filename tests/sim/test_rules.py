@@ -24,7 +24,7 @@ def test_every_rule_is_on_by_default_and_has_a_name() -> None:
 
 
 def test_option_and_scenario_file_switch_off_the_same_rule() -> None:
-    scenario, conf = switch_off(Scenario(), build_cluster_conf(Scenario()), ["quorum"])
+    scenario, conf = switch_off(Scenario(idle_writes=True), build_cluster_conf(Scenario()), ["quorum"])
     assert scenario == parse_scenario("[rules]\nquorum = false", "file")
     assert conf == build_cluster_conf(scenario)
     with pytest.raises(ScenarioError, match=r"unknown quirk or rule qorum.*quorum"):

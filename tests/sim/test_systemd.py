@@ -5,14 +5,15 @@ from __future__ import annotations
 import pytest
 
 from tests.sim.runs import find_events, run_faults
-from totemviz.events.events import NodeFenced, ProcessKilled, ProcessStarted, RestartAbandoned
+from totemviz.events.events import NO_CAUSE, NodeFenced, ProcessKilled, ProcessStarted, RestartAbandoned
 from totemviz.sim.interventions import KillPermanently, KillProcess
 from totemviz.sim.scenario import Scenario, dump_scenario, parse_scenario
 from totemviz.sim.world import World
 
 
 def list_starts(world: World, after_s: float = 2) -> list[str]:
-    return [body.process for _, body in find_events(world.timeline, ProcessStarted, after_s=after_s)]
+    starts = find_events(world.timeline, ProcessStarted, after_s=after_s)
+    return [body.process for event, body in starts if event.cause != NO_CAUSE]  # The LRM is still booting at 2 s.
 
 
 @pytest.mark.parametrize(

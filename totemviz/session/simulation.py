@@ -121,7 +121,7 @@ class Simulation(Session):
         `seek_to_simulated_end`.
         """
         scheduled_ns = [int(action.at) for action in self.scenario.interventions if action.after_event < 0]
-        up_ns = WARM_UP_HA_NS if self.world.has_ha else WARM_UP_NS
+        up_ns = WARM_UP_HA_NS if self.world.ha_daemons else WARM_UP_NS
         limit_ns = min(scheduled_ns, default=up_ns + MAX_WARM_UP_NS) - 1
         yield from self.iter_run_until(min(up_ns, limit_ns - IDLE_ROTATION_NS))
         while (event := self._next_event(limit_ns)) is not None:
