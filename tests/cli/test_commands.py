@@ -212,7 +212,7 @@ def test_settings_shows_current_values_and_never_overwrites_the_file(
     assert '"step.next"' in result.stdout
     assert run_totemviz("settings", "--init").stderr.endswith("already exists. Edit that file, or delete it first.\n")
     (tmp_path / "c.toml").write_text("[keys]\nplay = 'q'\n")
-    ignored = f"# Ignored: {tmp_path}/c.toml: 'q' is already the key of 'quit'. Change one of the two keys.\n"
+    ignored = f"# Ignored: {tmp_path / 'c.toml'}: 'q' is already the key of 'quit'. Change one of the two keys.\n"
     assert ignored in run_totemviz("settings").stdout
 
 

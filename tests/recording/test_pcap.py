@@ -5,6 +5,7 @@ from __future__ import annotations
 import gzip
 import lzma
 import random
+import re
 import struct
 from pathlib import Path
 
@@ -167,7 +168,7 @@ def test_error_names_the_actual_file_type(tmp_path: Path) -> None:
         (b"\x1f\x8b\xff\xff\xff", "The compressed data is damaged"),
     ):
         path.write_bytes(content)
-        with pytest.raises(CaptureError, match=f"^{path}: {message}"):
+        with pytest.raises(CaptureError, match=f"^{re.escape(str(path))}: {message}"):
             read_payloads(path)
     with pytest.raises(CaptureError, match=r"No such file or directory\. Check the path"):
         read_payloads(tmp_path / "missing.pcap")
