@@ -6,13 +6,21 @@ import pytest
 
 from tests.sim.runs import run_file
 from tests.tui.harness import drive
+from tests.tui.sessions import started
 from tests.views.synthetic import Playable, domino
 from totemviz.events.events import get_event_kind
+from totemviz.events.status import Status
 from totemviz.protocols.corosync import effects as corosync
 from totemviz.protocols.pmxcfs import effects as pmxcfs
 from totemviz.protocols.totem import effects as totem
+from totemviz.sim import interventions as do
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.pages.details.source_code_page import find_callers, find_event_sources, find_upstream_reference
+from totemviz.tui.pages.details.source_search import (
+    find_callers,
+    find_event_sources,
+    find_sources,
+    find_upstream_reference,
+)
 from totemviz.tui.widgets.messages import SeekToEvent
 
 PROTOCOL = [module.__name__ for module in (totem, corosync, pmxcfs)]
@@ -44,7 +52,7 @@ def test_each_stage_is_attributed_to_the_function_that_performs_it():
 
 @pytest.mark.slow
 def test_every_event_of_a_run_has_a_function_with_highlighted_lines(run):
-    for event in one_of_each(run):
+    for event in one_of_each(event for event in run if not isinstance(event.body, Status)):
         functions = find_event_sources(event)
         assert functions, get_event_kind(event.body)
         assert all(function.marked for function in functions)
@@ -107,5 +115,40 @@ async def test_page_shows_the_highlighted_lines_at_every_event():
         for position in range(0, len(session.timeline), 35):
             user.simulator.post_message(SeekToEvent(position))
             await user.settle()
-            if find_event_sources(session.cursor.event):
+            if any(function.marked for function in find_sources(session.timeline, session.cursor.event)):
                 assert any(line.startswith("▸") for line in user.lines), position
+
+
+async def test_the_code_beside_the_ring_follows_the_stages():
+    async with drive(TotemvizApp(started()), size=(170, 24)) as user:
+        names = {}
+        for _ in range(4):
+            await user.press("right")
+            panel = user.simulator.views.source
+            names[type(user.workspace.state.last_event.body)] = user.lines[panel.region.y][panel.region.x :].split()[0]
+        assert names == {
+            totem.TokenReceived: "_receive",
+            totem.RetransmitChecked: "_check_retransmits",
+            totem.MessagesMulticast: "_multicast",
+            totem.TokenPassed: "_update_and_pass",
+        }
+        assert user.simulator.views.visible_content.region.right == panel.region.x
+        for is_shown in (False, True):
+            await user.command("source.beside")
+            assert ("token.py" in user.text) is is_shown
+        await user.resize(169, 24)
+        assert "token.py" not in user.text
+
+
+async def test_each_link_of_a_cascade_shows_the_function_that_caused_it():
+    session = started()
+    session.intervene(do.CutPower(node=3))
+    async with drive(TotemvizApp(session), size=(80, 24)) as user:
+        await user.command("tab.source")
+        names = {}
+        while "removed" not in names:
+            await user.press("right")
+            for span in user.workspace.step.spans:
+                names.setdefault(span.state, user.lines[user.simulator.views.region.y].split()[0])
+        assert names["token_timeout"] == "handle_token_loss_in_operational"
+        assert names["removed"] == "enter_operational"

@@ -16,7 +16,14 @@ from totemviz.views.drawing.palette import Palette
 from totemviz.views.names import Page
 
 if TYPE_CHECKING:
+    from totemviz.tui.pages.details.source_code_page import SourceCodePage
     from totemviz.tui.pages.timeline import TimelineView
+
+SOURCE_WIDTH = 90
+"""The columns of the source code beside the ring."""
+
+MIN_RING_WIDTH = 80
+RING_WIDTH_PER_NODE = 15
 
 
 def _create_timeline(*, explains: bool = False) -> TimelineView:
@@ -69,6 +76,7 @@ class ViewSwitcher(ContentSwitcher):
         view = _create_view(Page.CLUSTER)
         view.id = _get_view_id(Page.CLUSTER)
         super().__init__(view, initial=view.id)
+        self.source: SourceCodePage | None = None
 
     @property
     def timeline(self) -> TimelineView | None:
@@ -104,3 +112,21 @@ class ViewSwitcher(ContentSwitcher):
         if isinstance(view, CanvasWidget):
             view.palette = palette
             view.render_context = context
+
+    def show_source(self, context: RenderContext, palette: Palette, *, is_wanted: bool) -> None:
+        """Show the code of the current step beside the Cluster view if it is wanted and fits, or else hide it."""
+        ring_width = max(MIN_RING_WIDTH, RING_WIDTH_PER_NODE * len(context.state.nodes))
+        has_room = self.is_mounted and self.app.size.width >= ring_width + SOURCE_WIDTH
+        if not (is_wanted and has_room and self.page is Page.CLUSTER):
+            if self.source is not None:
+                self.source.display = False
+            return
+        if self.source is None:
+            from totemviz.tui.pages.details.source_code_page import SourceCodePage
+
+            self.source = SourceCodePage(id="source-beside")
+            self.source.styles.width = SOURCE_WIDTH
+            self.mount(self.source)
+        self.source.display = True
+        self.source.palette = palette
+        self.source.render_context = context

@@ -221,6 +221,8 @@ class SimulatorScreen(WorkspaceScreen):
             self.lesson_panel.scroll_text(pages)
         elif isinstance(view := self.views.visible_content, Navigable):
             view.move_page(pages)
+        elif self.views.source is not None:
+            self.views.source.move_page(pages)
 
     def action_change_subject(self) -> None:
         if self._can_leave_lesson_path() and self._can_inspect():

@@ -16,7 +16,7 @@ from textual.screen import Screen
 from textual.widgets import Input, Static
 
 from totemviz.events.events import Event
-from totemviz.model.steps.layers import ALL_LAYERS, SUBJECT_LAYERS, Layer, resolve_layers
+from totemviz.model.steps.layers import ALL_LAYERS, SUBJECT_LAYERS, Layer, Subject, resolve_layers
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.stages import VISIT_STAGE_TYPES
 from totemviz.session.session import Session
@@ -80,6 +80,9 @@ class WorkspaceScreen(Screen[None]):
 
     selected_node = var(0, init=False)
     """The ID of the node that dialogs and the Details view refer to, or 0 for none."""
+
+    wants_source = var(True, init=False)
+    """Whether a wide terminal shows the source code beside the ring."""
 
     event_filter: var[Callable[[Event], bool] | None] = var(None, init=False)
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
@@ -149,6 +152,9 @@ class WorkspaceScreen(Screen[None]):
     def on_mount(self) -> None:
         self.redraw()
 
+    def on_resize(self) -> None:
+        self.redraw()
+
     def on_screen_resume(self, event: events.ScreenResume) -> None:
         event.refresh_styles = False  # Restyling every widget after each dialog is slow and has no effect here.
 
@@ -208,7 +214,7 @@ class WorkspaceScreen(Screen[None]):
         """Update all visible widgets from the workspace, as soon as the terminal has displayed the previous frame."""
         self._throttle.draw_when_ready(self.redraw_now)
 
-    watch_selected_node = watch_event_filter = watch_palette = redraw
+    watch_selected_node = watch_wants_source = watch_event_filter = watch_palette = redraw
 
     def watch_page(self, page: Page) -> None:
         self.views.page = self.header.page = self._tabs.page = page
@@ -266,6 +272,8 @@ class WorkspaceScreen(Screen[None]):
         self._update_comparison()
         layers = revealed if context.in_lesson else SUBJECT_LAYERS[workspace.subject]
         self.views.show(context, self.palette, layers, time.monotonic() if context.playing else 0.0)
+        shows_ring = workspace.subject is Subject.TOKEN and not context.in_lesson
+        self.views.show_source(context, self.palette, is_wanted=shows_ring and self.wants_source)
         self.footer.hints = self._choose_key_hints(context)
 
     def _update_comparison(self) -> None:

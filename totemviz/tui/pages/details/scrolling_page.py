@@ -10,7 +10,6 @@ from textual.scroll_view import ScrollView
 from totemviz.tui.widgets.canvas_widget import CanvasWidget, Navigable
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext
-from totemviz.views.drawing.palette import CURSOR_BACKGROUND
 from totemviz.views.drawing.text import Line
 
 SCROLLBAR_WIDTH = 1
@@ -70,18 +69,10 @@ class TextPage(ScrollingPage):
         """Return all lines of the page, regardless of its height. Subclasses must implement this."""
         raise NotImplementedError
 
-    def find_marked_rows(self, lines: list[Line]) -> list[int]:
-        """Return the indexes of the lines to highlight. The page scrolls to the first one. The default is none."""
-        return []
-
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         canvas = Canvas(width, height)
         end = width - SCROLLBAR_WIDTH
         lines = self.list_lines(context, end)
-        marked = self.find_marked_rows(lines)
-        preferred_top = marked[0] - height // 2 if marked and marked[0] >= height else 0
-        for y, row in enumerate(self.place_window(len(lines), height, context.position, preferred_top)):
+        for y, row in enumerate(self.place_window(len(lines), height, context.position, 0)):
             canvas.put_line(0, y, lines[row], end)
-            if row in marked:
-                canvas.shade(0, y, width, 1, CURSOR_BACKGROUND)
         return canvas
