@@ -114,6 +114,7 @@ def test_operation_is_applied_to_file_contents(io, data, before, after):
     assert read_all(files) == ({} if after is None else {"f": after})
 
 
+@pytest.mark.needs("unix")
 def test_device_characteristics_match_the_unix_vfs(vfs, tmp_path):
     flags = [apsw.SQLITE_OPEN_MAIN_DB | apsw.SQLITE_OPEN_CREATE | apsw.SQLITE_OPEN_READWRITE, 0]
     real = apsw.VFSFile("unix", str(tmp_path / "real.db"), list(flags))
