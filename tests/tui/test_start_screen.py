@@ -56,9 +56,9 @@ async def test_picture_is_centered_and_has_the_colors_of_the_theme() -> None:
 
 
 @pytest.mark.slow
-async def test_picture_shows_a_write_and_escape_has_nowhere_to_go() -> None:
+async def test_picture_shows_the_ring_and_escape_has_nowhere_to_go() -> None:
     async with drive(TotemvizApp(start_screen=True)) as user:
-        await user.wait_until(lambda: "100.conf" in user.text)
+        await user.wait_until(lambda: "send queue" in user.text)
         pictures = set()
         for _ in user.app.screen._frames:
             user.app.screen._show_next_frame()

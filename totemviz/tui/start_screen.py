@@ -1,4 +1,4 @@
-"""The start screen, with the name of the program, a live picture of a write, and the main menu."""
+"""The start screen, with the name of the program, a live picture of the ring, and the main menu."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from textual.screen import Screen
 from textual.widgets import OptionList, Static
 
 from totemviz.model.steps.layers import resolve_layers
+from totemviz.model.steps.step import Step
 from totemviz.session.jobs import Job
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
@@ -29,7 +30,6 @@ from totemviz.tui.widgets.dialogs import JobRunner, MenuItem, build_menu_options
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.tui.widgets.narration_bar import narrate
-from totemviz.units import MS
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette
 
@@ -38,19 +38,17 @@ LOGO = (
     (" █  █ █  █  █▄█ █ █ █ ", "█ █ █  ▄▀"),
     (" █▄ █▄█  █▄ █▄▄ █ █ █ ", "▀▄▀ █ █▄▄"),
 )
-TAGLINE = "See how corosync and pmxcfs keep a Proxmox VE cluster in sync."
+TAGLINE = "See how Totem and pmxcfs keep a Proxmox VE cluster in sync."
 RETURN_COMMAND = Command("back", "Continue", "", description="Return to where you were")
 MENU_CHROME_WIDTH = 6
 """The columns that the gap before the descriptions, the padding, and the scrollbar need."""
 
-FRAME_INTERVAL_S = 0.7
+FRAME_INTERVAL_S = 1.5
 BOOT_SLICE_S = 0.03
-MAX_FRAMES = 40
-FIRST_WRITE_NS = 50 * MS
-"""The simulated time that is allowed for the write that precedes the animation."""
+FRAME_COUNT = 12
 
-LAYERS = resolve_layers(["value", "ring", "messages"])
-"""The picture shows only the ring and the value on each node, which need no explanation."""
+LAYERS = resolve_layers(["slots"])
+"""The picture shows only the ring and the messages on each node."""
 
 
 def _draw_logo(rows: Sequence[tuple[str, str]]) -> Content:
@@ -58,30 +56,26 @@ def _draw_logo(rows: Sequence[tuple[str, str]]) -> Content:
 
 
 @cache
-def _get_write_recorder() -> JobRunner:
-    """Return the runner of `_record_write`, which is shared so that the write is simulated only once."""
-    return JobRunner(_record_write())
+def _get_step_recorder() -> JobRunner:
+    """Return the runner of `_record_steps`, which is shared so that the animation is simulated only once."""
+    return JobRunner(_record_steps())
 
 
-def _record_write() -> Job[tuple[Simulation, list[int]]]:
-    """Return a job that simulates an ordinary write, and returns the session and the IDs of the events to show."""
-    from totemviz.sim.interventions import WriteFile, WriteInPlace  # noqa: PLC0415 - not needed for the first frame
+def _record_steps() -> Job[tuple[Simulation, list[Step]]]:
+    """Return a job in which each node sends a message. Its result is the session and the steps to show."""
+    from totemviz.sim.interventions import SendMessage  # noqa: PLC0415 - not needed for the first frame
     from totemviz.sim.scenario import Scenario, build_cluster_conf  # noqa: PLC0415
 
     session = Simulation(Scenario(), build_cluster_conf(Scenario()))
     for _ in session.iter_warm_up():
         yield 0.0
-    # The first write after pmxcfs starts calls fsync, which an ordinary write doesn't, so that write isn't shown.
-    session.intervene(WriteFile(node=1, content="memory: 2048\n"))
-    for _ in session.iter_run_until(session.cursor_time_ns + FIRST_WRITE_NS):
+    for nodeid in sorted(session.world.hosts):
+        session.intervene(SendMessage(node=nodeid))
+    steps = []
+    for step in islice(Stepper(session, LAYERS).iter_steps(), FRAME_COUNT):
+        steps.append(step)
         yield 0.0
-    session.intervene(WriteInPlace(node=1, content="memory: 4096\n"))
-    frames: list[int] = []
-    end_ns = session.cursor_time_ns + 2 * MS
-    for step in islice(Stepper(session, LAYERS).iter_steps(end_ns), MAX_FRAMES):
-        frames.append(step.moment.event_id)
-        yield 0.0
-    return session, frames
+    return session, steps
 
 
 class StartScreen(Screen[None]):
@@ -111,7 +105,7 @@ class StartScreen(Screen[None]):
         self._footer = KeyFooter(keymap)
         self._footer.hints = (KeyHint("down"), KeyHint("lesson.next", "open"))
         self._session: Simulation | None = None
-        self._frames: list[int] = []
+        self._frames: list[Step] = []
         self._frame_count = 0
 
     def compose(self) -> ComposeResult:
@@ -130,7 +124,7 @@ class StartScreen(Screen[None]):
         self._fill_menu()
         if self._can_return:
             self.menu.highlighted = self.entries.index(RETURN_COMMAND)
-        self.call_after_refresh(self._prepare_picture, _get_write_recorder())
+        self.call_after_refresh(self._prepare_picture, _get_step_recorder())
 
     def on_resize(self) -> None:
         self._fill_menu()
@@ -168,8 +162,9 @@ class StartScreen(Screen[None]):
     def _draw_picture(self) -> None:
         if (session := self._session) is None:
             return
-        session.cursor.move_to(self._frames[self._frame_count % len(self._frames)])
-        context = RenderContext(session, session.cursor_time_ns)
+        step = self._frames[self._frame_count % len(self._frames)]
+        session.show(step)
+        context = RenderContext(session, session.cursor_time_ns, step=step)
         self._picture.revealed = LAYERS
         self._picture.render_context = context
         self._caption.update(Content(next(iter(narrate(context, LAYERS)), "")), layout=False)
