@@ -21,6 +21,8 @@ _PACKET_ACTIONS = ("drop_token", "drop_message", "drop_packet", "delay_packet", 
 
 def choose_opening_subject(session: Session) -> Subject:
     """Return the subject that shows what a run is about, including the part of it that lies ahead of the cursor."""
+    if session.panel in list(Subject):
+        return Subject(session.panel)
     state = session.cursor.state
     if _has_damaged_files(state):
         return Subject.WRITE
