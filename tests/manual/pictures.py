@@ -17,6 +17,7 @@ from unittest.mock import patch
 
 from tests.manual.figures.catalog import FIGURES, IMAGES, record_steps, render_figure_files
 from totemviz.api.scenario_builder import READY_TIME, ClusterOptions, build_scenario
+from totemviz.events.events import Event
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.experiment import Experiment
@@ -24,7 +25,7 @@ from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import Lesson
 from totemviz.model.debugger.conditions import compile_condition
 from totemviz.model.steps.sizes import StepSize
-from totemviz.session.jobs import run_job
+from totemviz.protocols.totem.effects import PacketDelivered, RetransmitChecked, TokenReceived
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
@@ -60,15 +61,6 @@ async def intervene(recorder: ScreenRecorder, *interventions: do.Intervention, d
     recorder.capture(duration_s)
 
 
-async def run_until(recorder: ScreenRecorder, condition: str, duration_s: float = 2.5) -> None:
-    """Run the simulation until a condition is true, and add a frame."""
-    simulation = get_simulation(recorder)
-    compiled = compile_condition(condition, build_node_infos(simulation.world.conf))
-    assert run_job(simulation.run_until_job(compiled, 300 * SECOND)), condition
-    await recorder.refresh()
-    recorder.capture(duration_s)
-
-
 async def step_until(
     recorder: ScreenRecorder, condition: str, size: StepSize = StepSize.STEP, duration_s: float = 1.8
 ) -> None:
@@ -84,16 +76,38 @@ async def step_until(
     raise AssertionError(f"{condition} didn't become true")
 
 
+def start_sandbox() -> Session:
+    """Return the session of `totemviz run`."""
+    simulation = Simulation(*build_scenario(ClusterOptions()))
+    simulation.warm_up()
+    return simulation
+
+
+async def step_to(recorder: ScreenRecorder, is_reached: Callable[[Event], object]) -> None:
+    """Press → until the cursor is at some event."""
+    for _ in range(40):
+        await recorder.press("right")
+        if is_reached(recorder.app.workspace.state.last_event):
+            return
+    raise AssertionError("The steps don't reach the event")
+
+
 async def show_overview(recorder: ScreenRecorder) -> None:
-    """Begin with the whole chain from the disk to the watchdog, and leave time to read each headline."""
-    simulation = get_simulation(recorder)
-    simulation.intervene(do.InjectDiskFault(node=3, fault="stuck"))
-    await run_until(recorder, "node(C).reset_in < 45s", duration_s=3)
-    await recorder.play(32 * SECOND, frame_count=4, duration_s=0.8)  # Only the numbers and the bar change.
-    await run_until(recorder, "node_fenced", duration_s=4)
-    simulation.advance(90 * SECOND)
-    await recorder.press("2")
-    recorder.capture(8)
+    """Send a message, drop one copy, and follow its repair, with the keys that the README names."""
+    await recorder.press("m")
+    await step_to(recorder, lambda event: isinstance(event.body, TokenReceived) and event.node == 1)
+    recorder.capture(2)
+    await recorder.step(count=3, duration_s=2)
+    await recorder.step("d", duration_s=1.5)
+    await recorder.step("enter", duration_s=2.5)
+    await step_to(recorder, lambda event: isinstance(event.body, RetransmitChecked) and event.body.missing)
+    recorder.capture(2.5)
+    await step_to(recorder, lambda event: isinstance(event.body, RetransmitChecked) and event.body.requested)
+    recorder.capture(2.5)
+    await step_to(recorder, lambda event: isinstance(event.body, RetransmitChecked) and event.body.resent)
+    recorder.capture(2.5)
+    await step_to(recorder, lambda event: isinstance(event.body, PacketDelivered))
+    recorder.capture()
 
 
 async def show_hung_disk_timeline(recorder: ScreenRecorder) -> None:
@@ -112,17 +126,26 @@ async def show_lesson(recorder: ScreenRecorder) -> None:
 
 
 @cache
-def compare_disks() -> Experiment:
-    """Return the finished dial, which both sizes of its picture share. More runs would give the same verdicts."""
-    experiment = Experiment(find_dial("system-disk"), run_count=1)
+def finish_dial(name: str) -> Experiment:
+    """Return a dial with one run for each position, which both sizes of its picture share."""
+    experiment = Experiment(find_dial(name), run_count=1)
     while chain := experiment.find_next_chain():
         chain.advance()
     return experiment
 
 
 async def show_disks(recorder: ScreenRecorder) -> None:
-    recorder.app.call_later(recorder.app.dials.show, compare_disks())
+    recorder.app.call_later(recorder.app.dials.show, finish_dial("system-disk"))
     await recorder.refresh()
+
+
+async def show_dominoes(recorder: ScreenRecorder) -> None:
+    experiment = finish_dial("fsync-stall")
+    experiment.select(experiment.dial.file.values.index("1s"))
+    recorder.app.call_later(recorder.app.dials.show, experiment)
+    await recorder.refresh()
+    recorder.capture(2)
+    await recorder.step(count=7, duration_s=2)
 
 
 def simulate_what_if(**options: Any) -> Callable[[], Simulation]:
@@ -160,7 +183,7 @@ class Picture(NamedTuple):
 
 
 PICTURES = {
-    "overview": Picture("A hung disk gets a node fenced", start_ha_cluster, show_overview, (104, 32), 0),
+    "overview": Picture("A message is sent, dropped, and resent", start_sandbox, show_overview, (96, 28), 2),
     "timeline": Picture("A hung disk in the Timeline view", start_ha_cluster, show_hung_disk_timeline, (120, 32)),
     "recording": Picture(
         "A real recording and its simulation",
@@ -192,7 +215,8 @@ PICTURES = {
         show_timeline_after(75),
         (120, 32),
     ),
-    "lesson": Picture("A lesson", lambda: find_lesson("four-stages"), show_lesson, (120, 32)),
+    "lesson": Picture("A lesson", lambda: find_lesson("the-problem"), show_lesson, (96, 24)),
+    "dominoes": Picture("A longer disk stall topples more dominoes", lambda: None, show_dominoes, (96, 32)),
     "disks": Picture("Compare disks", lambda: None, show_disks, (100, 32)),
 }
 

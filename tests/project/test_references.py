@@ -1,4 +1,4 @@
-"""Tests that the files that comments and pages name exist, and that the README's `journalctl` command works."""
+"""Tests that the files that comments and pages name exist, and that the manual's `journalctl` command works."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.commands import run_totemviz
 from tests.paths import ROOT
 from tests.requirements import JOURNAL_REMOTE
 
-README = ROOT / "README.md"
+REBOOT_GUIDE = ROOT / "assets/docs/guides/node-reboot.md"
 
 
 FILE_NAME = re.compile(r"(?<![\w*{}$>/.-])[\w-]+(?:/[\w.-]+)*\.(?:py|toml|md|m?js|t?css|html|ya?ml)\b(?![.(/]\w|\()")
@@ -80,8 +80,8 @@ def test_protocol_code_names_the_puzzle_for_each_of_its_rules() -> None:
 
 
 @pytest.mark.needs("journal")
-def test_readme_journalctl_command_includes_all_services_and_boots(tmp_path: Path) -> None:
-    """Run the `journalctl` command from the README on a generated journal."""
+def test_journalctl_command_includes_all_services_and_boots(tmp_path: Path) -> None:
+    """Run the `journalctl` command from the manual on a generated journal."""
     now_us = int(time.time() * 1e6)
     messages = [
         ("corosync", "  [KNET  ] link: host: 2 link: 0 is down"),
@@ -110,7 +110,7 @@ def test_readme_journalctl_command_includes_all_services_and_boots(tmp_path: Pat
     subprocess.run(
         [JOURNAL_REMOTE, "-o", "night.journal", "night.export"], cwd=tmp_path, check=True, capture_output=True
     )
-    (command,) = re.findall(r"journalctl [^>`\n]*(?=>)", README.read_text(encoding="utf-8"))
+    (command,) = re.findall(r"journalctl [^>`\n]*(?=>)", REBOOT_GUIDE.read_text(encoding="utf-8"))
     arguments = ["journalctl", "--file", "night.journal", *command.split()[1:]]
     log = subprocess.run(arguments, cwd=tmp_path, check=True, capture_output=True, text=True).stdout
     assert [text for _, text in messages if text not in log] == []

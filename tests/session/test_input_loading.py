@@ -61,8 +61,14 @@ SAMPLES = {
     FileType.LESSON: (b'title = "One"\n[[steps]]\n',),
     FileType.SCENARIO: (b"[cluster]\n", *(f"# what\n\n{field} = 1".encode() for field in Scenario.__struct_fields__)),
     FileType.CONF: (CONF, b"# generated\n" + CONF.replace(b"\n", b"\r\n")),
-    FileType.LOG: (LOG, b"My conf:\n" + CONF + b"\n" + LOG, bytes(9000) + LOG, b'{"MESSAGE":"x"}'),
-    FileType.TEXT: (b"", b"hello", LOG.decode().encode("utf-16")),
+    FileType.LOG: (
+        LOG,
+        b"My conf:\n" + CONF + b"\n" + LOG,
+        bytes(9000) + LOG,
+        b'{"MESSAGE":"x"}',
+        LOG.decode().encode("utf-16"),
+    ),
+    FileType.TEXT: (b"", b"hello"),
 }
 
 
