@@ -57,9 +57,9 @@ def explain(
         raise UserError(f"No input was given. Pass a log file, or run: {JOURNALCTL_COMMAND} | totemviz explain")
     inputs = open_inputs(files or ("-",), conf, authkeys)
     if inputs.primary_type is FileType.CONF:
-        from totemviz.lint.report import lint_file
+        from totemviz.lint.report import lint_post
 
-        return print_lint_report(lint_file(inputs.sources[FileType.CONF][0]), output_format)
+        return print_lint_report(lint_post(inputs.sources[FileType.CONF][0]), output_format)
     with show_read_progress(inputs, print_warnings=False):
         report = build_explain_report(inputs)
     if output_format is None and report.json_fields["outcome"]["states_s"]:

@@ -41,6 +41,10 @@ def lint_conf(conf: CorosyncConf) -> list[LintWarning]:
     return sorted(warnings, key=lambda warning: list(LintSeverity).index(warning.severity))
 
 
+_SECTION_START = re.compile(r"^[ \t\ufeff]*\w+[ \t]*\{", re.MULTILINE)
+_UNCOMMENTED_TEXT = re.compile(r"^[ \t]*[^#\s]", re.MULTILINE)
+
+
 def lint_file(source: InputSource) -> Report:
     """Read a corosync.conf, and return the report on it.
 
@@ -54,6 +58,26 @@ def lint_file(source: InputSource) -> Report:
         raise UserError(f"{source.name}: The file is in {name}, which corosync can't read. Save it as plain UTF-8.")
     report = build_lint_report(*parse_leniently(text, source.name))
     return msgspec.structs.replace(report, warnings=tuple(map(str, source.warnings)))
+
+
+def lint_post(source: InputSource) -> Report:
+    """Return the report on a corosync.conf that might have other text before and after it, as in a forum post.
+
+    Raises:
+        UserError: The source doesn't contain a corosync.conf that can be parsed.
+        OSError: The source can't be read.
+    """
+    text = read_conf_text(source)
+    first_section = _SECTION_START.search(text)
+    start = first_section.start() if first_section else 0
+    end = text.rfind("}") + 1
+    is_complete = end > text.rfind("{")
+    if not is_complete or not _UNCOMMENTED_TEXT.search(f"{text[:start]}\n{text[end:]}"):
+        return lint_file(source)
+    blank_lines = "\n" * text.count("\n", 0, start)  # The line numbers still refer to the post.
+    report = build_lint_report(*parse_leniently(f"{blank_lines}{text[start:end]}\n", source.name))
+    note = "The text around the configuration was ignored. If it is part of the file, corosync might reject it."
+    return msgspec.structs.replace(report, warnings=(*map(str, source.warnings), note))
 
 
 def _make_finding(kind: str, place: str, text: str) -> dict[str, object]:

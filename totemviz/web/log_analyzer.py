@@ -15,7 +15,7 @@ import msgspec
 
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
-from totemviz.lint.report import lint_file
+from totemviz.lint.report import lint_post
 from totemviz.recording.input_files import InputOpener
 from totemviz.recording.inputs import Inputs
 from totemviz.report.document import Report
@@ -72,7 +72,7 @@ def render_shared_timeline_picture(encoded: str) -> str:
 
 def _analyze(inputs: Inputs, theme: Theme) -> dict[str, Any]:
     if inputs.primary_type is FileType.CONF:
-        report = lint_file(inputs.sources[FileType.CONF][0])
+        report = lint_post(inputs.sources[FileType.CONF][0])
         chart = None
     elif inputs.primary_type is FileType.LOG:
         report = build_explain_report(inputs)
