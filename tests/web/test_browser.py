@@ -20,6 +20,7 @@ from tests.paths import TESTS
 from tests.recording.capture_files import write_encrypted_capture
 from tests.web.browser import BROWSER_TEST, READ_TERMINAL_JS, TIMEOUT_S, BrowserUser, open_site, serve
 from totemviz.lessons.catalog import find_lesson, find_level
+from totemviz.lessons.recordings import find_recording
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.web.build import RELEASE_GLOB
 
@@ -91,6 +92,13 @@ def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_byte
         page.tap("#example")
         page.wait_for_selector("#report figure >> text=pve4", state="detached")
         page.wait_for_selector("#report h2 >> text=pve3")
+        logs = find_recording("disk-stops-token").directory
+        for name in ("pve1", "pve2"):
+            page.set_input_files("#drop input", logs / f"{name}.log")
+        page.wait_for_selector("#report >> text=from pve1 and pve2")
+        user.check_accessibility()
+        page.tap("#chosen button")
+        assert not page.inner_text("#report")
 
 
 def test_lesson_can_be_read_before_python_has_loaded(site: Path) -> None:

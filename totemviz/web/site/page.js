@@ -1,6 +1,8 @@
 // The script of every page. It loads the simulator and the log analyzer only when they are needed.
 const { body } = document;
 let app; // A promise for the simulator, which is set when it starts to load.
+const chosen = document.getElementById("chosen"); // Only the log analyzer's page has a list of files.
+const chosenFiles = new Map();
 
 function showStatus(text) {
     Object.assign(document.getElementById("status"), { textContent: text, className: text && "loading" });
@@ -61,6 +63,21 @@ async function openInSimulator(files) {
     (await loadApp("#play")).show(location.hash, { files });
 }
 
+/** Add files to the list, and return all of its files. A file replaces an earlier one with the same name. */
+function chooseFiles(files) {
+    if (!chosen) return files;
+    for (const file of files) chosenFiles.set(file.name, file);
+    chosen.querySelector("span").textContent = `Files: ${[...chosenFiles.keys()].join(", ")}`;
+    chosen.hidden = false;
+    return [...chosenFiles.values()];
+}
+
+function removeFiles() {
+    chosenFiles.clear();
+    chosen.hidden = true;
+    document.getElementById("report").textContent = "";
+}
+
 /** Analyze the files that the user has dropped or selected. Captures and saved runs open in the simulator. */
 async function openFiles(fileList) {
     const reads = [...fileList].map(async file => ({ name: file.name, content: await file.arrayBuffer() }));
@@ -69,14 +86,15 @@ async function openFiles(fileList) {
         history.pushState(null, "", location.pathname);
         await route();
     }
-    const files = await Promise.all(reads);
+    const files = chooseFiles(await Promise.all(reads));
     (await loadAnalyzer()).analyze(files, openInSimulator);
 }
 
 async function analyzeExample() {
     const response = await fetch(new URL("example.log", import.meta.url)).catch(() => null);
-    if (response?.ok) openFiles([new File([await response.blob()], "example.log")]);
-    else showStatus("The example couldn't be downloaded. Reload the page to try again.");
+    if (!response?.ok) return showStatus("The example couldn't be downloaded. Reload the page to try again.");
+    removeFiles(); // The example is from another cluster, so it is never combined with the user's files.
+    (await loadAnalyzer()).analyze([{ name: "example.log", content: await response.arrayBuffer() }], openInSimulator);
 }
 
 function handleFileInput() {
@@ -144,6 +162,7 @@ if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function"
     handleFileInput();
     const textArea = document.getElementById("pasted");
     if (textArea) handlePastedText(textArea);
+    chosen?.querySelector("button").addEventListener("click", removeFiles);
     document.getElementById("example")?.addEventListener("click", analyzeExample);
 
     // Preload the simulator while the pointer rests on the start button.
