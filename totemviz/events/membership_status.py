@@ -29,7 +29,8 @@ class MembershipStatuses:
         """
         if len(members) == 1 and not left:  # Every corosync starts in a membership of its own.
             return {}
-        absent = sorted({*self._states, *left}.difference(members))
+        self._states = dict.fromkeys(left, State.UNKNOWN) | self._states
+        absent = sorted(self._states.keys() - members)
         other_side = tuple(nodeid for nodeid in absent if nodeid not in stopped)
         is_larger_side = len(members) > len(other_side)
         were_all_removed = all(self._states.get(nodeid) is State.REMOVED for nodeid in members)
@@ -54,9 +55,9 @@ class MembershipStatuses:
 
     def change(self, nodeid: int, joined: Collection[int], gone: Collection[int]) -> dict[int, Status]:
         """Apply a membership change that `nodeid` logged without a member list, and return the changed statuses."""
-        statuses = {peer: Status(Part.MEMBERSHIP, State.UNKNOWN) for peer in joined if peer != nodeid}
+        statuses = {peer: Status(Part.MEMBERSHIP, State.OK) for peer in joined if peer != nodeid}
         if statuses:
-            statuses[nodeid] = Status(Part.MEMBERSHIP, State.UNKNOWN)
+            statuses[nodeid] = Status(Part.MEMBERSHIP, State.OK)
         if len(gone) == 1:  # One node is never the larger side.
             statuses |= dict.fromkeys(gone, Status(Part.MEMBERSHIP, State.REMOVED, peers=(nodeid,)))
         elif gone and self._states.get(nodeid) is not State.REMOVED:

@@ -56,6 +56,7 @@ class State(StrEnum):
     GUEST_ERROR = auto()
     GUEST_DOWN = auto()
     GUEST_STRANDED = auto()
+    GUEST_REASSIGNED = auto()
 
     # Quorum and membership
     NO_QUORUM = auto()
@@ -91,6 +92,7 @@ class State(StrEnum):
     PMXCFS_DISCONNECTED = auto()
 
     # The ring
+    MESSAGE_STUCK = auto()
     TOKEN_LATE = auto()
     FORMING = auto()
     SERVICES_SYNCING = auto()

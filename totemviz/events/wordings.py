@@ -9,7 +9,9 @@ from typing import TypeAlias
 NodeFormatter: TypeAlias = Callable[[Collection[int]], str]
 """Returns the words for some node IDs, such as `A and B` or `pve1 and pve2`."""
 
-_PLACEHOLDERS = frozenset({"who", "peers", "links", "name", "detail", "left", "duration", "margin"})
+_PLACEHOLDERS = frozenset(
+    {"who", "peers", "links", "name", "detail", "left", "duration", "margin", "minimum", "others"}
+)
 _PLACEHOLDER = re.compile(r"\{([^{}]*)\}")
 _PLURAL = re.compile(r"\{([^{}|]*)\|([^{}|]*)\}")
 _OPTIONAL = re.compile(r"\[([^][]*\{[^][]*)\]")

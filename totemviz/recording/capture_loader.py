@@ -25,6 +25,7 @@ from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.config import TotemConfig, Transport
 from totemviz.recording.capture_problems import explain_missing_messages, iter_warnings
+from totemviz.recording.observers.blocked_corosync import find_blocked_corosync
 from totemviz.recording.observers.blocked_pmxcfs import PMXCFS_GROUPS, find_blocked_pmxcfs
 from totemviz.recording.observers.coverage import Coverage
 from totemviz.recording.observers.event_builder import EventBuilder
@@ -302,6 +303,7 @@ def _list_scans(traffic: Traffic, coverage: Coverage) -> list[Iterable[Inference
         find_silences(traffic, coverage),
         find_link_changes(traffic, resets),
         find_lost_messages(traffic),
+        find_blocked_corosync(traffic),
         find_blocked_pmxcfs(traffic),
         find_writes(traffic),
         # These two depend on the timeouts, which a reload can change.

@@ -25,12 +25,13 @@ from totemviz.protocols.totem.effects import Log, MembershipInstalled, StateEnte
 from totemviz.protocols.totem.states import OPERATIONAL, GatherReason
 from totemviz.recording.capture_loader import Recording
 from totemviz.recording.clocks import align_logs, find_capture_shift_ns
-from totemviz.recording.logs.guests import find_guest_outages
+from totemviz.recording.logs.guests import find_guest_outages, find_guest_restarts
 from totemviz.recording.logs.host_events import read_host_events, to_log_event
 from totemviz.recording.logs.hosts import Logs
 from totemviz.recording.logs.logged_event import LoggedEvent
 from totemviz.recording.logs.node_ids import identify_nodes
 from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.restarts import date_restarts
 from totemviz.recording.statuses import StatusWriter, is_derived
 from totemviz.units import SECOND
 
@@ -81,7 +82,8 @@ def merge_sources(logs: Logs, capture: Recording | None, conf: CorosyncConf | No
         shift_ns = find_capture_shift_ns(capture, logs)
         started = _describe_cluster(capture.timeline[0].body, nodes, timeouts_ms)
         begin_ns = started.epoch_ns + shift_ns
-        events = events if logs.by_host else []
+        events = [_date_pause(event, capture.timeline, begin_ns) for event in events] if logs.by_host else []
+        events.sort(key=lambda event: event.time_ns)
         warnings += [*capture.warnings, *_check_overlap(events, begin_ns, capture, title)]
         epoch_ns = min(begin_ns, events[0].time_ns) if events else begin_ns
         merger = _Merger(started, events, epoch_ns, are_timeouts_known=bool(timeouts_ms))
@@ -102,15 +104,27 @@ def _read_events(logs: Logs, nodes: list[ev.NodeInfo]) -> list[LoggedEvent]:
         return [LoggedEvent(0, ids[line.host], to_log_event(line)) for line in logs.untimed]
     events = [event for lines in logs.by_host.values() for event in read_host_events(lines, ids)]
     events.sort(key=_order_event)
-    events += list(find_guest_outages(events, ids))
+    date_restarts(events)
+    events += [*find_guest_outages(events, ids), *find_guest_restarts(events)]
     events.sort(key=lambda event: event.time_ns)
     return events
 
 
 def _order_event(event: LoggedEvent) -> tuple[int, bool]:
     """Return a sort key. If the timestamps are equal, a stop of corosync comes before the other nodes' reactions."""
-    is_stop = isinstance(event.body, Status) and event.body.state is State.COROSYNC_DOWN
-    return event.time_ns, not is_stop
+    return event.time_ns, event.state is not State.COROSYNC_DOWN
+
+
+def _date_pause(event: LoggedEvent, captured: Timeline, begin_ns: int) -> LoggedEvent:
+    """Return an event unchanged, unless it starts a pause before the node's last packet (rule L4)."""
+    if event.state is not State.COROSYNC_PAUSED or event.line is None:
+        return event
+    first = captured.position_at(event.time_ns - begin_ns) + 1
+    middle = captured.position_at((event.time_ns + event.line.time_ns) // 2 - begin_ns) + 1
+    for packet in captured.iter_range(first, middle):
+        if packet.node == event.node and isinstance(packet.body, ev.DatagramSent):
+            event = event._replace(time_ns=begin_ns + packet.time_ns)
+    return event
 
 
 def _find_logged_timeouts_ms(logs: Logs) -> dict[str, int]:
@@ -151,7 +165,7 @@ def _identify(node: int, body: ev.Body) -> Hashable | None:
             detail = (body.host, body.link, body.change)
         case ev.ProcessStarted():
             detail = body.process
-        case Status(part=Part.REPLICATION):
+        case Status(part=Part.REPLICATION) | Status(state=State.COROSYNC_PAUSED | State.COROSYNC_BLOCKED):
             detail = body.part
         case _:
             return None
@@ -172,6 +186,8 @@ class _Merger:
         self._twins: dict[ev.EventId, LoggedEvent] = {}
         """The log's version of each captured event that a log shows too."""
         self._new_ids = array("q")
+        self._departures: dict[int, LogLine] = {}
+        """The line that says that a node has left. Only a later membership might show that it is the smaller side."""
         self.writer.append(0, ev.WORLD, ev.NO_CAUSE, replace(started, epoch_ns=epoch_ns), not are_timeouts_known)
 
     def add_capture(self, capture: Recording, begin_ns: int) -> None:
@@ -222,7 +238,7 @@ class _Merger:
             self._add_logged(self._pending.popleft())
 
     def _add_logged(self, event: LoggedEvent, cause: int = ev.NO_CAUSE) -> ev.EventId:
-        body = event.body
+        body = self._adapt(event.body, -self._epoch_ns)
         if isinstance(body, Status):
             current = self.writer.get_state(event.node, body.part, body.name)
             if event.ends and current not in event.ends:
@@ -231,9 +247,19 @@ class _Merger:
         time_ns = event.time_ns - self._epoch_ns
         event_id = self.writer.append(time_ns, event.node, cause, body, event.rule is not None, event.rule)
         if event.line is not None:
-            for notable in self.writer.notable_events[notable_count:]:
-                self.lines[notable.id] = event.line
+            self._note_line(event.line, self.writer.notable_events[notable_count:])
         return event_id
+
+    def _note_line(self, line: LogLine, events: list[ev.Event]) -> None:
+        for event in events:
+            self.lines[event.id] = line
+            match event.body:
+                case MembershipInstalled(left=left):
+                    self._departures |= dict.fromkeys(left, line)
+                case Status(state=State.REMOVED):
+                    self.lines[event.id] = self._departures.pop(event.node, line)
+                case Status(part=Part.MEMBERSHIP, state=State.OK):
+                    self._departures.pop(event.node, None)
 
     def _add_token_run(self, run: CompactTokenRun, lead_ns: int) -> None:
         first_id = len(self.timeline)
@@ -251,16 +277,17 @@ class _Merger:
         elif twin is None:
             new_id = self.writer.append(time_ns, event.node, cause, body, event.inferred)
         else:
-            new_id = self._add_logged(twin._replace(time_ns=self._epoch_ns + time_ns, body=body), cause)
+            new_id = self._add_logged(twin._replace(time_ns=self._epoch_ns + time_ns, body=body, rule=None), cause)
             self.writer.confirm(time_ns, event.node, new_id, body)
         self._new_ids.append(new_id)
 
     def _adapt(self, body: ev.Body, lead_ns: int) -> ev.Body:
-        """Return a captured body with the event IDs and the times of the merged timeline."""
+        """Return a body with the event IDs and the times of the merged timeline."""
         if isinstance(body, ev.DatagramReceived) and body.sent != ev.UNKNOWN:
             return replace(body, sent=self._new_ids[body.sent])
         if isinstance(body, Status) and body.since_ns is not None:
-            return replace(body, since_ns=body.since_ns + lead_ns)
+            deadline_ns = None if body.deadline_ns is None else body.deadline_ns + lead_ns
+            return replace(body, since_ns=body.since_ns + lead_ns, deadline_ns=deadline_ns)
         return body
 
 

@@ -10,7 +10,7 @@ from enum import Enum
 
 
 class Rule(Enum):
-    """An inference from logs (L1 to L6) or from packet captures (C1 to C6).
+    """An inference from logs (L1 to L9) or from packet captures (C1 to C7).
 
     Attributes:
         label: The short name that status reports and the manual use, such as `C4`.
@@ -20,7 +20,8 @@ class Rule(Enum):
 
     HOST_ID = (
         "L1",
-        "A host's node ID follows from the configuration, from the process ID of its pmxcfs, or by elimination.",
+        "A host's node ID follows from the configuration, from the process ID of its pmxcfs, from a stop of its "
+        "corosync, or by elimination.",
         "`dfsm.c`, `totemsrp.c`",
     )
     MEMBERSHIP_LINES = (
@@ -35,7 +36,7 @@ class Rule(Enum):
     )
     PAUSE = (
         "L4",
-        "A logged pause began its stated duration before the log line.",
+        "A logged pause began at most its stated duration before the log line, and after corosync's last activity.",
         "corosync's `main.c`",
     )
     RESET = (
@@ -48,6 +49,24 @@ class Rule(Enum):
         "L6",
         "One state led to another only if the table of states lists it as a possible cause.",
         "`states.toml`",
+    )
+    STALL = (
+        "L7",
+        "A ring makes no progress if, for at least 3 s, one message stays in the retransmit list, memberships keep "
+        "forming without a change, or a synchronization keeps starting over or holds up a client.",
+        "`totemsrp.c`, `sync.c`",
+    )
+    LOST_COMMIT_TOKEN = (
+        "L8",
+        "If the token is late, and then one node leaves cleanly while another one fails, the failed node was silent "
+        "and the token timed out during the membership change. Corosync logs such a timeout only as a debug message.",
+        "The `disk-stops-token` recording",
+    )
+    RESTART = (
+        "L9",
+        "A daemon that starts again had stopped. If watchdog-mux starts with it, the host has restarted. The host and "
+        "its guests are assumed to have gone down when another node first missed the host.",
+        "`watchdog-mux.c`",
     )
     PACKET_HEADERS = (
         "C1",
@@ -80,6 +99,12 @@ class Rule(Enum):
         "C6",
         "Commit tokens show which writes were lost or resent, and the updates of pmxcfs show whose files were copied.",
         "`totemsrp.c`, `dcdb.c`",
+    )
+    BLOCKED_COROSYNC = (
+        "C7",
+        "If a node passes on a commit token, and then answers only pings for a whole token timeout, its corosync is "
+        "blocked. At that point, corosync writes its ring ID file.",
+        "The `disk-stops-token` recording",
     )
 
     def __init__(self, label: str, inference: str, source: str) -> None:

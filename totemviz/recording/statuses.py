@@ -33,6 +33,7 @@ _OWN_PARTS = frozenset(Part) - {Part.MEMBERSHIP, Part.HA}
 
 _HOST_DOWN = (State.OFF, State.FENCED)
 _COROSYNC_STOPPED = (State.COROSYNC_DOWN, State.COROSYNC_EXITED, State.INACTIVE)
+_TOKEN_OK = Status(Part.TOKEN, State.OK)
 _DAEMON_PARTS = {"corosync": Part.COROSYNC, "pmxcfs": Part.PMXCFS}
 
 _CAPTURE_RULES: dict[type, Rule] = {
@@ -144,6 +145,12 @@ class StatusWriter:
         """The IDs of the nodes whose corosync has started, and hasn't had quorum yet."""
         self._links: defaultdict[int, dict[tuple[int, int], bool]] = defaultdict(dict)
         """Whether each (host, link number) is up, by node ID."""
+        self._unreachable: defaultdict[int, set[int]] = defaultdict(set)
+        """The hosts to which each node has lost its last link."""
+        self._missed_by: defaultdict[int, set[tuple[int, _Source]]] = defaultdict(set)
+        """The (witness, source) of each report that a node has left, since it was last seen."""
+        self._stalls: dict[int, Status] = {}
+        """The status of the token on each node whose stall outlasts new memberships."""
         self._handlers: dict[type, Callable[[int, Any], object]] = {
             ev.RunStarted: lambda _, body: self._nodes.extend(info.nodeid for info in body.nodes),
             ev.NodeAdded: lambda node, _: self._nodes.append(node),
@@ -174,6 +181,8 @@ class StatusWriter:
         """
         if type(body) is Status:
             self._board.begin(time_ns, cause, body.rule if rule is None else rule.label)
+            if rule is Rule.STALL and body.part is Part.TOKEN:
+                self._stalls[node] = _TOKEN_OK if body.state in NEUTRAL_STATES else body
             return self._apply(node, body)
         handler = self._handlers.get(type(body))
         if handler is None:
@@ -203,6 +212,9 @@ class StatusWriter:
         is_doubt = status.state in (State.SILENT, State.UNKNOWN) and board.source is _Source.CAPTURE
         if is_doubt:
             return self._apply_doubt(node, status)
+        if status.state is State.KNET_DOWN:
+            self._unreachable[node].update(status.peers)
+            return self._report_links(node)
         if (status.part, status.state) == (Part.COROSYNC, State.OK):
             self._note_running(node)
         event_id = board.report(node, status)
@@ -240,7 +252,7 @@ class StatusWriter:
     def _end_corosync(self, node: int, state: State) -> None:
         self._board.set_all(node, _RING_PARTS | {Part.KNET}, state)
         self._report_all(self._memberships.stop(node))
-        self._links[node].clear()
+        self._forget_links(node)
         self._members.pop(node, None)
         self._lose_witness(node)
 
@@ -260,6 +272,8 @@ class StatusWriter:
             self._starting.add(node)
 
     def _on_daemon_exited(self, node: int, body: DaemonExited) -> None:
+        if self._board.get_state(node, Part.COROSYNC) is State.COROSYNC_DOWN:
+            return  # A log has already reported this, with more detail.
         was_requested = body.reason in ("signal", "stopped")
         self._apply(node, Status(Part.COROSYNC, State.COROSYNC_DOWN if was_requested else State.COROSYNC_EXITED))
 
@@ -271,7 +285,7 @@ class StatusWriter:
             board.report(node, Status(Part.COROSYNC, State.OK))
         has_timed_out = board.get_state(node, Part.TOKEN) is State.TOKEN_TIMEOUT
         if body.state == OPERATIONAL:
-            board.report(node, Status(Part.TOKEN, State.OK))
+            board.report(node, self._stalls.get(node, _TOKEN_OK))
         elif has_timed_out:
             return  # This state lasts until the next membership.
         elif body.state == GATHER and body.reason in TOKEN_LOSS_REASONS:
@@ -282,31 +296,53 @@ class StatusWriter:
 
     def _on_membership(self, node: int, body: MembershipInstalled) -> None:
         board = self._board
+        is_first = node in self._starting and node not in self._members
         self._witnesses[board.source].add(node)
         self._members[node] = body.members
+        gone = sorted(set(body.left) - set(body.joined))
         if self._is_superseded(body):
             return
         self._latest_rings |= dict.fromkeys(body.members, (body.ring_id.seq, board.time_ns))
-        for member in sorted({node, *body.members, *body.joined}):
-            if member in body.joined or board.get_state(member, Part.COROSYNC) is State.UNKNOWN:
-                self._apply(member, Status(Part.COROSYNC, State.OK))
-            if member == node or member not in self._witnesses[board.source]:
-                board.report(member, Status(Part.TOKEN, State.OK))
-        gone = sorted(set(body.left) - set(body.joined))
+        self._note_members(node, body)
+        for peer in gone:
+            if (node, board.source) in self._missed_by[peer]:  # The peer must have returned at an unknown time.
+                self._missed_by[peer].clear()
+                self._forget_membership(peer)
+            self._missed_by[peer].add((node, board.source))
         if body.members:
             stopped = [peer for peer in self._nodes if board.get_state(peer, Part.COROSYNC) in _COROSYNC_STOPPED]
             self._report_all(self._memberships.install(body.members, body.left, stopped))
-        else:
+        elif gone or len(body.joined) > 1 or not is_first:  # Otherwise, the node has only joined itself.
             self._report_all(self._memberships.change(node, body.joined, gone))
         for peer in gone:
             if peer not in self._witnesses[board.source]:
                 self._lose_sight_of(peer)
 
+    def _note_members(self, node: int, body: MembershipInstalled) -> None:
+        """Report that the members of a node's new membership are running and reachable."""
+        board = self._board
+        for member in sorted({node, *body.members, *body.joined}):
+            self._missed_by[member].clear()
+            if member in body.joined:
+                self._note_return(member)
+            if member in body.joined or board.get_state(member, Part.COROSYNC) is State.UNKNOWN:
+                self._apply(member, Status(Part.COROSYNC, State.OK))
+            if member == node or member not in self._witnesses[board.source]:
+                board.report(member, self._stalls.get(member, _TOKEN_OK))
+        if self._unreachable[node] and self._unreachable[node] <= set(body.joined):
+            self._forget_links(node)
+            board.withdraw(node, {Part.KNET})
+
+    def _note_return(self, peer: int) -> None:
+        """Handle a sign of life from a peer. If its corosync had stopped, the time of the start is unknown."""
+        if self._board.get_state(peer, Part.COROSYNC) in (State.COROSYNC_DOWN, State.COROSYNC_EXITED):
+            self._board.report(peer, Status(Part.COROSYNC, State.UNKNOWN))
+
     def _is_superseded(self, body: MembershipInstalled) -> bool:
         """Return whether another log has just shown a later membership. Logs aren't in order within a second."""
         latest = (self._latest_rings.get(member, (0, 0)) for member in body.members)
         is_outdated = all(seq > body.ring_id.seq and self._board.time_ns - at_ns <= SECOND for seq, at_ns in latest)
-        return bool(body.members) and is_outdated
+        return bool(body.members and body.ring_id.seq) and is_outdated
 
     def _on_quorum(self, node: int, body: QuorumChanged) -> None:
         if not body.quorate and self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED:
@@ -327,18 +363,32 @@ class StatusWriter:
             links[body.host, body.link] = body.change == "up"
         else:  # knet also names a best link when all links are down.
             links.setdefault((body.host, body.link), True)
+        # A capture shows all links, but a log has a line of its own for the loss of the last one.
+        has_link = any(is_up for (host, _), is_up in links.items() if host == body.host)
+        if not has_link and self._board.source is _Source.CAPTURE:
+            self._unreachable[node].add(body.host)
+        elif body.change == "up" and body.host in self._unreachable[node]:
+            self._unreachable[node].remove(body.host)
+            self._note_return(body.host)
+        self._report_links(node)
+
+    def _report_links(self, node: int) -> int:
+        links = self._links[node]
         impaired = {host for (host, _), is_up in links.items() if not is_up}
-        unreachable = impaired - {host for (host, _), is_up in links.items() if is_up}
         was_reported = self._board.get_state(node, Part.KNET) not in NEUTRAL_STATES
-        if unreachable:
+        if unreachable := self._unreachable[node]:
             status = Status(Part.KNET, State.KNET_DOWN, peers=tuple(sorted(unreachable)))
         elif impaired:
             status = Status(Part.KNET, State.LINK_DOWN, peers=tuple(sorted(impaired)))
         elif was_reported or {node, *(host for host, _ in links)} >= set(self._nodes):
             status = Status(Part.KNET, State.OK)
         else:
-            return  # The links to the other nodes might be down.
-        self._board.report(node, status)
+            return self._board.cause  # The links to the other nodes might be down.
+        return self._board.report(node, status)
+
+    def _forget_links(self, node: int) -> None:
+        self._links[node].clear()
+        self._unreachable[node].clear()
 
     def _report_all(self, statuses: dict[int, Status]) -> None:
         for node, status in statuses.items():
@@ -354,7 +404,7 @@ class StatusWriter:
             board.withdraw(node, _OWN_PARTS - {Part.COROSYNC} if is_stopped else _OWN_PARTS)
         if board.source is _Source.LOG:
             self._forget_guests(node)
-        self._links[node].clear()
+        self._forget_links(node)
         self._starting.discard(node)
         self._lose_witness(node)
 

@@ -32,6 +32,8 @@ ALSO_TRUE_IF = {
     State.PMXCFS_DOWN: {State.SHUTTING_DOWN, State.OFF},
     State.RESTARTED: {State.OFF, State.FENCED},
     State.GUEST_STRANDED: {State.GUEST_DOWN},
+    State.GUEST_REASSIGNED: {State.GUEST_DOWN},
+    State.LINK_DOWN: {State.KNET_DOWN},  # Only another line would show that it was the last link.
 }
 """The simulated states that a log can't distinguish from the state that it shows."""
 

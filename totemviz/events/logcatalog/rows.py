@@ -40,12 +40,15 @@ FIELD_PATTERNS = {
     "ms": r"[0-9]{1,9}(?:\.[0-9]+)?",
     "consensus_ms": r"[0-9]{1,9}",
     "host": r"[\w.-]{1,64}",
+    "target": r"[\w.-]{1,64}",
+    "seq": r"[0-9a-f]{1,8}",
     "guest": r"(?:vm|ct):[0-9]{1,10}",
 }
 """The regular expression of each named placeholder.
 
 `peer` and `ids` are node IDs, and `processes` are pairs of a node ID and a process ID. `host` is the name of the node
-that the message is about, and `guest` is an HA service ID.
+that the message is about. `guest` is an HA service ID, `target` is the name of the guest's new node, and `seq` is the
+sequence number of a Totem message.
 """
 
 
@@ -56,16 +59,26 @@ class LogEvent(StrEnum):
     RESET = auto()
     POWERED_OFF = auto()
     DAEMON_STARTED = auto()
+    INITIALIZING = auto()
+    ALREADY_RUNNING = auto()
+    STOP_REQUESTED = auto()
+    DAEMON_STOPPED = auto()
     PAUSE_ENDED = auto()
     LINK_DOWN = auto()
     LINK_UP = auto()
     NO_LINKS = auto()
     BEST_LINK = auto()
+    RETRANSMIT = auto()
+    TOKEN_LATE = auto()
     TOKEN_LOST = auto()
+    FORMING_FAILED = auto()
     NEW_MEMBERSHIP = auto()
     MEMBERS_SYNCING = auto()
+    MEMBERS_JOINED = auto()
+    MEMBERS_LEFT = auto()
     MEMBERS_LISTED = auto()
     MEMBERS_FAILED = auto()
+    SYNC_AWAITED = auto()
     SYNC_COMPLETED = auto()
     QUORUM_LOST = auto()
     QUORUM_GAINED = auto()
@@ -85,7 +98,7 @@ class StatedStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A status that a message reports for its own node, or for the `{host}`, `{peer}`, or `{guest}` in it.
 
     Attributes:
-        detail: The `detail` of the status.
+        detail: The `detail` of the status. If it contains `{peer}`, the status is about the message's own node.
         ends: If this isn't empty, the message counts only while the part is in one of these states.
     """
 
@@ -107,6 +120,7 @@ class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False)
         is_routine: Whether reports leave the message out, because it is part of normal operation or only accompanies
             another message.
         is_routine_at_startup: Whether the message is routine while the daemons on its host are starting.
+        is_serious: Whether the message names a failure or its reason, so that a report can open with it.
         event: What the message states, if anything.
         statuses: The statuses that the message states.
     """
@@ -117,6 +131,7 @@ class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False)
     programs: tuple[str, ...] = ()
     is_routine: bool = msgspec.field(default=False, name="routine")
     is_routine_at_startup: bool = msgspec.field(default=False, name="routine_at_startup")
+    is_serious: bool = msgspec.field(default=False, name="serious")
     event: LogEvent | None = None
     statuses: tuple[StatedStatus, ...] = msgspec.field(default=(), name="status")
 

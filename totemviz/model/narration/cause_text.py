@@ -14,6 +14,9 @@ from totemviz.model.state.spans import Span, SpanLog
 MAX_CAUSES = 2
 """The most clauses that can follow "because". One clause covers the same fault on any number of nodes."""
 
+SYMPTOMS = frozenset({State.TOKEN_TIMEOUT, State.HA_MISSING, State.AWAITING_LOCK, State.LOCK_EXPIRED})
+"""The states in which a cluster only notices a failure. They explain nothing, even if a recording begins with them."""
+
 
 def list_causes(log: SpanLog, effects: Sequence[Span], phraser: Phraser, periods: Sequence[Span] = ()) -> list[str]:
     """Return clauses for all roots of `effects`, oldest first.
@@ -24,8 +27,7 @@ def list_causes(log: SpanLog, effects: Sequence[Span], phraser: Phraser, periods
     groups: dict[object, list[Span]] = {}
     for root_id in sorted(collect_roots(effects)):
         groups.setdefault(_classify(log[root_id]), []).append(log[root_id])
-    # A token timeout is only a symptom, even if a recording shows nothing before it.
-    is_unexplained = State.TOKEN_TIMEOUT in groups or any(map(log.is_origin, effects))
+    is_unexplained = not SYMPTOMS.isdisjoint(groups) or any(map(log.is_origin, effects))
     if is_unexplained or len(groups) > MAX_CAUSES:
         return []
     return list(dict.fromkeys(_describe_roots(roots, phraser, periods) for roots in groups.values()))

@@ -23,11 +23,13 @@ class Phraser:
         names: The name of each node in the text, by node ID.
         now_ns: The time of which the text speaks.
         is_recorded: Whether the nodes come from a recording, which can miss some of them or their IDs.
+        is_retrospective: Whether even the states that haven't ended are in the past tense, as in a report on old logs.
     """
 
     names: Mapping[int, str]
     now_ns: int
     is_recorded: bool = False
+    is_retrospective: bool = False
 
     @classmethod
     def with_labels(cls, state: ClusterState, now_ns: int) -> Self:
@@ -42,7 +44,7 @@ class Phraser:
 
     def describe(self, group: Sequence[Span]) -> str:
         """Return a clause, which is in the present tense only if no span has ended."""
-        if any(span.has_ended(self.now_ns) for span in group):
+        if self.is_retrospective or any(span.has_ended(self.now_ns) for span in group):
             return self.describe_past(group)
         return self._fill_clause(group[0].row.text, group)
 

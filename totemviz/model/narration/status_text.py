@@ -29,14 +29,18 @@ def fill_wording(
     peers = sorted({peer for span in spans for peer in span.status.peers})
     names = sorted(set(map(_format_name, spans)))
     details = {span.status.detail for span in spans}
+    have_same_peers = len({span.status.peers for span in spans}) == 1
+    durations_ns = [span.get_duration_ns(now_ns) for span in spans]
     values = {
         "who": format_nodes(nodes) if nodes else "",
         "peers": format_nodes(peers) if peers else "",
+        "others": format_nodes(peers) if peers and have_same_peers else "other nodes",
         "links": _format_links(spans, format_nodes),
         "name": f"{len(names)} guests" if len(names) > MAX_NAMED_GUESTS and not nodes else join_with_and(names),
         "detail": details.pop() if len(details) == 1 else "",
         "left": format_time_left(spans, now_ns),
-        "duration": _format_range([span.get_duration_ns(now_ns) for span in spans]),
+        "duration": _format_range(durations_ns),
+        "minimum": _format_range([min(durations_ns)]),
         "margin": _format_range([span.margin_ns for span in spans]),
     }
     return fill(wording, values | overrides, is_plural=len(nodes or names) > 1)
@@ -70,6 +74,9 @@ def _format_links(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
     shared = set.intersection(*links)
     if len(shared) == 1:
         return f"from {format_nodes(shared)} to {format_nodes(sorted(ends - shared))}"
+    nodes = {span.node for span in spans}
+    if not shared and nodes.isdisjoint(peer for span in spans for peer in span.status.peers):
+        return f"from {format_nodes(sorted(nodes))} to {format_nodes(sorted(ends - nodes))}"
     return f"between {format_nodes(sorted(ends))}"
 
 

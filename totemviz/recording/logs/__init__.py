@@ -7,6 +7,7 @@ The data flows through these modules in order:
 3. `parser` looks up each line in `totemviz.events.logcatalog`. `error_lines` selects the unknown lines that are worth
    quoting.
 4. `hosts` sorts the lines of all files by host and time.
-5. `memberships` (rule L2), `node_ids` (L1), and `resets` (L5) combine several lines.
+5. `memberships` (rule L2), `node_ids` (L1), `resets` (L5), and `stalls` (L7 and L8) combine several lines.
 6. `host_events` turns the lines of a host into events and status reports, and dates pauses (L4).
+7. `restarts` (L9) and `guests` combine the events of several hosts.
 """

@@ -1,4 +1,4 @@
-"""The outages of the guests that HA recovers. Only the line about the recovery shows which node a guest was on."""
+"""The outages of the guests that HA recovers, or starts again after their node has restarted."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem.effects import Log
 from totemviz.recording.logs.logged_event import LoggedEvent
+from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
 _RECOVERY_NS = 300 * SECOND
@@ -41,10 +42,33 @@ def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Ite
                 node = ids[line.values["host"]]
                 recoveries[guest] = event
                 yield from _begin_outage(guest, node, event, resets.get(node), missed.get(node))
+                moved = Status(Part.GUEST, State.GUEST_REASSIGNED, guest, (node,), detail=line.values["target"])
+                yield LoggedEvent(event.time_ns, WORLD, moved, line)
             case LogEvent.GUEST_STARTED:
                 recoveries.pop(guest, None)
     for guest, recovery in recoveries.items():
         yield from _lose_track(guest, recovery)
+
+
+def find_guest_restarts(events: list[LoggedEvent]) -> Iterator[LoggedEvent]:
+    """Yield the start of the outage of each guest that ran on a node before and after it restarted (rule L9)."""
+    failures: dict[int, LoggedEvent] = {}
+    starts: dict[str, LoggedEvent] = {}
+    for event in events:
+        is_dated_restart = event.state is State.RESTARTED and event.line and event.time_ns > event.line.time_ns
+        if is_dated_restart or isinstance(event.body, NodeFenced):
+            failures[event.node] = event
+        if event.line is None or not isinstance(event.body, Log):
+            continue
+        guest = event.line.values.get("guest", "")
+        earlier = starts.pop(guest, event)  # After any other line about the guest, it might have stopped or moved.
+        if event.line.event is not LogEvent.GUEST_STARTED:
+            continue
+        starts[guest] = event
+        failure = failures.get(event.node)
+        if failure is not None and earlier.node == event.node and earlier.time_ns < failure.time_ns:
+            down = Status(Part.GUEST, State.GUEST_DOWN, guest, (event.node,))
+            yield LoggedEvent(failure.time_ns, WORLD, down, rule=Rule.RESTART)
 
 
 def _begin_outage(

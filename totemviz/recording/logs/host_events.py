@@ -3,22 +3,30 @@
 from __future__ import annotations
 
 import re
+from bisect import bisect_left, bisect_right
+from collections import Counter
 from collections.abc import Callable, Mapping
+from operator import attrgetter
+
+from msgspec.structs import replace
 
 from totemviz.events import events as ev
 from totemviz.events.events import UNKNOWN
+from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS
 from totemviz.events.logcatalog.rows import LogEvent, StatedStatus
 from totemviz.events.status import Part, State, Status
 from totemviz.formatting import format_count
 from totemviz.protocols.corosync.effects import QuorumChanged, SyncCompleted
+from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S
 from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.protocols.pmxcfs.effects import DfsmModeChanged
-from totemviz.protocols.totem.effects import Log, LogLevel, StateEntered
+from totemviz.protocols.totem.effects import Log, LogLevel, MembershipInstalled, StateEntered
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL, GatherReason
 from totemviz.recording.logs.logged_event import LoggedEvent
-from totemviz.recording.logs.memberships import UNKNOWN_RING, read_membership
+from totemviz.recording.logs.memberships import UNKNOWN_RING, read_memberships
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.logs.resets import find_unlogged_resets
+from totemviz.recording.logs.stalls import find_stalls, find_unlogged_timeouts
 from totemviz.recording.rules import Rule
 from totemviz.units import MS, SECOND
 
@@ -27,7 +35,16 @@ _SAME_BOOT_NS = 10 * SECOND
 _LAST_LINE_VALIDITY_NS = 2 * SECOND
 """How long states remain valid after the last line of a log, so that the final state has a nonzero duration."""
 _SAME_PROBLEM_NS = 60 * SECOND
-_MAX_KNET_LINES = 64
+_DISK_ERROR_VALIDITY_NS = 120 * SECOND
+"""How long a disk error counts as a possible cause. No line shows that a disk has recovered."""
+_DAEMON_STARTS_NS = 30 * SECOND
+"""The time within which the daemons of one boot start."""
+_MAX_NEIGHBORS = 400
+_NO_LINKS_LINES_AT_STARTUP = 3
+"""How often knet logs that a node has no active links while it is setting up that node."""
+
+_DAEMON_DOWN = {COROSYNC: Status(Part.COROSYNC, State.COROSYNC_DOWN), PMXCFS: Status(Part.PMXCFS, State.PMXCFS_DOWN)}
+_get_time_ns = attrgetter("time_ns")
 
 _LEVELS = {level.value: level for level in LogLevel}
 _MODES = {mode.text: mode.name for mode in DfsmMode}
@@ -53,10 +70,17 @@ class _HostReader:
     def __init__(self, lines: list[LogLine], ids: Mapping[str, int]) -> None:
         self._lines = lines
         self._ids = ids
+        self._names = {str(nodeid): name for name, nodeid in ids.items()}
         self._node = ids[lines[0].host]
         self._events: list[LoggedEvent] = []
         self._index = 0
         self._resets_ns = list(find_unlogged_resets(lines))[::-1]
+        self._memberships = read_memberships(lines)
+        self._pids: dict[str, int] = {}
+        """The process ID of each program that has logged a line since the boot, and hasn't logged a stop."""
+        self._stops: dict[str, LogLine] = {}
+        """The line with which each daemon that is down has stopped."""
+        self._disk_until_ns: int | None = None
         self._host_state = State.OK
         self._booted_ns = lines[0].time_ns
         self._problems_until_ns: dict[str, int] = {}
@@ -68,11 +92,12 @@ class _HostReader:
             LogEvent.RESET: self._on_reset,
             LogEvent.POWERED_OFF: self._on_journal_stopped,
             LogEvent.DAEMON_STARTED: self._on_daemon_started,
+            LogEvent.DAEMON_STOPPED: self._on_daemon_stopped,
             LogEvent.PAUSE_ENDED: self._on_pause_ended,
             LogEvent.LINK_DOWN: self._on_link_down,
+            LogEvent.NO_LINKS: self._on_no_links,
             LogEvent.LINK_UP: lambda: self._add_link_change(self._line, "up"),
             LogEvent.TOKEN_LOST: self._on_token_lost,
-            LogEvent.NEW_MEMBERSHIP: self._on_new_membership,
             LogEvent.SYNC_COMPLETED: lambda: self._add(SyncCompleted(UNKNOWN_RING)),
             LogEvent.QUORUM_LOST: lambda: self._add_quorum(quorate=False),
             LogEvent.QUORUM_GAINED: lambda: self._add_quorum(quorate=True),
@@ -91,7 +116,10 @@ class _HostReader:
             self._index = index
             if self._resets_ns and self._resets_ns[-1] < line.time_ns:
                 self._add_unlogged_reset()
+            self._expire_disk_error()
             self._read_line(line)
+        self._events += find_stalls(self._lines, self._node)
+        self._events += find_unlogged_timeouts(self._lines, self._memberships, self._node)
         end_ns = self._line.time_ns + _LAST_LINE_VALIDITY_NS
         if self._resets_ns:
             end_ns = max(end_ns, self._resets_ns[-1])
@@ -104,9 +132,18 @@ class _HostReader:
             self._add(to_log_event(line))
         if handler := self._handlers.get(line.event):
             handler()
-        if line.message is not None and not line.is_cut:
-            for stated in line.message.statuses:
-                self._add_stated(stated)
+        if membership := self._memberships.get(self._index):
+            self._add_membership(membership)
+        for stated in line.statuses:
+            self._add_stated(stated)
+        if line.program not in self._stops:
+            self._pids[line.program] = line.header.pid
+
+    def _list_neighbors(self, since_ns: int, until_ns: int) -> list[LogLine]:
+        """Return the nearby lines between two times, which are relative to the current line."""
+        first = bisect_left(self._lines, self._line.time_ns + since_ns, key=_get_time_ns)
+        end = bisect_right(self._lines, self._line.time_ns + until_ns, key=_get_time_ns)
+        return self._lines[max(first, self._index - _MAX_NEIGHBORS) : min(end, self._index + _MAX_NEIGHBORS)]
 
     def _add(self, body: ev.Body, rule: Rule | None = None) -> None:
         self._events.append(LoggedEvent(self._line.time_ns, self._node, body, self._line, rule))
@@ -123,8 +160,15 @@ class _HostReader:
             status = Status(stated.part, stated.state, values["guest"], peers)
         elif "host" in values:
             node = self._ids[values["host"]]
+        elif "{peer}" in stated.detail:
+            status = Status(stated.part, stated.state, detail=stated.detail.format(peer=self._names[values["peer"]]))
         elif "peer" in values:
             node = int(values["peer"])
+        if stated.state is State.WATCHDOG_OVERDUE:
+            since_ns = self._line.time_ns - CLIENT_WARNING_S * SECOND
+            status = replace(status, since_ns=since_ns, deadline_ns=since_ns + CLIENT_TIMEOUT_S * SECOND)
+        if stated.part is Part.DISK:
+            self._disk_until_ns = self._line.time_ns + _DISK_ERROR_VALIDITY_NS
         if stated.state is State.SHUTTING_DOWN:
             self._host_state = stated.state
         self._events.append(LoggedEvent(self._line.time_ns, node, status, self._line, ends=stated.ends))
@@ -139,20 +183,32 @@ class _HostReader:
         self._problems_until_ns[detail] = line.time_ns + _SAME_PROBLEM_NS
         return True
 
-    def _on_boot(self) -> None:
+    def _expire_disk_error(self) -> None:
+        if self._disk_until_ns is not None and self._disk_until_ns < self._line.time_ns:
+            self._events.append(LoggedEvent(self._disk_until_ns, self._node, Status(Part.DISK, State.UNKNOWN)))
+            self._disk_until_ns = None
+
+    def _on_boot(self, rule: Rule | None = None) -> None:
         if self._host_state is State.OK:
             is_same_boot = self._line.time_ns - self._booted_ns <= _SAME_BOOT_NS
             if is_same_boot:
                 return
             last = self._lines[self._index - 1]
-            for body in (ev.SourceEnded(), Status(Part.HOST, State.RESTARTED)):
-                self._events.append(LoggedEvent(last.time_ns, self._node, body, last))
-        self._add_boot()
+            # The log of a single service shows only this much of a shutdown.
+            has_stopped = any(last.time_ns - stop.time_ns <= _SAME_BOOT_NS for stop in self._stops.values())
+            if has_stopped:
+                self._add(Status(Part.HOST, State.OFF))
+            else:
+                for body in (ev.SourceEnded(), Status(Part.HOST, State.RESTARTED)):
+                    self._events.append(LoggedEvent(last.time_ns, self._node, body, last, rule))
+        self._add_boot(rule)
 
     def _add_boot(self, rule: Rule | None = None) -> None:
         self._host_state = State.OK
         self._booted_ns = self._line.time_ns
         self._replicas = set()
+        self._pids.clear()
+        self._stops.clear()
         self._add(ev.NodeBooted(), rule)
 
     def _on_reset(self) -> None:
@@ -167,32 +223,65 @@ class _HostReader:
         if self._host_state is State.SHUTTING_DOWN:  # Otherwise, only systemd-journald is restarting.
             self._add(ev.NodePoweredOff())
 
+    # Daemons
+
     def _on_daemon_started(self) -> None:
+        if LogEvent.ALREADY_RUNNING in {line.event for line in self._list_neighbors(0, _SAME_BOOT_NS)}:
+            return
+        upcoming = self._list_neighbors(0, _DAEMON_STARTS_NS)
+        starting = {line.program: line.header.pid for line in upcoming[::-1] if line.event is LogEvent.DAEMON_STARTED}
+        restarting = {name for name, pid in starting.items() if self._pids.get(name, pid) != pid} & _DAEMON_DOWN.keys()
         if self._host_state is not State.OK:
             self._add_boot(Rule.RESET)
+        elif restarting and "watchdog-mux" in starting:
+            self._on_boot(Rule.RESTART)
+        elif self._line.program in restarting:
+            down = _DAEMON_DOWN[self._line.program]
+            ends = (State.OK, State.UNKNOWN)
+            self._events.append(LoggedEvent(self._line.time_ns, self._node, down, self._line, Rule.RESTART, ends))
         self._replicas = set()
+        self._stops.pop(self._line.program, None)
         self._add(ev.ProcessStarted(self._line.program, self._line.header.pid))
+
+    def _on_daemon_stopped(self) -> None:
+        self._stops[self._line.program] = self._line
+        self._pids.pop(self._line.program, None)
 
     # Corosync
 
     def _on_pause_ended(self) -> None:
+        """Report a pause. Up to a third of the token timeout in the logged duration is from before the pause."""
         line = self._line
-        start_ns = max(0, line.time_ns - round(float(line.values["ms"]) * MS))
-        paused = Status(Part.COROSYNC, State.COROSYNC_PAUSED)
+        duration_ns = round(float(line.values["ms"]) * MS)
+        early_lines = self._list_neighbors(-duration_ns, -duration_ns // 2)
+        active_ns = (early.time_ns for early in early_lines if early.program == COROSYNC)
+        start_ns = max(0, line.time_ns - duration_ns, *active_ns)
+        paused = Status(Part.COROSYNC, State.COROSYNC_PAUSED, detail="at most")
         self._events.append(LoggedEvent(start_ns, self._node, paused, line, Rule.PAUSE))
         self._add(Status(Part.COROSYNC, State.OK))
 
     def _on_link_down(self) -> None:
-        """Report a failed link, but only if knet's next line about the peer shows whether another link is left."""
-        for later in self._lines[self._index : self._index + _MAX_KNET_LINES]:
-            if later.time_ns - self._line.time_ns > SECOND:
-                return
-            is_verdict = later.event in (LogEvent.BEST_LINK, LogEvent.NO_LINKS)
-            if is_verdict and later.values["peer"] == self._line.values["peer"]:
-                if later.event is LogEvent.BEST_LINK and later.values["link"] != self._line.values["link"]:
-                    self._add_link_change(later, "best")
-                self._add_link_change(self._line, "down")
-                return
+        """Report a failed link. knet's next lines about the peer can add that it was the last one."""
+        line = self._line
+        for later in self._list_neighbors(0, SECOND):
+            if later.values.get("peer") != line.values["peer"]:
+                continue
+            if later.event is LogEvent.NO_LINKS:
+                self._add_last_link(later)
+                break
+            if later.event is LogEvent.BEST_LINK and later.values["link"] != line.values["link"]:
+                self._add_link_change(later, "best")
+        self._add_link_change(line, "down")
+
+    def _on_no_links(self) -> None:
+        """Report a lost connection, unless corosync is only starting."""
+        repeats = Counter(line.text for line in self._list_neighbors(-SECOND, SECOND) if line.event is self._line.event)
+        if not self._line.is_at_startup and max(repeats.values()) < _NO_LINKS_LINES_AT_STARTUP:
+            self._add_last_link(self._line)
+
+    def _add_last_link(self, line: LogLine) -> None:
+        status = Status(Part.KNET, State.KNET_DOWN, peers=(int(line.values["peer"]),))
+        self._events.append(LoggedEvent(self._line.time_ns, self._node, status, line))
 
     def _add_link_change(self, line: LogLine, change: str) -> None:
         self._add(ev.HostLinkChanged(int(line.values["peer"]), int(line.values["link"]), change, UNKNOWN))
@@ -201,8 +290,10 @@ class _HostReader:
         reason = GatherReason.TOKEN_LOST_OPERATIONAL
         self._add(StateEntered(GATHER, reason.value, reason.text, UNKNOWN_RING, (), ()))
 
-    def _on_new_membership(self) -> None:
-        membership = read_membership(self._lines, self._index)
+    def _add_membership(self, membership: MembershipInstalled) -> None:
+        is_new_process = self._stops.get(COROSYNC, self._line).header.pid != self._line.header.pid
+        if is_new_process:
+            self._on_daemon_started()
         self._add(membership)
         self._add(StateEntered(OPERATIONAL, UNKNOWN, "", membership.ring_id, membership.members, ()))
 
@@ -230,7 +321,7 @@ class _HostReader:
         """
         was_majority = 2 * len(self._earlier_replicas) > len(self._replicas)
         if was_majority and self._leader - self._earlier_replicas:
-            self._add(Status(Part.REPLICATION, State.TREE_REPLACED), Rule.MEMBERSHIP_LINES)
+            self._add(Status(Part.REPLICATION, State.TREE_REPLACED, peers=tuple(self._leader)), Rule.MEMBERSHIP_LINES)
         elif self._leader:
             # One update is for the root directory, which holds the version.
             files = format_count(max(1, int(self._line.values["count"]) - 1), "changed file")

@@ -203,6 +203,6 @@ def _sort_by_time(lines: list[LogLine]) -> None:
 def _mark_startups(lines: list[LogLine]) -> None:
     until_ns = NO_TIME
     for line in lines:
-        if line.event in (LogEvent.BOOTED, LogEvent.DAEMON_STARTED):
+        if line.event in (LogEvent.BOOTED, LogEvent.DAEMON_STARTED, LogEvent.INITIALIZING):
             until_ns = line.time_ns + _STARTUP_NS
         line.is_at_startup = line.time_ns <= until_ns

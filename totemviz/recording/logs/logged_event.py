@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from totemviz.events.events import Body
-from totemviz.events.status import State
+from totemviz.events.status import State, Status
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.rules import Rule
 
@@ -28,3 +28,8 @@ class LoggedEvent(NamedTuple):
     line: LogLine | None = None
     rule: Rule | None = None
     ends: tuple[State, ...] = ()
+
+    @property
+    def state(self) -> State | None:
+        """The reported state, or None if the event isn't a status."""
+        return self.body.state if isinstance(self.body, Status) else None

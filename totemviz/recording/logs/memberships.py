@@ -1,15 +1,18 @@
 """Rule L2: the lines that corosync logs together about one membership change.
 
 [QUORUM] Sync members[2]: 1 2
+[QUORUM] Sync left[1]: 3
 [TOTEM ] A new membership (1.d) was formed. Members left: 3
 [TOTEM ] Failed to receive the leave message. failed: 3
 [QUORUM] Members[2]: 1 2
+
+Any one of these lines is enough to report the change.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterator
 
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.protocols.totem.effects import MembershipInstalled, RingId
@@ -20,8 +23,15 @@ UNKNOWN_RING = RingId(0, 0)
 
 _RING_ID = re.compile(r"([0-9]{1,10})\.([0-9a-f]{1,15})")
 _NODE_ID = re.compile(r"\b[1-9][0-9]{0,9}\b")
-_MAX_DISTANCE = 64
-"""The most lines from other daemons that can separate the lines of one change."""
+_LINE_ORDER = (
+    LogEvent.MEMBERS_SYNCING,
+    LogEvent.MEMBERS_JOINED,
+    LogEvent.MEMBERS_LEFT,
+    LogEvent.NEW_MEMBERSHIP,
+    LogEvent.MEMBERS_FAILED,
+    LogEvent.MEMBERS_LISTED,
+)
+_NO_MEMBERSHIP = MembershipInstalled(UNKNOWN_RING, (), (), (), ())
 
 
 def parse_node_ids(text: str) -> tuple[int, ...]:
@@ -36,7 +46,11 @@ def parse_ring_id(line: LogLine) -> RingId:
 
 
 def parse_changes(line: LogLine) -> tuple[tuple[int, ...], tuple[int, ...]]:
-    """Return the IDs of the nodes that (joined, left) according to the line about a new membership."""
+    """Return the IDs of the nodes that (joined, left) according to a line."""
+    if line.event is LogEvent.MEMBERS_JOINED:
+        return parse_node_ids(line.values["ids"]), ()
+    if line.event in (LogEvent.MEMBERS_LEFT, LogEvent.MEMBERS_FAILED):
+        return (), parse_node_ids(line.values["ids"])
     joined, _, left = line.values.get("changes", "").partition("left:")
     return parse_node_ids(joined), parse_node_ids(left)
 
@@ -47,31 +61,66 @@ def parse_members(line: LogLine) -> tuple[int, ...]:
     return members if len(members) == int(line.values["count"]) else ()
 
 
-def read_membership(lines: list[LogLine], index: int) -> MembershipInstalled:
-    """Return the membership that `lines[index]` announces. Its `members` are () if no adjacent line lists them."""
-    line = lines[index]
-    before = lines[max(0, index - _MAX_DISTANCE) : index][::-1]
-    after = lines[index + 1 : index + _MAX_DISTANCE]
-    joined, left = parse_changes(line)
+def read_memberships(lines: list[LogLine]) -> dict[int, MembershipInstalled]:
+    """Return the memberships in the lines of one host, by the index of the line that shows each one best.
 
-    # The list after the change can belong to a later membership, so it is used only for older versions of corosync.
-    if any(other.event is LogEvent.MEMBERS_SYNCING for other in (*before, *after)):
-        listing = _find_adjacent(line, before, LogEvent.MEMBERS_SYNCING)
-    else:
-        listing = _find_adjacent(line, after, LogEvent.MEMBERS_LISTED)
+    The `members` of a membership are () if none of its lines lists them.
+    """
+    memberships = {}
+    previous = _NO_MEMBERSHIP
+    for indexes in _iter_changes(lines):
+        change = {event: lines[index] for event, index in indexes.items()}
+        membership = _read_change(change, previous)
+        if membership is not None:
+            memberships[indexes.get(LogEvent.NEW_MEMBERSHIP, min(indexes.values()))] = membership
+            previous = membership
+    return memberships
+
+
+def _iter_changes(lines: list[LogLine]) -> Iterator[dict[LogEvent, int]]:
+    """Yield the index of each kind of line, for one change after the other."""
+    indexes: dict[LogEvent, int] = {}
+    last_position = -1
+    last_ns = 0
+    for index, line in enumerate(lines):
+        if line.event not in _LINE_ORDER:
+            continue
+        position = _LINE_ORDER.index(line.event)
+        if position <= last_position or line.time_ns - last_ns > SECOND:
+            yield indexes
+            indexes = {}
+        indexes[_LINE_ORDER[position]] = index
+        last_position = position
+        last_ns = line.time_ns
+    yield indexes
+
+
+def _read_change(change: dict[LogEvent, LogLine], previous: MembershipInstalled) -> MembershipInstalled | None:
+    """Return the membership that the lines of a change state, or None if they only repeat the previous one."""
+
+    def list_ids(event: LogEvent) -> set[int]:
+        return set(parse_node_ids(change[event].values["ids"])) if event in change else set()
+
+    listing = change.get(LogEvent.MEMBERS_SYNCING) or change.get(LogEvent.MEMBERS_LISTED)
     members = parse_members(listing) if listing else ()
-    is_consistent = {*joined, *left}.intersection(members) == set(joined)
+    failed = list_ids(LogEvent.MEMBERS_FAILED)
+    if announcement := change.get(LogEvent.NEW_MEMBERSHIP):
+        ring = parse_ring_id(announcement)
+        joined, left = map(set, parse_changes(announcement))
+        left |= failed
+    else:
+        ring = UNKNOWN_RING
+        # Corosync repeats these two lists until a synchronization has finished.
+        joined = list_ids(LogEvent.MEMBERS_JOINED).difference(previous.joined)
+        left = list_ids(LogEvent.MEMBERS_LEFT).difference(previous.left) | failed
+        if members and previous.members:
+            left |= set(previous.members).difference(members)
+        joined |= {*left, *previous.left}.intersection(members)
+        if not (joined or left) and members in ((), previous.members):
+            return None
+    is_consistent = (joined | left).intersection(members) == joined
+    return MembershipInstalled(ring, members if is_consistent else (), _sort(joined), _sort(left), _sort(failed))
 
-    failure = _find_adjacent(line, after, LogEvent.MEMBERS_FAILED)
-    failed = parse_node_ids(failure.values["ids"]) if failure else ()
-    unannounced = tuple(node for node in left if node in failed)
-    return MembershipInstalled(parse_ring_id(line), members if is_consistent else (), joined, left, unannounced)
 
-
-def _find_adjacent(origin: LogLine, neighbors: Iterable[LogLine], event: LogEvent) -> LogLine | None:
-    for line in neighbors:
-        if line.event is LogEvent.NEW_MEMBERSHIP or abs(line.time_ns - origin.time_ns) > SECOND:
-            break
-        if line.event is event:
-            return line
-    return None
+def _sort(nodeids: set[int]) -> tuple[int, ...]:
+    return tuple(sorted(nodeids))

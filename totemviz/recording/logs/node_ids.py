@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from itertools import count
 
 from totemviz.events.events import NodeInfo
+from totemviz.events.logcatalog.matcher import COROSYNC
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.recording.logs.hosts import MAX_NODES, Logs
@@ -17,6 +18,9 @@ from totemviz.units import SECOND
 
 _HA_NOTICES_NS = 20 * SECOND
 """The HA master checks the membership every 10 seconds, so it notices a departure within two rounds."""
+
+_STOP_NS = 2 * SECOND
+"""How long corosync takes to stop."""
 
 _SAME_FAILURE_NS = 2 * SECOND
 """knet pings each peer separately, so it notices the links of one failure at slightly different times."""
@@ -61,24 +65,23 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
 
 
 def _list_members(line: LogLine) -> tuple[int, ...]:
-    if line.event is LogEvent.NEW_MEMBERSHIP:
-        return parse_changes(line)[0]
-    return parse_members(line) if line.event in (LogEvent.MEMBERS_SYNCING, LogEvent.MEMBERS_LISTED) else ()
+    is_listing = line.event in (LogEvent.MEMBERS_SYNCING, LogEvent.MEMBERS_LISTED)
+    return parse_members(line) if is_listing else parse_changes(line)[0]
 
 
 def _list_other_nodes(line: LogLine) -> tuple[int, ...]:
     """Return the node IDs in a line that can't belong to the host that logged it."""
-    if line.event is LogEvent.NEW_MEMBERSHIP:
-        return parse_changes(line)[1]
-    return parse_node_ids(line.values["peer"]) if line.event is LogEvent.LINK_DOWN else ()
+    return parse_node_ids(line.values["peer"]) if line.event is LogEvent.LINK_DOWN else parse_changes(line)[1]
 
 
 def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
     """Return the IDs that each host might have. The set is empty if nothing is known, or if the lines conflict."""
     candidates: dict[str, set[int]] = {line.host: set() for line in logs.untimed if not logs.by_host}
     for host, lines in logs.by_host.items():
-        constraints = [ids for ids in map(_find_own_ids, lines) if ids] or [set()]
-        candidates[host] = set.intersection(*constraints).difference(*map(_list_other_nodes, lines))
+        constraints = [ids for ids in map(_find_own_ids, lines) if ids] or [_find_stopped_ids(lines)]
+        # A node lists itself as joined only in its first membership, in which it is alone.
+        newcomers = (joined for joined, _ in map(parse_changes, lines) if len(joined) > 1)
+        candidates[host] = set.intersection(*constraints).difference(*map(_list_other_nodes, lines), *newcomers)
     for lines in logs.by_host.values():
         for host, departed in _match_departures(lines):
             candidates[host] = candidates.get(host) or departed
@@ -94,6 +97,17 @@ def _find_own_ids(line: LogLine) -> set[int]:
     return set()
 
 
+def _find_stopped_ids(lines: list[LogLine]) -> set[int]:
+    """Return the IDs of the nodes that were asked to stop just before the host's own corosync first stopped."""
+    requested_ns = {}
+    for line in lines:
+        if line.event is LogEvent.STOP_REQUESTED:
+            requested_ns[int(line.values["peer"])] = line.time_ns
+        elif line.event is LogEvent.DAEMON_STOPPED and line.program == COROSYNC:
+            return {nodeid for nodeid, time_ns in requested_ns.items() if line.time_ns - time_ns <= _STOP_NS}
+    return set()
+
+
 def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
     """Yield (host name, candidate node IDs) for each host that HA mentions.
 
@@ -101,9 +115,8 @@ def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
     """
     left_ns: dict[int, int] = {}
     for line in lines:
-        if line.event is LogEvent.NEW_MEMBERSHIP:
-            left_ns |= dict.fromkeys(parse_changes(line)[1], line.time_ns)
-        elif line.event is LogEvent.HOST_MISSED:
+        left_ns |= dict.fromkeys(parse_changes(line)[1], line.time_ns)
+        if line.event is LogEvent.HOST_MISSED:
             since_ns = line.time_ns - _HA_NOTICES_NS
             yield line.values["host"], {nodeid for nodeid, time_ns in left_ns.items() if time_ns >= since_ns}
         elif "host" in line.values:
@@ -127,13 +140,12 @@ def _iter_groups(logs: Logs) -> Iterator[set[int]]:
         link_failures: dict[int, set[int]] = {}
         since_ns = 0
         for line in lines:
-            if line.event is LogEvent.NEW_MEMBERSHIP:
-                yield from map(set, parse_changes(line))
-            elif line.event is LogEvent.LINK_DOWN:
+            yield from map(set, filter(None, parse_changes(line)))
+            if line.event is LogEvent.LINK_DOWN:
                 if line.time_ns - since_ns > _SAME_FAILURE_NS:
                     since_ns = line.time_ns
                 link_failures.setdefault(since_ns, set()).add(int(line.values["peer"]))
-            elif "peer" in line.values and line.message and line.message.statuses:
+            elif "peer" in line.values and line.statuses:
                 yield {int(line.values["peer"])}
         yield from link_failures.values()
 

@@ -16,7 +16,7 @@ import msgspec
 
 from totemviz.events.logcatalog import matcher
 from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, LineMatch
-from totemviz.events.logcatalog.rows import LogEvent, Message
+from totemviz.events.logcatalog.rows import LogEvent, Message, StatedStatus
 from totemviz.fileio.input_streams import InputSource
 from totemviz.recording.logs.error_lines import is_notable_error
 from totemviz.recording.logs.line_reader import clean_line, read_numbered_lines
@@ -85,6 +85,11 @@ class LogLine(msgspec.Struct, gc=False):
         return None if self.message is None or self.is_cut else self.message.event
 
     @property
+    def statuses(self) -> tuple[StatedStatus, ...]:
+        """The statuses that the line reports."""
+        return () if self.message is None or self.is_cut else self.message.statuses
+
+    @property
     def is_informative(self) -> bool:
         """Whether the line is a known message or an unrecognized error."""
         return self.message is not None or self.is_unknown_error
@@ -95,6 +100,11 @@ class LogLine(msgspec.Struct, gc=False):
         if self.message is None:
             return False
         return self.message.is_routine or (self.message.is_routine_at_startup and self.is_at_startup)
+
+    @property
+    def is_serious(self) -> bool:
+        """Whether the catalog knows the line as a failure or its reason."""
+        return self.message is not None and self.message.is_serious
 
     @property
     def is_boot_marker(self) -> bool:
@@ -221,6 +231,8 @@ class _LogParser:
         """Return whether a line adds nothing to a recent line with the same message."""
         if not line.is_informative or abs(line.time_ns - earlier.time_ns) >= _FLOOD_INTERVAL_NS:
             return False
+        if line.event is LogEvent.RETRANSMIT:  # One line per second shows how long a message stays in the list.
+            return line.values != earlier.values or line.time_ns - earlier.time_ns < SECOND
         if not _is_statement(line):
             return True
         return self._latest_statement[line.host] is earlier and line.values == earlier.values

@@ -41,6 +41,8 @@ _JOIN_REASONS: dict[MembershipState | None, GatherReason | None] = {
 }
 """The reason for entering GATHER when a join message has news, by the current state."""
 
+_COMMIT_LOSS_REASONS = {COMMIT: GatherReason.TOKEN_LOST_COMMIT, RECOVERY: GatherReason.TOKEN_LOST_RECOVERY}
+
 
 class NodeObserver:
     """An observer of one node. Pass it the messages that the node sent and received, in time order.
@@ -80,6 +82,7 @@ class NodeObserver:
         self._last_join: wire.Join | None = None
         self._leaving_nodes: set[int] = set()
         self._gathered: PendingEvent | None = None
+        self._committed: PendingEvent | None = None
         self._commit_received: PendingEvent | None = None
         self._trigger: tuple[GatherReason | None, PendingEvent] | None = None
         self._switch_ring(None)
@@ -242,6 +245,10 @@ class NodeObserver:
             return GatherReason.CONSENSUS_TIMEOUT, self._gathered
         if self._state in (OPERATIONAL, None) and not join.failed and self._has_token_timed_out(join, now_ns):
             return GatherReason.TOKEN_LOST_OPERATIONAL, self.visits.passed
+        if self._state in _COMMIT_LOSS_REASONS and self._committed is not None:
+            last_token_ns = max(self._committed.time_ns, self.visits.received_ns)
+            if abs(now_ns - last_token_ns - self._traffic.token_ns) <= TIMER_TOLERANCE_NS:
+                return _COMMIT_LOSS_REASONS[self._state], self._committed
         return None, None
 
     def _has_token_timed_out(self, join: wire.Join, now_ns: int) -> bool:
@@ -269,7 +276,8 @@ class NodeObserver:
         self._state = state
         reason = COMMIT_REASON if is_first_round else RECOVERY_REASON
         entered = StateEntered(state, UNKNOWN, reason, commit.ring_id, commit.addr, ())
-        event.set_cause(self._pending.add_before(event, entered, cause))
+        self._committed = self._pending.add_before(event, entered, cause)
+        event.set_cause(self._committed)
 
     # Memberships
 

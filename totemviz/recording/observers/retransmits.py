@@ -11,6 +11,7 @@ from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.seq import seq_lt
+from totemviz.recording.logs.stalls import LATE_FRACTION
 from totemviz.recording.observers.coverage import Coverage
 from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
 from totemviz.recording.packets import knet
@@ -25,9 +26,6 @@ MIN_LOSSES = 3
 
 MAX_LOSS_INTERVAL_NS = 10 * SECOND
 """The longest time between two losses of a series."""
-
-_LATE_FRACTION = 0.75
-"""The fraction of the token timeout after which corosync warns by default (`token_warning`)."""
 
 
 class _Loss(NamedTuple):
@@ -84,7 +82,7 @@ def _iter_losses(traffic: Traffic) -> Iterator[_Loss]:
 def find_late_tokens(traffic: Traffic, coverage: Coverage, until_ns: int) -> Iterator[Inference]:
     """Yield the statuses for each token that almost timed out, but moved on before the Unix time `until_ns`."""
     last_hops: dict[bytes, tuple[int, int]] = {}
-    warning_ns = round(_LATE_FRACTION * traffic.token_ns)
+    warning_ns = round(LATE_FRACTION * traffic.token_ns)
     for time_ns, _, data in traffic:
         if data[3] != wire.ORF_TOKEN or data[0] == knet.VERSION or time_ns > until_ns:
             continue

@@ -1,4 +1,4 @@
 """The report on a recording, which is the Timeline view as text.
 
-`report` assembles it from the sections that `incidents` and `messages` supply.
+`report` assembles it from the sections that `incidents`, `stalls`, and `messages` supply.
 """

@@ -26,3 +26,10 @@ def format_time(local_ns: int, known_day: str = "") -> str:
     day = format_day(local_ns)
     clock = f"{to_datetime(local_ns):%H:%M:%S}"
     return clock if day in ("", known_day) else f"{day} {clock}"
+
+
+def describe_time(local_ns: int) -> str:
+    """Return words such as `on Dec 25 at 18:57:49`."""
+    day = format_day(local_ns)
+    clock = f"at {format_time(local_ns, day)}"
+    return f"on {day} {clock}" if day else clock

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from totemviz.events.events import NodeAdded, RunStarted
 from totemviz.events.state_table import get_rank
 from totemviz.events.status import Part, State, Status
 from totemviz.model.analysis.cards import Card, Edge, Incident, list_incidents, list_outcomes, locate
+from totemviz.model.narration.cause_text import SYMPTOMS
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.summary import summarize
 from totemviz.model.state.cluster import ClusterState
@@ -14,8 +17,9 @@ from totemviz.model.state.spans import Span
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.merge import MergedRecording
 from totemviz.report.document import ReportItem, ReportSection, make_bullet_section
-from totemviz.session.explain.clock import format_day, format_time
+from totemviz.session.explain.clock import describe_time, format_day, format_time
 from totemviz.session.explain.messages import quote_line
+from totemviz.session.explain.stalls import describe_stall
 from totemviz.units import SECOND
 
 MAX_STEPS = 16
@@ -23,6 +27,12 @@ MAX_GUESTS = 10
 MAX_OTHER_INCIDENTS = 5
 _REQUESTS = (State.SHUTTING_DOWN, State.COROSYNC_DOWN)
 _RESULTS_OF_STOPPING = (State.REMOVED, State.OFF)
+_EFFECTS = (*SYMPTOMS, State.REMOVED, State.SEPARATED, State.NO_QUORUM)
+"""The states that always have a cause, even if a recording doesn't show it."""
+_VAGUE_STATES = (State.HOST_PROBLEM, State.DISK_FAILING, State.LINK_DOWN)
+"""The states that say less than their log lines, which name the device or the link."""
+_MARGIN_NS = 15 * SECOND
+"""How long before its first step and after its last one something can still belong to an incident."""
 _MAX_HINTS = 2
 _MAX_HOST_PROBLEMS = 3
 
@@ -44,7 +54,7 @@ class RecordedIncidents:
                 self.state.apply(event)
         self.end_ns: int = recording.timeline[-1].time_ns
         self._epoch_ns: int = recording.timeline[0].body.epoch_ns
-        self._phraser = Phraser.with_host_names(self.state, self.end_ns)
+        self._phraser = replace(Phraser.with_host_names(self.state, self.end_ns), is_retrospective=True)
         self._periods = list_periods(self.state.spans, self.end_ns)
         incidents = list_incidents(self.state.spans, self.end_ns)
         self.ranked = sorted(incidents, key=_rank_incident)
@@ -61,20 +71,44 @@ class RecordedIncidents:
         opening = min(cards, key=lambda card: card.span.rank, default=incident.cards[0])
         return self._epoch_ns + opening.time_ns
 
+    def covers(self, incident: Incident, local_ns: int) -> bool:
+        """Return whether a local time is during an incident."""
+        return incident.start_ns - _MARGIN_NS <= local_ns - self._epoch_ns <= incident.end_ns + _MARGIN_NS
+
+    def write_opening(self, incident: Incident) -> str:
+        """Return when an incident began, its summary, and how long it stalled the ring."""
+        spans = [span for span in self.state.spans if self.covers(incident, self._epoch_ns + span.start_ns)]
+        sentences = [self._describe_start(incident), self.summarize(incident), describe_stall(spans, self._phraser)]
+        return " ".join(filter(None, sentences))
+
+    def _describe_start(self, incident: Incident) -> str:
+        first = min(incident.cards, key=lambda card: card.time_ns).span
+        start_ns = self._epoch_ns + first.start_ns
+        if first.state is State.RESTARTED and not first.is_inferred and first.end_ns is not None:
+            boot = format_time(self._epoch_ns + first.end_ns, format_day(start_ns))
+            return f"The events began between {format_time(start_ns)} and {boot}."
+        return f"The events began {describe_time(start_ns)}."
+
     def summarize(self, incident: Incident) -> str:
         """Return the worst thing that happened, its cause, and any problem that the same host had just logged."""
         worst = _find_worst_card(incident)
         periods = [period for period in self._list_periods(incident) if not self._is_brief_aftermath(period, worst)]
         sentences = summarize(self.state.spans, periods, self._phraser)
         if not sentences or worst.span.state is State.HOST_PROBLEM:
-            return self._phraser.to_sentence(self._describe(worst))
-        if {root.span.status.part for root in worst.roots} == {Part.WATCHDOG}:
+            sentences = [self._phraser.to_sentence(self._describe(worst))]
+        if len(sentences) == 1 and (others := _list_unrelated_problems(incident)):
+            addition = [f"In addition, {self._phraser.describe_fully(others[0].spans)}."]
+        else:
+            addition = []
+        problems = _list_earlier_host_problems(incident)
+        roots = [root.span for root in worst.roots]
+        if {root.status.part for root in roots} == {Part.WATCHDOG}:
             sentences[1:] = ["The watchdog was no longer being updated, but totemviz can't tell why."]
-        if problems := _list_earlier_host_problems(incident):
-            sentences[2:] = [f"Before that, {self._describe(problems[0])}."]
-        elif len(sentences) == 1 and (others := _list_unrelated_problems(incident)):
-            sentences.append(f"In addition, {self._phraser.describe_fully(others[0].spans)}.")
-        return " ".join(sentences)
+        elif not (problems or addition) and all(root.state in _EFFECTS for root in roots or [worst.span]):
+            sentences.append("The root cause is unknown.")
+        if problems:
+            return " ".join([*sentences[:2], f"Before that, {self._describe(problems[0])}."])
+        return " ".join([*sentences, *addition])
 
     def build_steps_section(self, incident: Incident) -> ReportSection:
         """List the steps of an incident with their times, their likely causes, and their log lines."""
@@ -97,13 +131,15 @@ class RecordedIncidents:
 
     def list_explained_lines(self, incident: Incident) -> list[LogLine]:
         """Return the log lines whose meaning the steps already give."""
-        cards = (card for card in _select_steps(incident) if card.span.state is not State.HOST_PROBLEM)
+        cards = (card for card in _select_steps(incident) if card.span.state not in _VAGUE_STATES)
         return [line for card in cards for line in self._find_lines(card)]
 
     def build_hints_section(self, incident: Incident) -> ReportSection:
         """Return the "What to check next" section, with hints about the likely root causes of the worst step."""
         worst = _find_worst_card(incident)
         firsts = [*_list_earlier_host_problems(incident), *(worst.roots or [worst])]
+        if firsts[-1].span.state is State.TOKEN_TIMEOUT:  # The next step might show which node was missing.
+            firsts.append(worst)
         hints: dict[str, str] = {}
         for card in _select_steps(incident):
             hint = card.span.row.hint
@@ -112,9 +148,9 @@ class RecordedIncidents:
         return make_bullet_section("What to check next", list(hints.values())[:_MAX_HINTS], "hints")
 
     def build_guests_section(self, incident: Incident) -> ReportSection:
-        """Say how long each guest was down."""
+        """Say how long each guest was down, and where HA moved it."""
         periods = [period for period in self._list_periods(incident) if period.status.part is Part.GUEST]
-        clauses = [self._phraser.describe_fully([period]) for period in periods if not period.row.is_moment]
+        clauses = [self._phraser.describe_fully([period]) for period in periods]
         title = "Guests" if len(clauses) <= MAX_GUESTS else f"Guests ({MAX_GUESTS} of {len(clauses)})"
         return make_bullet_section(title, map(self._phraser.to_sentence, clauses[:MAX_GUESTS]))
 
@@ -151,6 +187,11 @@ class RecordedIncidents:
     def _find_lines(self, card: Card) -> list[LogLine]:
         lines = (self._recording.lines.get(locate(span, card.edge)[1]) for span in card.spans)
         return [line for line in lines if line is not None]
+
+
+def is_minor(incident: Incident) -> bool:
+    """Return whether an incident shows no effect on the cluster, so that its log lines say more than its steps."""
+    return all(card.span.state in _VAGUE_STATES for card in incident.cards)
 
 
 def _find_worst_card(incident: Incident) -> Card:

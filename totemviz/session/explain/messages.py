@@ -3,18 +3,41 @@
 from __future__ import annotations
 
 import re
+import textwrap
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
-from totemviz.events.logcatalog.rows import Message
+from totemviz.events.logcatalog.rows import LogEvent, Message
+from totemviz.events.state_table import get_rank
+from totemviz.events.status import State
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.logs.timestamps import NO_TIME
 from totemviz.report.document import ReportItem, ReportSection
-from totemviz.session.explain.clock import format_time
+from totemviz.session.explain.clock import describe_time, format_time
 
 MAX_MESSAGES = 8
 MAX_ERRORS = 5
 _MAX_QUOTE_LENGTH = 240
+_MAX_OPENING_QUOTE_LENGTH = 120
+_MARKUP = re.compile(r"[`*<]|(?<=\])(?=\()")
+"""What would let a quoted line add formatting or a link to a report in Markdown."""
+
+_EVENT_STATES: dict[LogEvent | None, State] = {
+    LogEvent.RESET: State.FENCED,
+    LogEvent.QUORUM_LOST: State.NO_QUORUM,
+    LogEvent.MEMBERS_FAILED: State.REMOVED,
+    LogEvent.GUEST_RECOVERED: State.GUEST_REASSIGNED,
+    LogEvent.TOKEN_LOST: State.TOKEN_TIMEOUT,
+    LogEvent.PAUSE_ENDED: State.COROSYNC_PAUSED,
+    LogEvent.TOKEN_LATE: State.TOKEN_LATE,
+    LogEvent.FORMING_FAILED: State.FORMING,
+    LogEvent.SYNC_AWAITED: State.SERVICES_SYNCING,
+    LogEvent.NO_LINKS: State.KNET_DOWN,
+    LogEvent.LINK_DOWN: State.LINK_DOWN,
+    LogEvent.RETRANSMIT: State.MESSAGE_RESENT,
+    LogEvent.NEW_MEMBERSHIP: State.OK,
+}
+"""The state that each event is as serious as. Any other message without a status ranks just below all warnings."""
 
 
 def quote_line(line: LogLine) -> str:
@@ -36,10 +59,30 @@ def group_by_message(lines: Iterable[LogLine]) -> dict[Message, list[LogLine]]:
     return groups
 
 
-def build_meanings_section(groups: Sequence[list[LogLine]], focus_ns: int) -> ReportSection:
+def rank_line(line: LogLine) -> tuple[bool, int]:
+    """Return a sort key that puts the most serious line first. Lines that name a reason precede their effects."""
+    if line.is_serious:
+        return False, 0
+    states = [stated.state for stated in line.statuses] or [_EVENT_STATES.get(line.event, State.TOKEN_RESENT)]
+    return True, min(map(get_rank, states))
+
+
+def describe_message(lines: Sequence[LogLine]) -> str:
+    """Return sentences that quote the first of some similar lines, and that give its meaning if it is known."""
+    line = lines[0]
+    count = sum(each.count for each in lines)
+    log = f"The log of {line.host}" if line.header.node else "The log"
+    time = "" if line.time_ns == NO_TIME else f" {describe_time(line.time_ns)}"
+    quote = _MARKUP.sub(" ", textwrap.shorten(line.text, _MAX_OPENING_QUOTE_LENGTH, placeholder="…")).rstrip(". ")
+    repeats = f" The input has {count:,} lines of this kind." if count > 1 else ""
+    meaning = "totemviz doesn't know this error." if line.message is None else line.message.meaning
+    return f"{log} says “{quote}”{time}. {meaning}{repeats}"
+
+
+def build_meanings_section(groups: Sequence[list[LogLine]], focus_ns: int, limit: int = MAX_MESSAGES) -> ReportSection:
     """Explain the messages that are closest to the time `focus_ns`. Each group has the lines of one message."""
     items = []
-    for line, count in _select_examples(groups, focus_ns, MAX_MESSAGES):
+    for line, count in _select_examples(groups, focus_ns, limit):
         assert line.message is not None
         items.append(ReportItem(line.message.meaning, "-", (_quote_with_time(line, count),)))
     title = _add_count("What the messages mean", len(items), len(groups))
@@ -59,13 +102,16 @@ def build_errors_section(lines: Iterable[LogLine], focus_ns: int) -> ReportSecti
 
 
 def _select_examples(groups: Iterable[list[LogLine]], focus_ns: int, limit: int) -> list[tuple[LogLine, int]]:
-    """Return (nearest line, number of lines) for the groups that are closest to a time, in time order."""
+    """Return (nearest line, number of lines) for the groups that are closest to a time, in time order.
+
+    Routine messages only fill the remaining places.
+    """
 
     def measure_distance_ns(line: LogLine) -> int:
         return abs(line.time_ns - focus_ns)
 
     examples = [(min(lines, key=measure_distance_ns), sum(line.count for line in lines)) for lines in groups]
-    examples.sort(key=lambda example: measure_distance_ns(example[0]))
+    examples.sort(key=lambda example: (example[0].is_routine, measure_distance_ns(example[0])))
     return sorted(examples[:limit], key=lambda example: (example[0].time_ns, example[0].number))
 
 

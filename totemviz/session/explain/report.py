@@ -11,20 +11,32 @@ from typing import Any
 import msgspec
 
 from totemviz.events.events import UNNAMED_NODE
-from totemviz.events.logcatalog.rows import Message
+from totemviz.events.logcatalog.rows import LogEvent, Message
 from totemviz.fileio.filetypes import FileType
 from totemviz.formatting import format_count, join_with_and
-from totemviz.model.analysis.outcome import build_outcome
+from totemviz.model.analysis.outcome import Outcome, build_outcome
 from totemviz.recording.inputs import Inputs
 from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
+from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.logs.timestamps import has_date
 from totemviz.report.document import Report, ReportSection, make_bullet_section
 from totemviz.session.explain.clock import format_day, format_time, to_datetime
-from totemviz.session.explain.incidents import RecordedIncidents
-from totemviz.session.explain.messages import build_errors_section, build_meanings_section, group_by_message
+from totemviz.session.explain.incidents import RecordedIncidents, is_minor
+from totemviz.session.explain.messages import (
+    build_errors_section,
+    build_meanings_section,
+    describe_message,
+    group_by_message,
+    rank_line,
+)
 
-_MAX_LOOKUP_LINES = 15
-"""If the input has at most this many lines and none is notable, the user wants to know what they mean."""
+_MAX_EXCERPT_LINES = 100
+"""A file with at most this many lines is an excerpt, whose author has chosen every line for a reason."""
+_MAX_LOOKUPS = 16
+"""How many messages are explained if there is no incident, because the messages are then the question."""
+
+_PROGRESS_EVENTS = (LogEvent.DAEMON_STARTED, LogEvent.QUORUM_GAINED, LogEvent.GUEST_STARTED)
+"""The routine events that matter in an excerpt, which might lack the problem that they end."""
 
 _MAX_NAMED_NODES = 4
 
@@ -58,10 +70,15 @@ def build_explain_report(inputs: Inputs) -> Report:
 def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[str, list[ReportSection]]:
     worst = incidents.ranked[0]
     focus_ns = incidents.get_time_ns(worst)
-    explained = group_by_message(incidents.list_explained_lines(worst))
-    groups = group_by_message(line for line in inputs.logs.iter_lines() if not line.is_routine)
-    notable = [lines for message, lines in groups.items() if not any(_is_alike(message, other) for other in explained)]
-    return incidents.summarize(worst), [
+    notable = _list_unexplained(inputs, incidents)
+    opening = incidents.write_opening(worst)
+    # These lines can give the reason for a failure, but no step shows them.
+    reasons = [lines for lines in notable if lines[0].is_serious and not lines[0].statuses]
+    if notable and is_minor(worst):
+        opening = _describe_most_serious(notable)
+    elif reasons and _is_excerpt(inputs):
+        opening += f" {describe_message(reasons[0])}"
+    return opening, [
         incidents.build_hints_section(worst),
         incidents.build_steps_section(worst),
         incidents.build_guests_section(worst),
@@ -69,6 +86,29 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
         build_meanings_section(notable, focus_ns),
         build_errors_section(inputs.logs.iter_lines(), focus_ns),
     ]
+
+
+def _list_unexplained(inputs: Inputs, incidents: RecordedIncidents) -> list[list[LogLine]]:
+    """Return the lines of each notable message that the steps of the worst incident don't cover."""
+    worst = incidents.ranked[0]
+    explained = group_by_message(incidents.list_explained_lines(worst))
+    events = _PROGRESS_EVENTS if _is_excerpt(inputs) else ()
+    groups = group_by_message(line for line in inputs.logs.iter_lines() if not line.is_routine or line.event in events)
+    return [
+        lines
+        for message, lines in groups.items()
+        if not any(_is_alike(message, other) for other in explained)
+        or not all(incidents.covers(worst, line.time_ns) for line in lines)
+    ]
+
+
+def _describe_most_serious(groups: list[list[LogLine]]) -> str:
+    """Describe the most serious message. Of two equally serious ones, the earlier one is more likely the reason."""
+    return describe_message(min(groups, key=lambda lines: rank_line(lines[0])))
+
+
+def _is_excerpt(inputs: Inputs) -> bool:
+    return all(line.number <= _MAX_EXCERPT_LINES for line in inputs.logs.iter_lines())
 
 
 def _is_alike(message: Message, other: Message) -> bool:
@@ -80,22 +120,21 @@ def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
     """Return the headline and the sections for an input that shows no incident."""
     lines = list(inputs.logs.iter_lines())
     end_ns = max((line.time_ns for line in lines), default=0)
-    groups = group_by_message(lines)
-    notable = list(group_by_message(line for line in lines if not line.is_routine).values())
-    errors = build_errors_section(lines, end_ns)
+    notable = group_by_message(line for line in lines if not line.is_routine)
+    groups = group_by_message(lines) | notable if _is_excerpt(inputs) or not notable else notable
+    sections = [build_meanings_section([*groups.values()], end_ns, _MAX_LOOKUPS), build_errors_section(lines, end_ns)]
 
     if len(lines) == 1 and lines[0].message is not None:
         return lines[0].message.meaning, []
-    if notable or errors.table:
-        headline = "totemviz can't reconstruct an incident from this input, but the following messages stand out."
-        return headline, [build_meanings_section(notable, end_ns), errors]
-    routine = list(groups.values()) if len(lines) <= _MAX_LOOKUP_LINES else []
-    hint = _UNEVENTFUL_LOG_HINT if lines else _UNEVENTFUL_CAPTURE_HINT
-    headline = "totemviz doesn't recognize an incident in this input. That doesn't rule one out."
-    return headline, [
-        make_bullet_section("What to check next", [hint], "hints"),
-        build_meanings_section(routine, end_ns),
-    ]
+    if candidates := [*notable.values()] or [[line] for line in lines if line.is_unknown_error]:
+        return _describe_most_serious(candidates), sections
+    if groups:
+        opening = "The messages that totemviz recognizes here also occur in normal operation."
+        if _is_excerpt(inputs):
+            opening += f" {describe_message(max(groups.values(), key=len))}"
+        return opening, [*sections, make_bullet_section("What to check next", [_UNEVENTFUL_LOG_HINT], "hints")]
+    opening = "totemviz doesn't recognize an incident in this input. That doesn't rule one out."
+    return opening, [make_bullet_section("What to check next", [_UNEVENTFUL_CAPTURE_HINT], "hints")]
 
 
 def _describe_input(inputs: Inputs) -> Iterator[str]:
@@ -137,12 +176,21 @@ def _describe_coverage(inputs: Inputs) -> str:
     return f"The input has {join_with_and(parts)}, and covers {period.strip()}."
 
 
+def _build_json_outcome(incidents: RecordedIncidents) -> dict[str, Any]:
+    """Return the outcome, with None for what only a simulation measures, and for an unknown quorum."""
+    outcome = build_outcome(incidents.state, incidents.end_ns)
+    unobserved = Outcome.__struct_fields__[Outcome.__struct_fields__.index("has_ha") :]
+    if not (outcome.quorate or outcome.inquorate):
+        unobserved += ("quorate", "inquorate")
+    return {**msgspec.to_builtins(outcome), **dict.fromkeys(unobserved)}
+
+
 def _build_json_fields(inputs: Inputs, incidents: RecordedIncidents, summary: str) -> dict[str, Any]:
     epoch_ns = inputs.timeline[0].body.epoch_ns
     began = to_datetime(epoch_ns, inputs.merged.utc_offset_ns)
     return {
         "summary": summary,
-        "outcome": msgspec.to_builtins(build_outcome(incidents.state, incidents.end_ns)),
+        "outcome": _build_json_outcome(incidents),
         "began": began.isoformat() if has_date(epoch_ns) else None,
         **dict.fromkeys(("hints", "other_incidents", "log_messages", "unrecognized_errors"), ()),
     }

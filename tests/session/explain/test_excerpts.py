@@ -1,0 +1,198 @@
+"""Tests that each log line states its own fact, whichever other lines are missing."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from tests.commands import run_totemviz
+from tests.session.explain.reading import open_logs
+from tests.session.explain.test_explain import BOOT, CRON, EXPIRY, explain, make_log
+from totemviz.events.logcatalog.matcher import match_line
+from totemviz.events.status import State
+from totemviz.lessons.recordings import find_recording
+from totemviz.model.state.spans import Span
+from totemviz.session.explain.incidents import RecordedIncidents
+from totemviz.units import SECOND
+
+EXCERPTS = Path(__file__).with_name("excerpts")
+START = "corosync[9]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up"
+STOP = "corosync[8]: [MAIN  ] Corosync Cluster Engine exiting normally"
+SAME_MEMBERS = "corosync[8]: [TOTEM ] A new membership (1.d) was formed. Members"
+NO_LINKS = "corosync[8]: [KNET  ] host: host: 2 has no active links"
+RETRY = "pmxcfs[4]: [status] notice: cpg_send_message retry 10"
+RETRANSMIT = "corosync[8]: [TOTEM ] Retransmit List: {:x}"
+
+
+def read(pattern: str, recording: str = "") -> list[str]:
+    directory = find_recording(recording).directory if recording else EXCERPTS
+    return [path.read_text(encoding="utf-8") for path in sorted(directory.glob(pattern))]
+
+
+def find_roots(logs: list[str], state: State) -> set[State]:
+    spans = RecordedIncidents(open_logs(*logs).merged).state.spans
+    return {spans[root].state for span in spans if span.state is state for root in span.roots}
+
+
+@pytest.mark.parametrize(
+    ("pattern", "state", "durations_s", "words"),
+    [
+        ("last-link.log", "knet_down", {"pve1": 2}, ["14:02:10", "node 3"]),
+        ("totem-lines-only.log", "removed", {"node 3": 11.3}, ["18:53:23", "11.3 s"]),
+        ("failover-excerpt.log", "guest_reassigned", {"ct:103": 0, "vm:102": 0}, ["CT 103", "pve3"]),
+        ("oom.log", "pmxcfs_down", {"pve1": 2}, ["memory"]),
+        ("large-packets.log", "message_stuck", {"pve1": 25}, ["17:16:45", "25.1 s", "pve3"]),
+        ("broken-pair/*", "services_syncing", {"pve2": 32, "pve3": 32}, ["pve2 and pve3", "32.0 s"]),
+        ("power-cut/*", "guest_down", {"ct:103": 121, "vm:102": 121}, ["restarted"]),
+        ("near-miss.log", "watchdog_overdue", {"pve2": 56}, ["14:02:10", "4 s"]),
+    ],
+)
+def test_excerpt_opens_with_its_fact(pattern: str, state: str, durations_s: dict[str, float], words: list[str]) -> None:
+    report = explain(*read(pattern))
+    assert report["outcome"]["states_s"][state] == pytest.approx(durations_s, abs=1)
+    assert [word for word in words if word not in report["summary"]] == []
+
+
+@pytest.mark.parametrize(
+    ("lines", "states"),
+    [
+        pytest.param({0: NO_LINKS}, "knet_down", id="the last link"),
+        pytest.param(dict.fromkeys((0, 0.1, 0.2), NO_LINKS), "", id="no links at a start that was cut off"),
+        pytest.param({0: SAME_MEMBERS, 90: START}, "corosync_down", id="a daemon starts again"),
+        pytest.param({0: STOP, 90: BOOT}, "corosync_down off", id="a clean stop before a boot"),
+        pytest.param({time: RETRANSMIT.format(time) for time in range(9)}, "", id="different retransmissions"),
+        pytest.param(dict.fromkeys((0, 5, 10), SAME_MEMBERS), "forming", id="memberships without the other lines"),
+        pytest.param(dict.fromkeys((0, 500, 1000), SAME_MEMBERS), "", id="occasional memberships"),
+        pytest.param({0: SAME_MEMBERS, 2: RETRY, 9: RETRY}, "services_syncing", id="a client waits"),
+    ],
+)
+def test_lines_report_exactly_these_states(lines: dict[float, str], states: str) -> None:
+    assert set(explain(make_log(lines))["outcome"]["states_s"]) == set(states.split())
+
+
+def test_flood_of_retransmissions_keeps_its_duration() -> None:
+    log = make_log({number / 20: RETRANSMIT.format(21) for number in range(520)})
+    assert explain(log)["outcome"]["states_s"]["message_stuck"]["pve1"] == pytest.approx(26, abs=1.1)
+
+
+def test_only_a_recent_disk_error_is_a_cause() -> None:
+    assert find_roots(read("hung-disk-kernel-lines.log"), State.FENCED) == {State.DISK_FAILING}
+    log = make_log({0: "kernel: I/O error, dev sdb, sector 8", 900: EXPIRY})
+    assert find_roots([log], State.FENCED) == {State.WATCHDOG_EXPIRED}
+
+
+def test_restart_of_a_quiet_node_is_dated_by_its_peers() -> None:
+    report = explain(*read("hung-disk-lost-lines.log"), *read("pve[12].log", "hung-disk"))
+    assert "18:57:50" in report["summary"] and "disk" in report["hints"][0]
+
+
+@pytest.mark.parametrize(("pattern", "root"), [("pve[12].log", State.SILENT), ("*.log", State.COROSYNC_PAUSED)])
+def test_logs_show_a_lost_commit_token(pattern: str, root: State) -> None:
+    logs = read(pattern, "disk-stops-token")
+    report = explain(*logs)
+    assert report["outcome"]["chain"][0]["kind"] == "corosync_down"
+    assert find_roots(logs, State.REMOVED) == find_roots(logs, State.TOKEN_TIMEOUT) == {root}
+    assert "2.06 s" in report["summary"] and "6.88 s" in report["summary"]
+
+
+def test_report_without_an_incident_opens_with_the_most_serious_meaning() -> None:
+    text = "Could not open /etc/corosync/authkey: [click](http://example.com)"
+    summary = explain(make_log({0: RETRANSMIT.format(1), 1: f"corosync[8]: [MAIN  ] {text}", 2: CRON}))["summary"]
+    assert match_line("corosync", text).message.meaning in summary and "](" not in summary
+
+
+def test_routine_lines_are_explained_and_nothing_is_made_up() -> None:
+    report = explain(make_log(dict.fromkeys(range(40), "pmxcfs[4]: [status] notice: received log")))
+    assert match_line("pmxcfs", "received log").message.meaning in report["summary"]
+    assert report["outcome"]["token_timeout_s"] is report["outcome"]["quorate"] is None
+
+
+def test_post_with_only_a_configuration_is_checked() -> None:
+    report = json.loads(run_totemviz("explain", "--json", EXCERPTS / "post-with-conf.txt").stdout)
+    assert report["timeouts_ms"]["token"] == 3650
+
+
+# The property: lines keep their facts if other lines are removed, and no other fact appears.
+
+ABSENT = {State.REMOVED, State.SEPARATED}
+LINK_LOST = {State.KNET_DOWN, State.LINK_DOWN}
+FACTS = [
+    (r"(?:Members left|message\. failed|Sync left\[\d\]): ([\d ]+)", ABSENT),
+    (r"host: (\d) has no active links", {State.KNET_DOWN}),
+    (r"Node (\d) was shut down", {State.COROSYNC_DOWN}),
+    (r"recover service '(.*?)'", {State.GUEST_REASSIGNED}),
+]
+"""The states that a line requires for the nodes or the guest in it. These patterns don't depend on the catalog."""
+
+WEAKER_FORMS = {
+    State.REMOVED: ABSENT,
+    State.SEPARATED: ABSENT,
+    State.LINK_DOWN: LINK_LOST,
+    State.FORMING: {State.SERVICES_SYNCING},
+}
+
+
+class Reading:
+    """The problems that some lines of one host show, with local times."""
+
+    def __init__(self, lines: list[str]) -> None:
+        inputs = open_logs("\n".join(lines))
+        self.lines = list(inputs.logs.iter_lines())
+        self.epoch_ns = inputs.timeline[0].body.epoch_ns
+        self.spans = [span for span in RecordedIncidents(inputs.merged).state.spans if not span.is_neutral]
+
+    def iter_spans(self, time_ns: int, states: set[State], tolerance_ns: int = SECOND) -> Iterator[Span]:
+        time_ns -= self.epoch_ns
+        for span in self.spans:
+            is_current = span.start_ns <= time_ns + tolerance_ns and not span.has_ended(time_ns - tolerance_ns)
+            if is_current and span.state in states:
+                yield span
+
+    def collect_subjects(self, time_ns: int, states: set[State], tolerance_ns: int = SECOND) -> set[str]:
+        return set().union(*map(name_subjects, self.iter_spans(time_ns, states, tolerance_ns)))
+
+
+def name_subjects(span: Span) -> set[str]:
+    """Return the other nodes or the guest that a span is about. The ID of the host itself might be unknown."""
+    if span.state in (State.SEPARATED, *LINK_LOST):
+        return set(map(str, span.status.peers))
+    return {str(span.node) if span.state in (State.REMOVED, State.COROSYNC_DOWN, State.SILENT) else span.status.name}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("pattern", "recording"),
+    [
+        ("pve1.log", "disk-stops-token"),
+        ("pve1.log", "hung-disk"),
+        ("pve1.log", "catch-up"),
+        ("pve2.log", "power-loss"),
+        ("pve3.log", "partition"),
+        ("broken-pair/pve3.log", ""),
+    ],
+)
+def test_facts_survive_the_removal_of_other_lines(pattern: str, recording: str) -> None:
+    lines = read(pattern, recording)[0].splitlines()
+    whole = Reading(lines)
+    random = Random(0)
+    for _ in range(60):
+        kept = [lines[index] for index in sorted(random.sample(range(len(lines)), random.randrange(2, len(lines))))]
+        excerpt = Reading(kept)
+        text = "\n".join(kept)
+        for line in excerpt.lines:
+            for regex, states in FACTS:
+                if match := re.search(regex, line.text):
+                    assert set(match[1].split()) <= excerpt.collect_subjects(line.time_ns, states), (line.text, text)
+            if line.text.endswith("is down"):  # The loss of a last link takes precedence over any other link.
+                assert excerpt.collect_subjects(line.time_ns, LINK_LOST), (line.text, text)
+            if match := re.search(r"(?:Members joined|Sync joined\[\d\]): ([\d ]+)", line.text):
+                absent = excerpt.collect_subjects(line.time_ns + SECOND, ABSENT, 0)
+                assert absent.isdisjoint(match[1].split()), (line.text, text)
+        for span in excerpt.spans:
+            states = {span.state, *WEAKER_FORMS.get(span.state, ())}
+            assert name_subjects(span) <= whole.collect_subjects(excerpt.epoch_ns + span.start_ns, states), (span, text)

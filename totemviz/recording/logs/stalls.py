@@ -1,0 +1,151 @@
+"""Rules L7 and L8: a ring that makes no progress, which only a series of lines can show (`totemsrp.c`, `sync.c`).
+
+A stall is reported from its first line to its last one. Unless a line shows the recovery, the state is then unknown.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from itertools import pairwise
+
+from totemviz.events.logcatalog.rows import LogEvent
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.totem.config import RING_SEQ_STEP
+from totemviz.protocols.totem.effects import MembershipInstalled
+from totemviz.recording.logs.logged_event import LoggedEvent
+from totemviz.recording.logs.memberships import parse_changes, parse_ring_id
+from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.rules import Rule
+from totemviz.units import MS, SECOND
+
+LATE_FRACTION = 0.75
+"""The fraction of the token timeout after which corosync warns by default (`token_warning`)."""
+
+_MIN_REPEATS = 3
+_MIN_STALL_NS = 3 * SECOND
+_MAX_ATTEMPT_NS = 60 * SECOND
+"""The longest time between two attempts to form a membership. Each one can take two consensus timeouts."""
+_MAX_SYNC_GAP_NS = 15 * SECOND
+"""After a longer time without a line, the end of the synchronization might only be missing from the excerpt."""
+_MAX_TIMEOUTS_TO_REMOVAL = 4
+
+_STARTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
+_SYNC_ENDS = (LogEvent.SYNC_COMPLETED, LogEvent.MEMBERS_LISTED)
+
+
+def find_stalls(lines: list[LogLine], node: int) -> Iterator[LoggedEvent]:
+    """Yield the start and the end of each stall in the lines of the node with the ID `node`."""
+    for series in filter(_is_persistent, _list_retransmissions(lines)):
+        yield from _report(series, node, Status(Part.NETWORK, State.MESSAGE_STUCK))
+    syncs = list(_iter_unfinished_syncs(lines))
+    for series in syncs:
+        yield from _report(series, node, Status(Part.TOKEN, State.SERVICES_SYNCING))
+    syncing_ns = {line.time_ns for series in syncs for line in series[:-1]}
+    for series in filter(_is_persistent, _list_attempts(lines, syncing_ns)):
+        yield from _report(series, node, Status(Part.TOKEN, State.FORMING, detail="repeatedly"))
+
+
+def _report(series: list[LogLine], node: int, status: Status) -> Iterator[LoggedEvent]:
+    first, *_, last = series
+    afterward = State.OK if last.event in _SYNC_ENDS else State.UNKNOWN
+    yield LoggedEvent(first.time_ns, node, status, first, Rule.STALL)
+    # The next stall can begin at the same line.
+    yield LoggedEvent(last.time_ns - 1, node, Status(status.part, afterward), last, Rule.STALL)
+
+
+def _select(lines: list[LogLine], *events: LogEvent) -> list[LogLine]:
+    return [line for line in lines if line.event in events]
+
+
+def _split(lines: list[LogLine], continues: Callable[[list[LogLine], LogLine], bool]) -> list[list[LogLine]]:
+    """Return the series of consecutive lines. `continues` decides whether a series goes on with a line."""
+    result: list[list[LogLine]] = []
+    for line in lines:
+        if result and continues(result[-1], line):
+            result[-1].append(line)
+        else:
+            result.append([line])
+    return result
+
+
+def _is_persistent(series: list[LogLine]) -> bool:
+    return len(series) >= _MIN_REPEATS and series[-1].time_ns - series[0].time_ns >= _MIN_STALL_NS
+
+
+def _list_retransmissions(lines: list[LogLine]) -> list[list[LogLine]]:
+    """Return the series of retransmit lists that have the same message. Each membership numbers its messages anew."""
+
+    def continues(series: list[LogLine], line: LogLine) -> bool:
+        is_recent = line.time_ns - series[-1].time_ns <= _MAX_ATTEMPT_NS
+        return is_recent and "seq" in line.values and series[0].values.get("seq") in line.text.split()
+
+    return _split(_select(lines, LogEvent.RETRANSMIT, LogEvent.NEW_MEMBERSHIP), continues)
+
+
+def _list_attempts(lines: list[LogLine], syncing_ns: set[int]) -> list[list[LogLine]]:
+    """Return the series of attempts that don't change the members, except for the times of unfinished syncs."""
+
+    def continues(series: list[LogLine], line: LogLine) -> bool:
+        joined, left = parse_changes(line)
+        previous_ns = series[-1].time_ns
+        return joined == left and line.time_ns - previous_ns <= _MAX_ATTEMPT_NS and previous_ns not in syncing_ns
+
+    return _split(_select(lines, LogEvent.NEW_MEMBERSHIP, LogEvent.FORMING_FAILED), continues)
+
+
+def _iter_unfinished_syncs(lines: list[LogLine]) -> Iterator[list[LogLine]]:
+    """Yield the lines from a new membership on, if a client has to wait or the synchronization keeps starting over."""
+
+    def continues(series: list[LogLine], line: LogLine) -> bool:
+        is_open = series[0].event is LogEvent.NEW_MEMBERSHIP and series[-1].event not in _SYNC_ENDS
+        return is_open and line.event not in _STARTS and line.time_ns - series[-1].time_ns <= _MAX_SYNC_GAP_NS
+
+    events = (LogEvent.NEW_MEMBERSHIP, LogEvent.MEMBERS_SYNCING, LogEvent.SYNC_AWAITED, *_SYNC_ENDS, *_STARTS)
+    for series in _split(_select(lines, *events), continues):
+        if _is_persistent(series) and (_keeps_restarting(series) or _select(series, LogEvent.SYNC_AWAITED)):
+            yield series
+
+
+def _keeps_restarting(series: list[LogLine]) -> bool:
+    """Return whether several synchronizations start in a row, and there is no sign that lines were left out."""
+    seqs = [parse_ring_id(line).seq for line in _select(series, LogEvent.NEW_MEMBERSHIP)]
+    has_every_ring = all(second - first == RING_SEQ_STEP for first, second in pairwise(seqs))
+    restarts = len(_select(series, LogEvent.MEMBERS_SYNCING))
+    return has_every_ring and restarts >= len(seqs) - 1 > _MIN_REPEATS
+
+
+def find_unlogged_timeouts(
+    lines: list[LogLine], memberships: Mapping[int, MembershipInstalled], node: int
+) -> Iterator[LoggedEvent]:
+    """Yield the statuses for each token that was lost while a node was leaving (rule L8).
+
+    Corosync logs a token timeout only in the OPERATIONAL state, but it also warns of a late commit token.
+
+    Args:
+        lines: The lines of one host.
+        memberships: The result of `read_memberships` for these lines.
+        node: The ID of the host.
+    """
+    events = (LogEvent.TOKEN_LATE, LogEvent.TOKEN_LOST)
+    indexes = (index for index, line in enumerate(lines) if line.event in events or index in memberships)
+    for before, after in pairwise(indexes):
+        if lines[before].event is LogEvent.TOKEN_LATE and after in memberships:
+            yield from _infer_timeout(lines[before], memberships[after], lines[after].time_ns, node)
+
+
+def _infer_timeout(late: LogLine, membership: MembershipInstalled, formed_ns: int, node: int) -> Iterator[LoggedEvent]:
+    wait_ns = round(float(late.values["ms"]) * MS)
+    since_ns = late.time_ns - wait_ns
+    token_ns = round(wait_ns / LATE_FRACTION)
+    failed = membership.unannounced
+    has_leave_and_failure = 0 < len(failed) < len(membership.left)
+    if not has_leave_and_failure or not token_ns < formed_ns - since_ns < _MAX_TIMEOUTS_TO_REMOVAL * token_ns:
+        return
+    unexplained = (State.OK, State.UNKNOWN)
+    silent = Status(Part.COROSYNC, State.SILENT, since_ns=since_ns)
+    for peer in failed:
+        yield LoggedEvent(late.time_ns, peer, silent, late, Rule.LOST_COMMIT_TOKEN, unexplained)
+    forming = Status(Part.TOKEN, State.FORMING, since_ns=since_ns)
+    yield LoggedEvent(late.time_ns, node, forming, late, Rule.LOST_COMMIT_TOKEN, unexplained)
+    timeout = Status(Part.TOKEN, State.TOKEN_TIMEOUT, peers=failed)
+    yield LoggedEvent(since_ns + token_ns, node, timeout, late, Rule.LOST_COMMIT_TOKEN, (State.FORMING,))
