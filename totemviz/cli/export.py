@@ -101,8 +101,8 @@ def export(
     images = SvgOptions.pop_from(values)
     request = ExportOptions(**{name: values.pop(name) for name in ExportOptions._fields})
     _check_outputs(request)
-    _check_output_paths(request, images)
     files = select_input_files(files, example)
+    _check_output_paths(request, images, [*files, *authkeys, values["conf"] or ""])
 
     if _is_recording(files):
         conf = values.pop("conf")
@@ -150,23 +150,37 @@ def _check_outputs(request: ExportOptions) -> None:
         check_event_kind(kind)
 
 
-def _check_output_paths(request: ExportOptions, images: SvgOptions) -> None:
+def _check_output_paths(request: ExportOptions, images: SvgOptions, inputs: list[str]) -> None:
     """Raise `UserError` or `OSError` if an output file can't be written, so that the export fails early."""
     database_names = [name for _, name in request.databases]
     seen: set[Path] = set()
     for name in (request.out, request.pcap, *images.paths, *database_names):
         if name is None:
             continue
+        _protect_inputs(name, inputs)
         check_output_path(name, overwrite=request.force)
         path = Path(name).resolve()
         if path in seen:
             raise UserError(f"{name} is used for two outputs. Use a different file name for each output.")
         seen.add(path)
+    for name in images.paths:
+        if Path(name).suffix.lower() not in ("", ".svg"):
+            warn(f"Warning: {name} will be an SVG image. To open it, use a name that ends in .svg.")
     if request.logs is not None:
         check_directory_writable(Path(request.logs), request.logs)
         has_logs = any(Path(request.logs).glob("*.log"))
         if has_logs and not request.force:
             raise UserError(f"{request.logs} already contains log files. Use a different directory, or add --force.")
+
+
+def _protect_inputs(output: str, inputs: list[str]) -> None:
+    """Raise `UserError` if `output` is one of the `inputs` under any name, or an existing file in one of them."""
+    if not os.path.isfile(output):
+        return
+    path = Path(output).resolve()
+    for name in filter(os.path.exists, inputs):
+        if path.samefile(name) or Path(name).resolve() in path.parents:
+            raise UserError(f"{output} is part of the input, so it can't be overwritten. Use a different file name.")
 
 
 def _check_nodeids(request: ExportOptions, known_ids: list[int]) -> None:

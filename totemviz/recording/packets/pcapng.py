@@ -47,7 +47,7 @@ def write_capture(path: Path, packets: Iterable[bytes]) -> None:
     packets = iter(packets)
     first = next(packets, None)
     if first is None:
-        raise UserError(f"{path}: There are no packets to write. Use a capture or a simulated run, not a log.")
+        raise UserError(f"{path}: There are no packets to write. Use a capture, or simulate at least two nodes.")
     section = struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1)
     interface = struct.pack("<HHI", _RAW_IP, 0, 0) + _encode_option(_RESOLUTION, b"\x09")
     header = _encode_block(_SECTION, section) + _encode_block(_INTERFACE, interface)
