@@ -20,7 +20,7 @@ from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.input_streams import read_small_text
 from totemviz.session.storage_paths import get_settings_path
 from totemviz.sim.strict_toml import TomlError, parse_toml, parse_validation_error
-from totemviz.tui.commands.table import COMMANDS, Keymap
+from totemviz.tui.commands.table import COMMANDS, Keymap, parse_key
 
 MIN_SPEED = 0.0001
 MAX_SPEED = 1000.0
@@ -101,10 +101,23 @@ def _read_custom_keys(file: dict[str, Any], path: Path, ignored: list[str]) -> d
     # `totemviz settings` writes "" for a command without a key, and a later version can give that command a key.
     keys = {name: key for name, key in keys.items() if key != ""}
     for name in [*keys]:
+        try:
+            keys[name] = _parse_keys(keys[name])
+        except ValueError as error:
+            del keys[name]
+            ignored.append(f"{path}: The keys of {name!r} are invalid. {error}")
+    for name in [*keys]:
         if problem := _check_custom_key(keys, name):
             del keys[name]
             ignored.append(f"{path}: {problem}")
     return keys
+
+
+def _parse_keys(value: object) -> str:
+    """Return a comma-separated list of keys with Textual's names, or raise `ValueError`."""
+    if not isinstance(value, str):
+        raise ValueError('Write them as in "right,l", or remove the line.')
+    return ",".join(parse_key(name.strip()) for name in value.split(","))
 
 
 def _as_table(value: object) -> dict[str, Any]:
@@ -132,16 +145,13 @@ def _check_custom_key(keys: Mapping[str, Any], command_id: str) -> str:
     defaults = {command.id: command.keys for command in COMMANDS}
     if command_id not in defaults:
         return f"There is no command {command_id!r}. Run `totemviz settings` to list the commands."
-    requested = [name.strip() for name in keys[command_id].split(",")] if isinstance(keys[command_id], str) else [""]
-    if not all(requested):
-        return f'The keys of {command_id!r} are invalid. Write them as in "right,l", or remove the line.'
     in_use = {
         name.strip(): other
         for other, default in defaults.items()
         if other != command_id
         for name in str(keys.get(other, default)).split(",")
     }
-    conflict = next((name for name in requested if name in in_use), "")
+    conflict = next((name for name in keys[command_id].split(",") if name in in_use), "")
     return f"{conflict!r} is already the key of {in_use[conflict]!r}. Change one of the two keys." if conflict else ""
 
 

@@ -6,11 +6,13 @@ the start screen, add the method to `TotemvizApp` instead, and start the row's a
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import NamedTuple
 
 from textual.binding import Binding
+from textual.keys import Keys, key_to_character
 
 from totemviz.lessons.tracks import MENU_TRACKS, PUZZLE_TRACK, TRACKS
 
@@ -85,11 +87,33 @@ _KEY_LABELS = {
     "slash": "/",
     "question_mark": "?",
 }
+_KEYS_BY_LABEL = {label: name for name, label in _KEY_LABELS.items()} | {"return": "enter", "del": "delete"}
+_MODIFIERS = frozenset({"alt", "ctrl", "meta", "shift", "super"})
 
 
 def format_key(name: str) -> str:
     """Return the short label of a Textual key name, such as "→" for `right` or "^p" for `ctrl+p`."""
-    return _KEY_LABELS.get(name, name.replace("ctrl+", "^"))
+    character = (key_to_character(name) or "").strip()
+    label = character if character and character.isprintable() else name.replace("ctrl+", "^")
+    return _KEY_LABELS.get(name, label)
+
+
+def parse_key(text: str) -> str:
+    """Return Textual's name for a key, which can also be spelled as in the manual, such as `Ctrl+W`, `PgUp`, or `→`.
+
+    Raises:
+        ValueError: There is no such key.
+    """
+    *modifiers, key = re.split(r"\+(?=.)", text if len(text) == 1 else text.lower())
+    if modifiers == ["shift"] and len(key) == 1 and key.isalpha():
+        return key.upper()
+    key = _KEYS_BY_LABEL.get(key, key)
+    character = key_to_character(key)
+    is_known = key in set(Keys) or (character is not None and key.isprintable())
+    if not is_known or not _MODIFIERS.issuperset(modifiers):
+        raise ValueError(f'There is no key {text!r}. Use a name such as "w", "Space", "PgUp", or "Ctrl+W".')
+    (binding,) = Binding.make_bindings([Binding(key, "")])  # This turns a character such as "]" into its name.
+    return "+".join([*sorted(modifiers), binding.key])
 
 
 def _group(group: CommandGroup, *commands: Command) -> Iterator[Command]:
