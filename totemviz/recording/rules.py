@@ -91,8 +91,9 @@ class Rule(Enum):
     )
     BLOCKED_PMXCFS = (
         "C5",
-        "If pmxcfs stops sending its regular messages for 25 s while its node passes the token, it is blocked. The "
-        "hang is assumed to begin at its last message, which can be up to 10 s too early.",
+        "If pmxcfs stops sending its regular messages for 25 s while its node passes the token, it is probably "
+        "blocked, although its clients might be silent instead. "
+        "The hang is assumed to begin at its last message, which can be up to 10 s too early.",
         "The `hung-disk` recording",
     )
     WRITES = (

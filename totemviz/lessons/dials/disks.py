@@ -95,7 +95,7 @@ def describe_assumptions(disk: DiskProfile) -> str:
         return ""
     text = f"This estimate assumes a write speed of {disk.transfer_mb_per_second:,} MB/s."
     if disk.fsync_per_second > HIGH_FSYNCS_PER_SECOND:
-        text += " Unless the disk is a fast NVMe SSD or has a protected cache, it skips flushes and can lose data."
+        text += " Unless the disk is a fast NVMe SSD or has a protected cache, it probably skips flushes."
     return text
 
 
