@@ -13,7 +13,7 @@ _NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
 
 
 def format_seconds(duration_ns: int) -> str:
-    """Format a duration in whole seconds, rounded down, such as `41 s`. All countdowns to fencing use this format."""
+    """Format a duration in whole seconds, rounded down, such as `41 s`."""
     return f"{duration_ns // SECOND} s"
 
 
@@ -44,6 +44,13 @@ def format_duration(time_ns: int) -> str:
     if days:
         return f"{days} d {hours} h"
     return f"{hours} h {minutes} min" if hours else f"{minutes} min {seconds} s"
+
+
+def format_countdown(duration_ns: int) -> str:
+    """Format a running timer with few digits, so that it doesn't flicker, such as `315 µs`, `2.2 s`, or `41 s`."""
+    if duration_ns < SECOND:
+        return format_duration(max(0, duration_ns))
+    return f"{duration_ns / SECOND:.1f} s" if duration_ns < 10 * SECOND else format_seconds(duration_ns)
 
 
 def format_time_ago(time_ns: int) -> str:

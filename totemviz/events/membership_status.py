@@ -39,7 +39,9 @@ class MembershipStatuses:
 
         statuses = {}
         for nodeid in absent:
-            if is_larger_side or nodeid in stopped:
+            # After all nodes have stopped, the last one to start again is late, but it hasn't been removed.
+            is_late = nodeid not in left and self._states[nodeid] is State.INACTIVE
+            if not is_late and (is_larger_side or nodeid in stopped):
                 statuses[nodeid] = Status(Part.MEMBERSHIP, State.REMOVED, peers=tuple(members))
         for nodeid in members:
             if is_larger_side:

@@ -147,6 +147,7 @@ class State(StrEnum):
     NEW_MASTER = auto()
     MAINTENANCE = auto()
     HA_DISARMED = auto()
+    GUEST_FROZEN = auto()
     ACTION = auto()
 
     # States of every part

@@ -99,7 +99,7 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
     answers = [*_summarize_failures(conf)]
     if rejections:
         headline = _describe_rejection(warnings)
-        warnings = _drop_distracting_warnings(warnings, rejections)
+        warnings = _drop_distracting_warnings(warnings)
     else:
         headline = " ".join(answers)
 
@@ -159,13 +159,11 @@ def _describe_rejection(warnings: Sequence[LintWarning]) -> str:
     return "Corosync 3 doesn't start with this file."
 
 
-def _drop_distracting_warnings(warnings: Sequence[LintWarning], rejections: Sequence[str]) -> list[LintWarning]:
-    """Return the warnings that are worth reading before the errors are fixed."""
-    important = [warning for warning in warnings if warning.severity is not LintSeverity.NOTE]
-    lacks_address = any("_addr, which others have" in reason for reason in rejections)
-    if lacks_address:  # A link that only one node lacks isn't a missing redundant link.
-        return [warning for warning in important if warning.topic != "one_link"]
-    return important
+def _drop_distracting_warnings(warnings: Sequence[LintWarning]) -> list[LintWarning]:
+    """Return the warnings that are worth reading before the errors are fixed. An error can hide a redundant link."""
+    return [
+        warning for warning in warnings if warning.severity is not LintSeverity.NOTE and warning.topic != "one_link"
+    ]
 
 
 def _make_recommendation(warning: LintWarning) -> ReportItem:

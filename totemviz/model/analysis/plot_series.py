@@ -59,6 +59,8 @@ class PlotSeries:
         """The number of each node's latest message."""
         self._ordered: dict[int, int] = {}
         """The number of the latest message that has left each node's send queue."""
+        # A new ring can lose its first token, but a recording might not show the tokens of that ring at all.
+        end_token_wait = self.token_waits.restart if includes_open_waits else self.token_waits.stop
         self.handlers: dict[type, Callable[[ev.Event, Any], object]] = {
             Status: self._on_status,
             ev.RunStarted: self._on_run_started,
@@ -73,7 +75,7 @@ class PlotSeries:
             totem.TokenReceived: self._on_token_received,
             totem.TokenReleased: self._on_token_released,
             totem.RetransmitChecked: self._on_retransmit_checked,
-            totem.MembershipInstalled: lambda event, _: self.token_waits.stop(event.node, event.time_ns),
+            totem.MembershipInstalled: lambda event, _: end_token_wait(event.node, event.time_ns),
             totem.MessageSubmitted: self._on_message_submitted,
             totem.MessageOrdered: self._on_message_ordered,
         }

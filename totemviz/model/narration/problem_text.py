@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from totemviz.events.state_table import Severity
-from totemviz.events.status import Part
+from totemviz.events.status import Part, State
 from totemviz.model.narration.cause_text import list_causes
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.state.periods import collect_roots, group_by_state, has_single_fault
@@ -27,14 +27,14 @@ def describe_problems(log: SpanLog, problems: Sequence[Span], phraser: Phraser) 
 def _list_details(worst: list[Span], others: list[list[Span]], phraser: Phraser) -> list[str]:
     """Return the sentences that follow the first one. They describe one running timer or explain a state."""
     roots = collect_roots(worst)
-    writes = [group for group in others if group[0].status.part is Part.CLIENT]
+    waits = [group for group in others if group[0].status.part is Part.CLIENT or group[0].state is State.GUEST_FROZEN]
     unrelated = [group for group in others if collect_roots(group) - roots]
     faults = [group for group in others if group[0].row.severity is Severity.FAULT]
-    second = [phraser.to_sentence(phraser.describe_fully(group)) for group in [*writes, *unrelated, *faults][:1]]
+    second = [phraser.to_sentence(phraser.describe_fully(group)) for group in [*waits, *unrelated, *faults][:1]]
     if timer := phraser.describe_timer(worst):
         return [timer, *second]
-    if writes:
-        return [*second, writes[0][0].row.meaning]
+    if waits:
+        return [*second, waits[0][0].row.meaning]
     for group in others:
         if timer := phraser.describe_timer(group):
             return [phraser.to_sentence(phraser.describe_fully(group)), timer]

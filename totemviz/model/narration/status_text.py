@@ -8,10 +8,10 @@ from totemviz.events.events import WORLD
 from totemviz.events.state_table import load_table
 from totemviz.events.status import State
 from totemviz.events.wordings import NodeFormatter, fill
-from totemviz.formatting import format_duration, format_seconds, join_with_and
+from totemviz.formatting import format_countdown, format_duration, join_with_and
 from totemviz.model.narration.formatting import MAX_NAMED_GUESTS, format_guest
 from totemviz.model.state.spans import Span
-from totemviz.units import MS, SECOND
+from totemviz.units import MS
 
 SAME_TIME_NS = 100 * MS
 """Times that differ by less than this are shown as one, because the screen has tenths of a second."""
@@ -59,10 +59,7 @@ def format_time_left(spans: Sequence[Span], now_ns: int) -> str:
     """Return the time until the earliest deadline, such as `41 s`, or "" if none of the spans has a running timer."""
     deadlines_ns = (span.status.deadline_ns or 0 for span in spans)
     times_left_ns = [deadline_ns - now_ns for deadline_ns in deadlines_ns if deadline_ns > now_ns]
-    if not times_left_ns:
-        return ""
-    left_ns = min(times_left_ns)
-    return format_seconds(left_ns) if left_ns >= 5 * SECOND else format_duration(left_ns)
+    return format_countdown(min(times_left_ns)) if times_left_ns else ""
 
 
 def _format_links(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:

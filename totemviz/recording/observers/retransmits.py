@@ -19,7 +19,10 @@ from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
 REPORT_INTERVAL_NS = SECOND
-"""Losses and retransmissions are reported at most this often for each node, because there can be thousands."""
+"""How often a node's repeated requests for one message are reported."""
+
+MAX_SINGLE_REPORTS = 100
+"""After this many reports for a node, `REPORT_INTERVAL_NS` applies to new messages too, to limit the cost."""
 
 MIN_LOSSES = 3
 """The number of reported losses in a series that shows a lossy network."""
@@ -29,20 +32,25 @@ MAX_LOSS_INTERVAL_NS = 10 * SECOND
 
 
 class _Loss(NamedTuple):
-    """A message that `node` requested (`State.MESSAGE_LOST`) or resent in a ring at a Unix time."""
+    """The message `seq`, which `node` requested (`State.MESSAGE_LOST`) or resent in a ring at a Unix time."""
 
     time_ns: int
     node: int
     ring_id: RingId
     state: State
+    seq: int
 
 
 def find_lost_messages(traffic: Traffic) -> Iterator[Inference]:
     """Yield a status when a node requests or resends a message, and for each period in which it keeps missing some."""
     reported_ns: defaultdict[tuple[int, RingId, State], list[int]] = defaultdict(list)
+    last_seqs: dict[tuple[int, RingId, State], int] = {}
     for loss in _iter_losses(traffic):
-        times_ns = reported_ns[loss.node, loss.ring_id, loss.state]
-        if not times_ns or loss.time_ns - times_ns[-1] >= REPORT_INTERVAL_NS:
+        key = loss.node, loss.ring_id, loss.state
+        times_ns = reported_ns[key]
+        is_new = last_seqs.get(key) != loss.seq and len(times_ns) < MAX_SINGLE_REPORTS
+        last_seqs[key] = loss.seq
+        if is_new or loss.time_ns - times_ns[-1] >= REPORT_INTERVAL_NS:
             times_ns.append(loss.time_ns)
     for (node, _, state), times_ns in reported_ns.items():
         if state is State.MESSAGE_LOST:
@@ -70,13 +78,13 @@ def _iter_losses(traffic: Traffic) -> Iterator[_Loss]:
             token = wire.decode_token(data)
             requested = set(token.rtr)
             if token.aru_addr and (token.ring_id, token.aru + 1) in requested:  # That node has lowered aru.
-                yield _Loss(time_ns, token.aru_addr, token.ring_id, State.MESSAGE_LOST)
+                yield _Loss(time_ns, token.aru_addr, token.ring_id, State.MESSAGE_LOST, token.aru + 1)
         elif requested and data[3] == wire.MCAST and data[0] != knet.VERSION:
             message = wire.decode(data)
             assert isinstance(message, wire.Mcast)
             if (message.ring_id, message.seq) in requested:
                 requested.clear()
-                yield _Loss(time_ns, route.source, message.ring_id, State.MESSAGE_RESENT)
+                yield _Loss(time_ns, route.source, message.ring_id, State.MESSAGE_RESENT, message.seq)
 
 
 def find_late_tokens(traffic: Traffic, coverage: Coverage, until_ns: int) -> Iterator[Inference]:

@@ -87,6 +87,11 @@ class StatusBoard:
         status = self._statuses.get((node, part, name))
         return State.INACTIVE if status is None else status.state
 
+    def get_peers(self, node: int, part: Part, name: str = "") -> tuple[int, ...]:
+        """Return the peers that a part has last reported, such as the node of a guest."""
+        status = self._statuses.get((node, part, name))
+        return () if status is None else status.peers
+
     def report(self, node: int, status: Status) -> None:
         """Report the status of a part, unless it is unchanged."""
         key = (node, status.part, status.name)

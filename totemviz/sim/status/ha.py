@@ -22,6 +22,7 @@ This is longer because any membership change delays an update by a few seconds.
 """
 
 _LOCK_STATES = {"held": State.OK, "lost": State.LOCK_LOST, "released": State.INACTIVE}
+_SERVICE_STATES: dict[str, State] = {ServiceState.ERROR: State.GUEST_ERROR, ServiceState.FREEZE: State.GUEST_FROZEN}
 _NODE_STATES = {
     HaNodeState.ONLINE: State.OK,
     HaNodeState.MAINTENANCE: State.MAINTENANCE,
@@ -109,9 +110,10 @@ class MasterReporter(Reporter):
             case "node":
                 has_taken_lock = body.old == HaNodeState.FENCE and body.new == HaNodeState.UNKNOWN
                 self._views[node][body.name] = State.INACTIVE if has_taken_lock else _NODE_STATES[HaNodeState(body.new)]
-            case "service" if ServiceState.ERROR in (body.old, body.new):
-                state = State.GUEST_ERROR if body.new == ServiceState.ERROR else State.INACTIVE
-                self._board.report(ev.WORLD, Status(Part.HA, state, body.name))
+            case "service" if _SERVICE_STATES.keys() & {body.old, body.new}:
+                state = _SERVICE_STATES.get(body.new, State.INACTIVE)
+                nodes = self._board.get_peers(ev.WORLD, Part.GUEST, body.name)
+                self._board.report(ev.WORLD, Status(Part.HA, state, body.name, nodes))
             case "stack":
                 self._board.report(ev.WORLD, Status(Part.HA, State.HA_DISARMED if body.new == "disarmed" else State.OK))
 

@@ -18,7 +18,7 @@ from totemviz.sim.status.hosts import LIFECYCLE_EVENTS, PROCESS_EVENTS
 from totemviz.units import MS
 
 DEADLINE_STEP_NS = 100 * MS
-"""The precision of the consensus deadline. Each join can restart that timer, which would cause a flood of reports."""
+"""How far the consensus deadline must move to be reported again. Each join can restart that timer."""
 
 
 @dataclass
@@ -29,6 +29,7 @@ class _Corosync:
         timeout_peers: The ring in which the token has timed out, until a new ring has formed.
         is_token_late: Whether the token warning was given, and no token has arrived since then.
         token_sender: The ID of the node whose token was lost on its way here, or 0.
+        consensus_deadline_ns: The deadline that was last reported.
         quorum: The latest announcement of the quorum status.
         has_had_quorum: Whether the process has ever been quorate.
         has_exited: Whether the process has exited by itself. No node misses the token that was on its way to it.
@@ -37,6 +38,7 @@ class _Corosync:
     timeout_peers: tuple[int, ...] = ()
     is_token_late: bool = False
     token_sender: int = 0
+    consensus_deadline_ns: int = 0
     quorum: QuorumChanged | None = None
     has_had_quorum: bool = False
     has_exited: bool = False
@@ -102,9 +104,10 @@ class RingReporter(Reporter):
         observed = self._observed[node]
         action = self._board.event_cause if body.reason == ev.MANUAL_DROP_REASON else None
         is_single_loss = body.reason in (ev.MANUAL_DROP_REASON, ev.RANDOM_LOSS_REASON)
+        is_copy = body.is_spare or self._board.get_state(node, Part.TOKEN) is State.TOKEN_STUCK
         if body.kind == "mcast" and is_single_loss:
             state = State.MESSAGE_LOST
-        elif body.kind == "orf_token" and not (body.is_spare or observed.token_sender or observed.has_exited):
+        elif body.kind == "orf_token" and not (is_copy or observed.token_sender or observed.has_exited):
             state = State.TOKEN_LOST
             observed.token_sender = body.source
         else:
@@ -128,10 +131,10 @@ class RingReporter(Reporter):
             observed.timeout_peers = ()  # Otherwise, the end of the storm would look like another token timeout.
             return Status(Part.TOKEN, State.JOIN_STORM)
         if observed.timeout_peers:
-            deadline_ns = _get_consensus_deadline_ns(host)
+            deadline_ns = _read_consensus_deadline_ns(host, observed)
             return Status(Part.TOKEN, State.TOKEN_TIMEOUT, peers=observed.timeout_peers, deadline_ns=deadline_ns)
         if is_forming:
-            return Status(Part.TOKEN, State.FORMING, deadline_ns=_get_consensus_deadline_ns(host))
+            return Status(Part.TOKEN, State.FORMING, deadline_ns=_read_consensus_deadline_ns(host, observed))
         if observed.is_token_late:
             deadline_ns = host.processes.timers.get_deadline_ns(COROSYNC, totem.TotemTimer.TOKEN_LOSS)
             return Status(Part.TOKEN, State.TOKEN_LATE, peers=_list_ring_nodes(host), deadline_ns=deadline_ns)
@@ -206,6 +209,10 @@ def _list_ring_nodes(host: Host) -> tuple[int, ...]:
     return tuple(sorted({*host.ring.members, *host.ring.new_members}))
 
 
-def _get_consensus_deadline_ns(host: Host) -> int | None:
+def _read_consensus_deadline_ns(host: Host, observed: _Corosync) -> int | None:
     deadline_ns = host.processes.timers.get_deadline_ns(COROSYNC, totem.TotemTimer.CONSENSUS)
-    return None if deadline_ns is None else deadline_ns - deadline_ns % DEADLINE_STEP_NS
+    if deadline_ns is None:
+        return None
+    if abs(deadline_ns - observed.consensus_deadline_ns) >= DEADLINE_STEP_NS:
+        observed.consensus_deadline_ns = deadline_ns
+    return observed.consensus_deadline_ns

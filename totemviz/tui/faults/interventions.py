@@ -115,18 +115,6 @@ class InterventionController:
         action = apply_to_nodes(interventions[0].to_event_body(), nodeids)
         return describe_action(action, partial(format_nodes, self.workspace.state))
 
-    def _get_task_texts(self, command_id: str) -> list[str]:
-        """Return the open tasks of the lesson, beginning with those that mention a command."""
-        run = self.workspace.guiding_lesson
-        tasks = [text for text, is_done in run.tasks if not is_done] if run is not None else []
-        return sorted(tasks, key=lambda text: f"{{key:{command_id}}}" not in text)
-
-    def _find_node_in_task(self, command_id: str) -> int:
-        """Return the ID of the first node that the lesson's open tasks mention, or 0."""
-        nodeids = {get_node_letter(node): node.info.nodeid for node in self.workspace.nodes}
-        words = re.findall(r"\w+", " ".join(self._get_task_texts(command_id)))
-        return next((nodeids[word] for word in words if word in nodeids), 0)
-
     def apply_requested(self, command_id: str) -> bool:
         """Apply the write or fault for which a lesson's task names a command's key. Return whether there is one."""
         run = self.workspace.guiding_lesson
@@ -153,10 +141,9 @@ class InterventionController:
     def prompt_for_write(self, nodeid: int) -> None:
         """Open a dialog in which the user describes a write to /etc/pve, and then apply that write.
 
-        `nodeid` is the node to suggest. For 0, it is the node in the lesson's task, or else the first online node.
+        `nodeid` is the node to suggest. For 0, it is the first online node.
         """
         nodes = self.workspace.nodes
-        nodeid = nodeid or self._find_node_in_task("write")
         nodeid = nodeid or next((node.info.nodeid for node in nodes if not node.is_powered_off), 0)
         path, content = self._suggest_write(nodeid or nodes[0].info.nodeid) if nodes else ("", "")
         default_node = next((get_node_letter(node) for node in nodes if nodeid in (0, node.info.nodeid)), "")
@@ -200,8 +187,7 @@ class InterventionController:
     def show_fault_menu(self, nodeid: int, search: str = "") -> None:
         """Open the fault menu for a node, with `search` in its search field.
 
-        If `nodeid` is 0, the menu opens for the node in the lesson's task, or else for the node that was used last, or
-        else for a node that needs a repair.
+        If `nodeid` is 0, the menu opens for the node that was used last, or else for a node that needs a repair.
         """
         groups = self.list_fault_groups()
         if (run := self.workspace.guiding_lesson) is not None:
@@ -212,7 +198,7 @@ class InterventionController:
             needed = tuple(fault for fault in ALL_FAULTS if any(map(fault.matches, actions)))
             others = {name: tuple(fault for fault in group if fault not in needed) for name, group in groups.items()}
             groups = {"In this lesson": needed, **others}
-        nodeid = nodeid or self._find_node_in_task("fault") or self._last_nodeid or self._find_node_to_repair()
+        nodeid = nodeid or self._last_nodeid or self._find_node_to_repair()
         self._show_menu("Inject a fault", groups, nodeid, search)
 
     def _find_node_to_repair(self) -> int:

@@ -186,6 +186,8 @@ class SimulatorScreen(WorkspaceScreen):
                 self._page_before_why = self.page
             if page is not Page.TIMELINE and self.workspace.is_comparing:
                 self.comparison.dismiss_notice()
+            if page is not self.page and self.workspace.notice == self._zoom_notice:
+                self.workspace.show_notice("")
             self.workspace.session.panel = "" if page is Page.CLUSTER else page.value
             self.page = page
 
@@ -234,6 +236,7 @@ class SimulatorScreen(WorkspaceScreen):
 
     def action_zoom(self) -> None:
         if isinstance(view := self.views.visible_content, Navigable) and (notice := view.zoom()):
+            self._zoom_notice = notice
             self.workspace.show_notice(notice)
 
     def action_toggle_all_steps(self) -> None:

@@ -27,9 +27,7 @@ from totemviz.tui.simulator.key_hints import choose_footer_hints, choose_lesson_
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.header import Header, PageTabs
-from totemviz.tui.widgets.messages import (
-    LessonOverflowChanged,
-)
+from totemviz.tui.widgets.messages import LessonOverflowChanged
 from totemviz.tui.widgets.narration_bar import NarrationBar
 from totemviz.tui.widgets.scrubber import Scrubber
 from totemviz.tui.workspace.playback_clock import Motion
@@ -106,6 +104,7 @@ class WorkspaceScreen(Screen[None]):
         self._throttle = throttle
         self._details_page = Page.EVENTS
         self._page_before_why = self._page_before_comparison = Page.TIMELINE
+        self._zoom_notice: str | None = None
         self._drawn_visit: object = None
         self._drawn_position = -1
         self._lesson_step: object = None

@@ -378,7 +378,7 @@ class Workspace:
         self.refresh()
 
     def show_error(self, error: Exception) -> None:
-        """Show an exception's message as the notice, with node letters in place of node IDs."""
+        """Show an exception's message as the notice."""
         self.show_notice(format_sentence(str(error)))
 
     def show_page(self, name: str) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from totemviz.events.status import Part
-from totemviz.formatting import format_count, pluralize
+from totemviz.formatting import format_count, format_countdown, pluralize
 from totemviz.model.narration.formatting import format_seqs, get_window_size
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import NO_ARU
@@ -16,7 +16,7 @@ from totemviz.model.state.token import TokenPosition
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import COMMIT, GATHER, RECOVERY
 from totemviz.units import MS
-from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, create_label, format_countdown, join_labels
+from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, create_label, join_labels
 from totemviz.views.cluster.stage_labels import TURN_IS_OVER, label_stages
 from totemviz.views.cluster.status_labels import StatusLabels
 from totemviz.views.drawing.palette import Tone
@@ -94,7 +94,8 @@ class CorosyncLabels:
         else:
             term = "token timeout"
             tone = Tone.TOKEN if self._has_token_stopped(statuses) else Tone.FAINT
-        left = format_countdown(left_ns)
+        # The headline shows the reported deadline, which ignores the smallest changes.
+        left = statuses.format_time_left(Part.TOKEN) or format_countdown(left_ns)
         wordings = f"{term} in {left}", f"timeout in {left}", f"timeout {left}", left
         return Label("timeout", tone, wordings, term=term, share=1 - left_ns / timer.length_ns)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from itertools import product
 
 from totemviz.events.events import WORLD
 from totemviz.events.status import Part, State
@@ -26,16 +27,18 @@ def label_master(state: ClusterState, node: NodeSnapshot) -> Label:
 
 
 def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span], now_ns: int) -> Label:
-    """Return the label for the guests of a node that are in the worst state, or else for those that are running."""
+    """Return the label for the guests of a node that are in the worst state, and for those that are running."""
     spans = [span for span in problems if span.status.part is Part.GUEST and nodeid in span.status.peers]
+    running = [guest.name for guest in state.guests.values() if nodeid in _list_hosts(state, guest)]
     if spans:
         status = label_span(state, spans[0], now_ns)
         names = _list_names([span.status.name for span in spans if span.state is spans[0].state])
-        wordings = [f"{name} {wording}" for name in names for wording in status.wordings]
+        wordings = [*map(" ".join, product(names, status.wordings))]
+        if healthy := [name for name in running if state.spans.get_state(WORLD, Part.GUEST, name) is State.OK]:
+            wordings[:0] = map(", ● ".join, product(wordings, _list_names(healthy)))
         return status._replace(wordings=(*wordings, status.wordings[-1]))
     if not state.guests and state.spans.get_state(nodeid, Part.DISK) is State.UNKNOWN:  # The host isn't in sight.
         return create_label("unknown", Tone.FAINT, "?")
-    running = [guest.name for guest in state.guests.values() if nodeid in _list_hosts(state, guest)]
     return create_label("guests", Tone.TEXT, *_list_names(running)).add_prefix("● ") if running else NO_LABEL
 
 

@@ -7,14 +7,12 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
-from totemviz.formatting import format_duration
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.guarantees import Guarantee, Verdict
 from totemviz.model.state.rings import RingStatus
 from totemviz.model.state.watched_line import WatchedLine
 from totemviz.model.state.writes import WriteProgress
 from totemviz.model.steps.layers import VALUE_ONLY, Layer
-from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
@@ -82,13 +80,6 @@ def join_labels(labels: Sequence[Label]) -> Label:
         return NO_LABEL
     joined = (", ".join(label.wordings[index] for label in labels) for index in (0, -1) if labels[1:])
     return labels[0]._replace(wordings=(*joined, *labels[0].wordings))
-
-
-def format_countdown(duration_ns: int) -> str:
-    """Format a duration with few digits, so that it doesn't flicker: `315 µs`, `2.2 s`, `41 s`."""
-    if duration_ns < SECOND:
-        return format_duration(max(0, duration_ns))
-    return f"{duration_ns / SECOND:.1f} s" if duration_ns < 10 * SECOND else f"{duration_ns // SECOND} s"
 
 
 class LayerLabels(NamedTuple):

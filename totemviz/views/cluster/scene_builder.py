@@ -198,7 +198,8 @@ class _SceneBuilder:
             return ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.PROBLEM)
         if self._is_lesson or self._context.selected_node == node.info.nodeid:
             return ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.FAINT)
-        return statuses.label_if_unknown(Part.LOCK)
+        # Where the watchdog is known, a lock that has never been reported isn't in use.
+        return statuses.label_if_unknown(Part.WATCHDOG) and statuses.label_if_unknown(Part.LOCK)
 
     def _label_waiting_writes(self, statuses: StatusLabels) -> Label:
         """Return what the visible rows above pmxcfs are waiting for, or `NO_LABEL`."""

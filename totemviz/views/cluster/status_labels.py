@@ -77,10 +77,14 @@ class StatusLabels:
         span = self.find(*parts)
         return NO_LABEL if span is None else label_span(self._state, span, self._now_ns)
 
+    def format_time_left(self, part: Part) -> str:
+        """Return the time until the deadline of a part's notable span, or "" if it has none."""
+        span = self.find(part)
+        return format_time_left([span], self._now_ns) if span else ""
+
     def label_lock_timeout(self) -> Label:
         """Return when the node's HA lock times out, if HA is waiting for that."""
-        span = self.find(Part.HA)
-        left = format_time_left([span], self._now_ns) if span else ""
+        left = self.format_time_left(Part.HA)
         wordings = f"times out in {left}", f"{left} left", left
         return create_label("lock_timeout", Tone.PROBLEM, *wordings) if left else NO_LABEL
 

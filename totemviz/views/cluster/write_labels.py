@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import islice
 
-from totemviz.formatting import format_duration
+from totemviz.formatting import format_countdown, format_duration
 from totemviz.model.narration.watched_value_text import format_value
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
@@ -13,7 +13,7 @@ from totemviz.model.state.writes import FileOperationProgress, WriteProgress, Wr
 from totemviz.protocols.pmxcfs.linux_errno import strerror
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 from totemviz.units import MS, SECOND
-from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, create_label, format_countdown
+from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, create_label
 from totemviz.views.cluster.value_labels import find_displayed_loss, list_line_wordings
 from totemviz.views.drawing.palette import Tone
 

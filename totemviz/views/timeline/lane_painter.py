@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from operator import attrgetter
+
 from msgspec.structs import replace
 
 from totemviz.events.state_table import Severity, load_table
@@ -65,7 +67,7 @@ def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
     if not span.is_neutral and span.start_ns >= surface.edges_ns[0] and not surface.canvas.flat:
         surface.put(columns.start, y, "▏", surface.shade(tone, 1, columns.start))
     label, *_ = list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns) or [span.state]
-    tooltip = f"{label}, since {surface.format_time(span.start_ns)}\n{span.row.meaning}"
+    tooltip = f"{label} (began at {surface.format_time(span.start_ns)})\n{span.row.meaning}"
     surface.canvas.hotspots.append(Hotspot(Region(surface.left + columns.start, y, len(columns), 1), tooltip=tooltip))
 
 
@@ -80,18 +82,16 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
         else:
             unnamed.append(segment)
 
-    pointer_columns = set()
     for segment in unnamed:
         if segment.span.state not in named and _label_from_right(surface, y, lane, segment):
             named.add(segment.span.state)
-            pointer_columns.add(segment.columns.stop)
 
     for segment in lane.segments:
-        if segment.span.state is State.OK and segment.columns.start not in pointer_columns:
+        if segment.span.state is State.OK:
             healthy_color = surface.shade(Tone.SUCCESS, 0.8, segment.columns.start)
             _label_inside(surface, y, segment, _list_labels(surface, lane, segment.span), healthy_color)
     for segment in lane.problems[-1:]:
-        _draw_timer(surface, y, segment.span)
+        _draw_timer(surface, y, lane, segment.span)
 
 
 def _list_labels(surface: RunCanvas, lane: Lane, span: Span) -> list[str]:
@@ -99,7 +99,7 @@ def _list_labels(surface: RunCanvas, lane: Lane, span: Span) -> list[str]:
         span = replace(span, status=replace(span.status, peers=()))
     mark = "≈ " if span.is_inferred and not span.is_neutral else ""
     labels = [mark + label for label in list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns)]
-    time_left = _format_time_left(surface, span)
+    time_left = _format_time_left(surface, lane, span)
     if time_left and len(_find_timer_columns(surface, span)) < _MIN_TIMER_COLUMNS:
         return [*(f"{label}: {time_left} left" for label in labels), *labels]
     return labels
@@ -124,24 +124,31 @@ def _label_from_right(surface: RunCanvas, y: int, lane: Lane, segment: Segment) 
     rooms = surface.list_rooms(y, range(start, min(following, default=surface.axis.width)))
     if not rooms or rooms[0].start - start > _MAX_POINTER_GAP:
         return False
-    text = choose_label((f" ◂ {label} " for label in _list_labels(surface, lane, segment.span)), len(rooms[0]))
+    pointer = "◂" if segment.span.next_state is None else "◂ was:"  # The label lies over the state that followed.
+    text = choose_label((f" {pointer} {label} " for label in _list_labels(surface, lane, segment.span)), len(rooms[0]))
     surface.put(rooms[0].start, y, text, Tone.DIM)
     return bool(text)
 
 
-def _format_time_left(surface: RunCanvas, span: Span) -> str:
-    """Return the time until a span's timer expires, or "" unless the timer is running at the end of the run."""
-    is_running = span.end_ns is None and surface.cursor_ns >= surface.history.end_ns
-    return format_time_left([span], surface.cursor_ns) if is_running and span.row.timer else ""
+def _format_time_left(surface: RunCanvas, lane: Lane, span: Span) -> str:
+    """Return the time until a span's timer expires, or "" unless the timer is running at the end of the run.
+
+    If the timers of the lane's nodes differ, the result is a range.
+    """
+    if span.end_ns is not None or surface.cursor_ns < surface.history.end_ns or not span.row.timer:
+        return ""
+    twins = sorted(map(attrgetter("span"), lane.latest), key=lambda twin: twin.status.deadline_ns or 0)
+    ends = format_time_left(twins, surface.cursor_ns), format_time_left(twins[-1:], surface.cursor_ns)
+    return " to ".join(dict.fromkeys(ends))
 
 
 def _find_timer_columns(surface: RunCanvas, span: Span) -> range:
     return range(len(surface.edges_ns) - 1, min(surface.to_column(span.status.deadline_ns or 0), surface.axis.width))
 
 
-def _draw_timer(surface: RunCanvas, y: int, span: Span) -> None:
+def _draw_timer(surface: RunCanvas, y: int, lane: Lane, span: Span) -> None:
     """If a span has a running timer, continue its bar with a dotted line up to the deadline."""
-    time_left = _format_time_left(surface, span)
+    time_left = _format_time_left(surface, lane, span)
     if not time_left:
         return
     columns = _find_timer_columns(surface, span)

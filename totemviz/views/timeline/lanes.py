@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import partial
 from typing import NamedTuple
 
 from totemviz.events.status import Part, State
 from totemviz.model.analysis.cards import Card
-from totemviz.model.state.spans import Span
+from totemviz.model.state.spans import Span, SpanLog
 from totemviz.views.timeline.run_canvas import RunCanvas, group_columns
 
 MAX_COLUMN_SHIFT = 2
@@ -41,10 +42,14 @@ class Segment(NamedTuple):
 
 @dataclass(eq=False)
 class Lane:
-    """A row that shows the states of a part or a guest. Several nodes or guests can share a row."""
+    """A row that shows the states of a part or a guest. Several nodes or guests can share a row.
+
+    `segments` belong to the first of the `keys`. `latest` has the last problem of each one, whose timers can differ.
+    """
 
     keys: list[LaneKey]
     segments: list[Segment]
+    latest: list[Segment] = field(default_factory=list)
 
     @property
     def part(self) -> Part:
@@ -89,11 +94,13 @@ def list_lanes(surface: RunCanvas, plotted: set[Part]) -> list[Lane]:
     lanes: list[Lane] = []
     for key in keys:
         lane = Lane([key], _divide(surface, spans[key]))
-        twin = next((other for other in lanes if _look_alike(lane, other)), None)
+        lane.latest = lane.problems[-1:]
+        twin = next((other for other in lanes if _look_alike(surface.history.spans, lane, other)), None)
         if twin is None:
             lanes.append(lane)
         else:
             twin.keys.append(key)
+            twin.latest += lane.latest
     return lanes
 
 
@@ -142,13 +149,17 @@ def _divide(surface: RunCanvas, spans: list[Span]) -> list[Segment]:
     return [Segment(span, columns) for span, columns in group_columns(shown) if span is not None]
 
 
-def _look_alike(lane: Lane, other: Lane) -> bool:
+def _look_alike(log: SpanLog, lane: Lane, other: Lane) -> bool:
     if lane.part is not other.part or len(lane.problems) != len(other.problems):
         return False
-    return all(map(_match_segments, lane.problems, other.problems))
+    return all(map(partial(_match_segments, log), lane.problems, other.problems))
 
 
-def _match_segments(one: Segment, other: Segment) -> bool:
+def _match_segments(log: SpanLog, one: Segment, other: Segment) -> bool:
     shift = max(abs(one.columns.start - other.columns.start), abs(one.columns.stop - other.columns.stop))
-    is_same_state = (one.span.state, one.span.next_state) == (other.span.state, other.span.next_state)
-    return is_same_state and one.span.status.detail == other.span.status.detail and shift <= MAX_COLUMN_SHIFT
+    return shift <= MAX_COLUMN_SHIFT and _identify(log, one.span) == _identify(log, other.span)
+
+
+def _identify(log: SpanLog, span: Span) -> object:
+    """Return what two spans must have in common to share a bar."""
+    return span.fact, span.status.detail, span.next_state, {log[root].fact for root in span.roots}

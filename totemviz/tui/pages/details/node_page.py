@@ -10,7 +10,7 @@ from totemviz.events.events import Event
 from totemviz.events.labels import GATHER_REASONS
 from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
-from totemviz.formatting import format_clock_skew, format_count, format_duration, format_seconds, format_time_ago
+from totemviz.formatting import format_clock_skew, format_count, format_countdown, format_duration, format_time_ago
 from totemviz.model.analysis.packet_causes import find_last_event
 from totemviz.model.narration.formatting import format_node, format_nodes, format_pmxcfs_mode, format_votes
 from totemviz.model.narration.status_text import format_time_left, list_labels
@@ -105,9 +105,7 @@ def _draw_problems(context: RenderContext, nodeid: int) -> list[Line]:
         labels = list_labels(span, partial(format_nodes, context.state), now_ns)
         if span.node != nodeid or not labels:
             continue
-        text = (
-            f"{'≈ ' if span.is_inferred else ''}{labels[0]}, for {_format_running_time(span.get_duration_ns(now_ns))}"
-        )
+        text = f"{'≈ ' if span.is_inferred else ''}{labels[0]}, for {format_countdown(span.get_duration_ns(now_ns))}"
         if left := format_time_left([span], now_ns):
             text += f" ({left} left)"
         tone = Tone.TEXT if span.row.severity is Severity.INFO else Tone.PROBLEM
@@ -137,11 +135,6 @@ def _format_if_known(value: int) -> str:
     return str(value) if value >= 0 else "?"
 
 
-def _format_running_time(duration_ns: int) -> str:
-    """Format an age or a countdown. From 10 s on, it is rounded down to whole seconds, as in the Cluster view."""
-    return format_seconds(duration_ns) if 10 * SECOND <= duration_ns < 1000 * SECOND else format_duration(duration_ns)
-
-
 def _draw_field(label: str, text: str, tone: Tone = Tone.TEXT) -> Line:
     return [(f" {label:<{LABEL_WIDTH}}", Tone.DIM), (text, tone)]
 
@@ -156,7 +149,7 @@ def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
             continue  # The timer has expired and wasn't restarted.
         left_ns = max(0, timer.deadline_ns - context.now_ns)
         fraction = left_ns / timer.length_ns
-        text = f" {_format_running_time(left_ns)} left of {format_duration(timer.length_ns)}" if left_ns else " due"
+        text = f" {format_countdown(left_ns)} left of {format_duration(timer.length_ns)}" if left_ns else " due"
         filled = round(max(0.0, 1 - fraction) * TIMER_BAR_WIDTH)
         urgent = fraction < 0.25 and timer.name in CRITICAL_TIMERS
         lines.append(
@@ -203,7 +196,7 @@ def _draw_state(node: NodeSnapshot, context: RenderContext) -> Line:
     elif node.state and context.state.is_from_logs:
         text += " when last logged"
     elif node.state and context.state.is_simulated:  # A capture can begin later than the state.
-        text += f", for {_format_running_time(max(0, context.now_ns - node.state_since_ns))}"
+        text += f", for {format_countdown(max(0, context.now_ns - node.state_since_ns))}"
     return _draw_field("state", text, tone)
 
 
@@ -284,7 +277,7 @@ def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
         lines.append(
             _draw_field(
                 "fsync",
-                f"waiting for {_format_running_time(waits_ns)}",
+                f"waiting for {format_countdown(waits_ns)}",
                 Tone.PROBLEM if waits_ns > SLOW_FSYNC_NS else Tone.TEXT,
             )
         )
