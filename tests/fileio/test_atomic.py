@@ -72,3 +72,13 @@ def test_private_file_does_not_inherit_the_permissions_of_the_file_that_it_repla
     path.chmod(0o644)
     write_atomic(path, "private keys", private=True)
     assert path.stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize("source", ["logs", "logs/own.log", "logs/../logs/own.log"])
+def test_force_never_overwrites_an_input(source: str, tmp_path: Path) -> None:
+    line = "Mar 09 14:02:10 pve2 watchdog-mux[700]: client (PID 1400) watchdog is about to expire\n"
+    log = tmp_path / "logs/own.log"
+    log.parent.mkdir()
+    log.write_text(line)
+    assert run_totemviz("export", source, "--timeline", "logs/own.log", "--force", cwd=tmp_path).returncode == 2
+    assert log.read_text() == line

@@ -8,8 +8,8 @@ from contextlib import suppress
 from tests.stories.player import Player
 from totemviz.api.arguments import check_event_kind
 from totemviz.events.events import WORLD
-from totemviz.events.status import State
-from totemviz.model.analysis.why import Change
+from totemviz.events.status import State, Status
+from totemviz.model.analysis.why import Change, Reason, choose_topic, explain
 from totemviz.model.narration.headline import render_headline
 from totemviz.model.state.spans import Span
 from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
@@ -37,6 +37,16 @@ def show_cards(player: Player) -> str:
 
 def show_why(player: Player, kind: str, node: str) -> str:
     return player.api.why(kind, node=node)
+
+
+def show_explanation(player: Player) -> str:
+    return "\n".join(reason.text for reason in _explain(player))
+
+
+def _explain(player: Player) -> list[Reason]:
+    session = player.session
+    topic = choose_topic(session.history, session.cursor.position, session.cursor_time_ns)
+    return explain(session.history, session.cursor, topic, now_ns=session.cursor_time_ns)
 
 
 def show_outcome(player: Player) -> str:
@@ -67,6 +77,7 @@ OUTPUTS = {
     "headline": show_headline,
     "cards": show_cards,
     "why": show_why,
+    "explain": show_explanation,
     "outcome": show_outcome,
     "narrate": narrate,
 }
@@ -76,6 +87,11 @@ OUTPUTS = {
 
 def list_nodes_that_had(player: Player, state: str) -> Iterable[str]:
     return {_get_owner(player, span) for span in _list_spans(player, state)}
+
+
+def list_explained_states(player: Player) -> Iterable[str]:
+    bodies = (reason.event.body for reason in _explain(player) if reason.event is not None)
+    return {body.state.value for body in bodies if isinstance(body, Status)}
 
 
 def list_roots(player: Player, state: str, owner: str) -> Iterator[str]:
@@ -135,6 +151,7 @@ FACTS = {
     "quorate": lambda player: player.api.outcome().quorate,
     "had": list_nodes_that_had,
     "root": list_roots,
+    "explained": list_explained_states,
     "needs": list_needed_actions,
     "running": list_nodes_running,
     "containing": list_nodes_containing,

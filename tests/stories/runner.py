@@ -10,6 +10,7 @@ from pathlib import Path
 from tests.stories.player import Player
 from tests.stories.queries import FACTS, OUTPUTS
 from tests.stories.script import Line, format_story, parse_story
+from tests.stories.statements import list_false_statements
 from totemviz.units import Duration
 
 OUTPUT_WIDTH = 120
@@ -34,6 +35,8 @@ def check_story(path: Path, *, update: bool = False) -> list[str]:
         problem = _run_command(player, line)
         if problem:
             problems.append(f"{path.name}:{line.number}: {problem}")
+        if line.words[0] in ("at", "finish"):
+            problems += list_false_statements(player)
     problems += player.list_violations()
 
     actual = format_story(lines)

@@ -1,0 +1,93 @@
+"""Checks that the statements about any run are true. They apply at every moment at which a story stops."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from tests.stories.player import Player
+from totemviz.events.actions import describe_past_action
+from totemviz.events.state_table import StateSubject
+from totemviz.model.analysis.cards import Edge, locate
+from totemviz.model.analysis.why import Change, explain
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.narration.headline import list_sentences
+from totemviz.model.narration.problem_text import describe_problems
+from totemviz.model.narration.summary import summarize
+from totemviz.model.state.periods import collect_roots, group_by_state, list_periods
+from totemviz.model.state.spans import Span, SpanLog
+from totemviz.session.session import Session
+from totemviz.units import MS
+
+PLACEHOLDER = re.compile(r"[][{}|]|\$node")
+PRECISION_NS = 100 * MS
+
+
+def list_false_statements(player: Player) -> list[str]:
+    session = player.session
+    session.history.update(session.cursor_time_ns)
+    return [*_find_placeholders(session), *_find_incomplete_causes(session), *_find_wrong_merges(session)]
+
+
+def _find_placeholders(session: Session) -> Iterator[str]:
+    history = session.history
+    texts = list_sentences(session.cursor.state, session.cursor_time_ns)
+    for card in history.cards:
+        texts.append(history.describe(card))
+        reasons = explain(history, session.cursor, Change(card.span, card.edge))
+        texts += [f"{reason.text} {reason.meaning}" for reason in reasons]
+    for text in filter(PLACEHOLDER.search, dict.fromkeys(texts)):
+        yield f"This text has a placeholder: {text}"
+
+
+class _ListingPhraser(Phraser):
+    """Names every node, instead of counting them."""
+
+    def name_nodes(self, nodeids) -> str:
+        return "".join(f"<{nodeid}>" for nodeid in nodeids)
+
+
+def _find_incomplete_causes(session: Session) -> Iterator[str]:
+    log = session.cursor.state.spans
+    phraser = _ListingPhraser({}, session.cursor_time_ns)
+    if problems := log.list_problems(phraser.now_ns):
+        yield from _check_cause(log, problems, describe_problems(log, problems, phraser)[0])
+    if periods := [period for period in list_periods(log, phraser.now_ns) if period.is_outcome]:
+        for sentence in summarize(log, periods, phraser):
+            yield from _check_cause(log, periods, sentence)
+
+
+def _check_cause(log: SpanLog, spans: list[Span], sentence: str) -> Iterator[str]:
+    cause = sentence.partition(" because ")[2].partition(", so ")[0]
+    if not cause:
+        return
+    for root_id in collect_roots(group_by_state(spans)[0]):
+        if not _names_root(cause, log[root_id]):
+            yield f"This cause omits {log[root_id].status.name or log[root_id].state}: {sentence}"
+
+
+def _names_root(cause: str, root: Span) -> bool:
+    """Return whether a text has the nodes of a root and, if that is an action, its words."""
+    if root.intervention is None:
+        return not root.node or f"<{root.node}>" in cause
+    clause = describe_past_action(root.intervention, _ListingPhraser({}, 0).name_nodes)
+    return all(part in cause for part in re.split(r"(<\d+>)", clause))
+
+
+def _find_wrong_merges(session: Session) -> Iterator[str]:
+    history = session.history
+    for card in history.cards:
+        text = history.describe(card)
+        if card.edge is Edge.START and len({_identify_faults(history.spans, span) for span in card.spans}) > 1:
+            yield f"“{text}” merges the effects of different faults."
+        if card.span.row.subject is StateSubject.CLUSTER:
+            continue
+        shown_ns = range(card.time_ns - PRECISION_NS, card.time_ns + card.spread_ns + PRECISION_NS)
+        on_time = {span.key for span in card.spans if locate(span, card.edge)[0] in shown_ns}
+        if on_time != {span.key for span in card.spans}:
+            yield f"The time of “{text}” doesn't hold for everything that it names."
+
+
+def _identify_faults(log: SpanLog, span: Span) -> frozenset[str]:
+    actions = (log[root].intervention for root in span.roots)
+    return frozenset(f"{action.action} {action.arguments}" for action in actions if action is not None)
