@@ -299,8 +299,14 @@ class SpanLog:
         return replace(span, causes=_list_ids([*causes, *steps]))
 
     def _find_reported_action(self, span: Span) -> list[Span]:
-        action = span.status.action
-        return [self._spans[action]] if action in self._spans else []
+        """Return the intervention that set a state. If it only widened a fault, include the earlier interventions."""
+        if span.status.action not in self._spans:
+            return []
+        action_ids = [span.status.action]
+        for previous in self._list_latest(span.state):
+            if previous.end_id == span.id and set(previous.status.peers) < set(span.status.peers):
+                action_ids += previous.causes
+        return [self._spans[action_id] for action_id in action_ids]
 
     def _find_listed_action(self, span: Span) -> list[Span]:
         """Return a list with the latest intervention that the table allows as a cause, or an empty list."""

@@ -109,7 +109,7 @@ def parse_key(text: str) -> str:
         return key.upper()
     key = _KEYS_BY_LABEL.get(key, key)
     character = key_to_character(key)
-    is_known = key in set(Keys) or (character is not None and key.isprintable())
+    is_known = key in (*Keys, *_KEY_LABELS) or (character is not None and key.isprintable())
     if not is_known or not _MODIFIERS.issuperset(modifiers):
         raise ValueError(f'There is no key {text!r}. Use a name such as "w", "Space", "PgUp", or "Ctrl+W".')
     (binding,) = Binding.make_bindings([Binding(key, "")])  # This turns a character such as "]" into its name.
