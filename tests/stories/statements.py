@@ -58,7 +58,8 @@ def _find_incomplete_causes(session: Session) -> Iterator[str]:
 
 
 def _check_cause(log: SpanLog, spans: list[Span], sentence: str) -> Iterator[str]:
-    cause = sentence.partition(" because ")[2].partition(", so ")[0]
+    without_details = re.sub(r" \(.*?\)", "", sentence)
+    cause = without_details.partition(" because ")[2].partition(", so ")[0]
     if not cause:
         return
     for root_id in collect_roots(group_by_state(spans)[0]):

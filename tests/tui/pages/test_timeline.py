@@ -195,3 +195,22 @@ async def test_a_recorded_picture_waits_for_the_whole_run(monkeypatch: pytest.Mo
     async with record_app(simulation) as recorder:
         await recorder.press("2")
         assert not recorder.app.screen.query(timeline.TimelineView).first().scene.is_behind
+
+
+async def test_why_explains_the_current_step_even_if_others_share_its_instant():
+    session = run_demo_session(3, 15)
+    async with drive(TotemvizApp(session)) as user:
+        for _ in range(5):
+            await user.press("1", "left")
+            span_id = user.workspace.step.spans[0].id
+            await user.press("y")
+            card = next(card for card in session.history.cards if card.event_id == span_id)
+            assert f"“{session.history.describe(card)}”" in user.text
+
+
+async def test_the_notice_about_the_zoom_stays_in_its_view():
+    async with drive(TotemvizApp(run_demo_session(3, 4))) as user:
+        await user.press("3", "z")
+        assert user.workspace.notice
+        await user.press("1")
+        assert not user.workspace.notice

@@ -12,14 +12,19 @@ from itertools import pairwise, product
 import pytest
 from rich.cells import cell_len
 
-from tests.model.analysis.histories import run_demo, start_demo
+from tests.model.analysis.histories import run_demo, simulate, start_demo
+from tests.sim.runs import seconds
 from tests.tui.snapshots import TextSnapshot
-from tests.views.timeline.situations import CASES, SITUATIONS, get_scene, get_text, get_tints, read_files, show
+from tests.views.timeline.situations import CASES, HA, SITUATIONS, get_scene, get_text, get_tints, read_files, show
+from totemviz.events.state_table import get_row, load_table
+from totemviz.events.status import Part, State
 from totemviz.model.analysis.cards import MAX_MAIN_CARDS
 from totemviz.model.analysis.history import History
+from totemviz.model.analysis.packet_causes import find_last_event
 from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
-from totemviz.units import SECOND
+from totemviz.units import SECOND, Duration
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.timeline.scene_renderer import draw_timeline
@@ -207,3 +212,31 @@ def test_without_shades_a_label_leaves_no_gap_in_its_bar():
     canvas = draw_timeline(get_scene("hung-disk"), *LARGE, flat=True).canvas
     y, bar = next((y, bar) for y in range(canvas.height) if (bar := re.search(r"─\d(.*\w.*?)█", canvas.get_text(y))))
     assert {canvas.get_cell(x, y)[1] for x in range(*bar.span(1))} == {Tone.PROBLEM}
+
+
+@pytest.mark.slow
+def test_the_label_of_a_past_problem_does_not_displace_the_healthy_state():
+    history = simulate(60, do.RestartService(at=seconds(6), node=1, downtime=seconds(1)))
+    lines = get_text(draw_timeline(show(history), *LARGE).canvas).splitlines()
+    (lane,) = (line for line in lines if "◂" in line and "pmxcfs" in line)
+    after_label = lane.partition(get_row(State.PMXCFS_DOWN).labels[0])[2]
+    assert load_table().parts[Part.PMXCFS].healthy_labels[0] in after_label
+
+
+@pytest.mark.slow
+def test_a_shared_lane_shows_the_timers_of_all_its_nodes():
+    history = simulate(25, do.FailSwitch(at=seconds(12), duration=seconds(65)), ha=HA)
+    deadlines_ns = [history.spans.get_current(node, Part.WATCHDOG).status.deadline_ns for node in HA.nodes]
+    assert max(deadlines_ns) - min(deadlines_ns) > SECOND
+    lines = get_text(draw_timeline(show(history, can_grow=True), *LARGE).canvas).splitlines()
+    timers = " ".join(line for line in lines if "┄" in line)
+    for deadline_ns in (min(deadlines_ns), max(deadlines_ns)):
+        assert f"{(deadline_ns - history.end_ns) // SECOND} s" in timers
+
+
+def test_the_wait_for_the_first_token_of_a_new_ring_is_plotted():
+    power_loss = do.CutPower(at=seconds(3), node=2)
+    timeline = simulate(11, power_loss).timeline
+    formed_ns = timeline[find_last_event(timeline, "membership_installed")].time_ns
+    history = simulate(13, power_loss, do.FailSwitch(at=Duration(formed_ns - 1), duration=seconds(20)))
+    assert history.series.token_waits.get_peak(12 * SECOND, 13 * SECOND) > 2 * SECOND

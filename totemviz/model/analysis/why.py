@@ -26,6 +26,7 @@ from totemviz.model.narration.formatting import format_collapsed_steps
 from totemviz.model.narration.status_text import SAME_TIME_NS
 from totemviz.model.state.causes import CauseGraph
 from totemviz.model.state.spans import Span
+from totemviz.model.steps.step import Step, StepKind
 from totemviz.units import MS, SECOND
 
 DIRECT_EFFECT_NS = SECOND
@@ -51,7 +52,7 @@ _SYMPTOMS: dict[type, Part] = {
 
 
 class Change(NamedTuple):
-    """The start or the end of a span. For an incident's outcome, `related` has the other effects to explain."""
+    """The start or the end of a span. `related` has the spans to explain with it, such as those of other nodes."""
 
     span: Span
     edge: Edge = Edge.START
@@ -92,16 +93,22 @@ class Reason(NamedTuple):
 # What to explain
 
 
-def choose_topic(history: History, cursor_id: ev.EventId, now_ns: int, picked_id: ev.EventId = -1) -> Topic:
+def choose_topic(
+    history: History, cursor_id: ev.EventId, now_ns: int, picked_id: ev.EventId = -1, step: Step | None = None
+) -> Topic:
     """Return what a user who asks "why?" at the event `cursor_id` and the time `now_ns` most likely means.
 
-    This is the event that the user has picked or stepped to, or else the worst outcome of the latest incident, or else
-    the result of the latest action. `history` must be up to date.
+    This is the current `step` or the event that the user has picked, or else the worst outcome of the latest incident,
+    or else the result of the latest action. `history` must be up to date.
     """
+    if step is not None and step.spans:
+        first, *others = (history.spans[span.id] for span in step.spans)
+        is_recovery = step.kind is StepKind.ENDS and first.row.end_card is not None
+        return Change(first, Edge.END if is_recovery else Edge.START, tuple(others))
     event: ev.Event = history.timeline[cursor_id]
     own = find_topic(history, event)
     is_at_change = isinstance(own, Change) and event.time_ns == now_ns
-    if cursor_id == picked_id or is_at_change:
+    if step is not None or cursor_id == picked_id or is_at_change:
         return own
     if now_ns - _find_action_time_ns(history.timeline, event) <= DIRECT_EFFECT_NS:
         return own

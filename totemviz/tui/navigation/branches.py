@@ -76,7 +76,7 @@ class BranchController:
         workspace.pause()
         session.history.update(session.now_ns)
         topic = choose_topic(
-            session.history, session.cursor.position, session.cursor_time_ns, workspace.picked_event_id
+            session.history, session.cursor.position, session.cursor_time_ns, workspace.picked_event_id, workspace.step
         )
         cause = find_root_action(session.history, topic)
         if cause is None:

@@ -156,7 +156,7 @@ class TimelineView(CanvasWidget, Navigable):
             known = self._explanation
             if known is not None and Stop(context.now_ns, context.position) in self._scene.list_stops():
                 return known
-        topic = choose_topic(history, context.position, context.now_ns, context.picked_event_id)
+        topic = choose_topic(history, context.position, context.now_ns, context.picked_event_id, context.step)
         if known is not None and topic == self._topic:
             return known
 
