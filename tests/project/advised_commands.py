@@ -10,7 +10,6 @@ from __future__ import annotations
 
 READ_ONLY_COMMANDS = (
     "chronyc tracking",
-    "corosync-cfgtool -n",
     "corosync-cfgtool -s",
     "corosync-cmapctl -m stats KEY",
     "corosync-cpgtool",
