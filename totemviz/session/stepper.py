@@ -130,7 +130,10 @@ class Stepper:
 
         while not (self.stops_at_outcome and self.is_at_outcome):
             event = yield from session.walk_job(min(limit_ns, end_ns, *self._list_wake_times_ns()), needs_look)
-            if session.pause_reason is not None:
+            if reason := session.pause_reason:
+                if step := self.step:  # A lesson's task can end on a link, whose successors must stay hidden.
+                    session.show(step)
+                    session.pause_reason = reason
                 return Arrival.PAUSE
             if self._stop_at_link(start) or (event is not None and self._ends_stage(event, lap_node)):
                 return Arrival.STEP

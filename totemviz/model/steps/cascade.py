@@ -13,7 +13,6 @@ from heapq import heappop, heappush
 from operator import attrgetter
 from typing import NamedTuple
 
-from totemviz.events.actions import get_action_row
 from totemviz.events.events import Event, EventId, Intervened
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
@@ -69,7 +68,7 @@ class Cascade:
         """The spans whose start a link has shown. Only they get a link for their recovery."""
         self._first_link_ns: dict[tuple[State, StepKind], int] = {}
         """When the latest group of links for each change began."""
-        self._last_seen_ns: dict[tuple[State, PartKey], int] = {}
+        self._last_seen_ns: dict[tuple[State, PartKey | None], int] = {}
 
     # Queries
 
@@ -122,11 +121,9 @@ class Cascade:
             self.links[-1] = replace(self.links[-1], moment=moment)
 
     def _read_action(self, action: Span, moment: Moment) -> None:
-        assert action.intervention is not None
         self._first_link_ns.clear()
         self._last_seen_ns.clear()
-        if get_action_row(action.intervention).card:  # A write has stages instead.
-            self._append(action, StepKind.ACTION, moment)
+        self._append(action, StepKind.ACTION, moment)
 
     def _read_change(self, previous: Span | None, span: Span, moment: Moment) -> None:
         if previous is not None and previous.end_id == span.id and previous.id in self._shown:
@@ -171,16 +168,17 @@ class Cascade:
         if restates_cause and self._attach_to_action(span, span.causes, moment):
             self._shown.add(span.id)
         elif self._is_repeat(span, moment.time_ns):
-            self._last_seen_ns[span.state, span.key] = moment.time_ns
+            self._last_seen_ns[_identify(span)] = moment.time_ns
         elif span.row.card or all(self._spans[cause].state is State.ACTION for cause in span.causes):
             if moment.event_id == span.id and moment.time_ns == span.start_ns:
                 self._add_hidden_cause(span, moment._replace(event_id=span.id - 1))
             self._add_change(span, StepKind.BEGINS, moment)
 
     def _is_repeat(self, span: Span, now_ns: int) -> bool:
-        last_ns = self._last_seen_ns.get((span.state, span.key))
+        last_ns = self._last_seen_ns.get(_identify(span))
         always_counts = span.status.part in (Part.HOST, Part.GUEST) or span.state is State.FILE_WRITTEN
-        return last_ns is not None and now_ns - last_ns < REPEAT_NS and not always_counts
+        joins_link = self._first_link_ns.get((span.state, StepKind.BEGINS)) == now_ns
+        return last_ns is not None and now_ns - last_ns < REPEAT_NS and not (always_counts or joins_link)
 
     def _add_end(self, span: Span, moment: Moment) -> None:
         if self._attach_to_action(span, span.ended_by, moment):
@@ -204,8 +202,8 @@ class Cascade:
         if is_follower and not is_in_wave and age_ns < GATHER_NS:
             heappush(self._postponed, _PostponedLink(moment.time_ns - age_ns + GATHER_NS, span.id, kind))
             return
-        self._shown.add(span.id)
-        self._last_seen_ns[span.state, span.key] = moment.time_ns
+        self._shown.update((span.id, *span.causes))  # After its effect, a cause would be no news.
+        self._last_seen_ns[_identify(span)] = moment.time_ns
         if not is_in_wave:
             self._first_link_ns[span.state, kind] = moment.time_ns
             self._append(span, kind, moment)
@@ -231,6 +229,12 @@ class Cascade:
             self.links[-1] = replace(link, moment=moment, spans=(*link.spans, span))
         else:
             self.links.append(Step(moment, kind, (span,)))
+
+
+def _identify(span: Span) -> tuple[State, PartKey | None]:
+    """Return what the repeats of a span have in common. One lost packet is like any other, wherever it was going."""
+    is_about_packet = span.row.is_moment and span.status.part in (Part.NETWORK, Part.TOKEN)
+    return span.state, None if is_about_packet else span.key
 
 
 def _can_share(link: Step, span: Span, kind: StepKind, moment: Moment) -> bool:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cache
 
+from totemviz.events.actions import get_action_row
 from totemviz.events.status import Part, State
 from totemviz.model.steps.layers import HA_LAYERS, VALUE_ONLY, Layer
-from totemviz.model.steps.step import Step, StepKind
+from totemviz.model.steps.step import Step
 
 _RING_PARTS = (Part.HOST, Part.COROSYNC, Part.NETWORK, Part.KNET, Part.TOKEN, Part.MEMBERSHIP)
 
@@ -46,11 +47,14 @@ class Focus:
         return self.has_visits or self.has_phases or Layer.FILE in self.layers
 
     def draws(self, link: Step) -> bool:
-        """Return whether the picture has a place for a link of a cascade. Every picture shows the actions."""
+        """Return whether the picture has a place for a link of a cascade."""
         return link.spans[0].status.part in self.parts
 
     def stops_at(self, link: Step) -> bool:
         """Return whether a link of a cascade is a step, because it is drawn and no stage says the same."""
+        if action := link.spans[0].intervention:
+            is_ordinary_use = get_action_row(action).card is None
+            return not (is_ordinary_use and self.has_stages)
         match link.spans[0].state:
             case State.FILE_WRITTEN:
                 return Layer.FILE in self.layers
@@ -58,7 +62,7 @@ class Focus:
                 return not (self.has_visits and Layer.MESSAGES in self.layers)
             case State.TOKEN_TIMEOUT:
                 return not self.has_phases
-        return link.kind is StepKind.ACTION or self.draws(link)
+        return self.draws(link)
 
 
 @cache

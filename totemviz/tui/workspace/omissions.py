@@ -47,7 +47,7 @@ class OmissionNotices:
 
 def _describe_partial_capture(state: ClusterState) -> str:
     """Name the nodes at which a capture shows the token, if it has made a lap without appearing at the others."""
-    seen = [nodeid for nodeid, node in state.nodes.items() if node.aru_readings is not None]
+    seen = [nodeid for nodeid, node in state.nodes.items() if node.last_token_ns >= 0]
     has_made_lap = sum(state.multicasts.hops.values()) > len(seen)
     if not (state.is_recorded and has_made_lap and len(seen) < len(state.nodes)):
         return ""
