@@ -200,6 +200,14 @@ def test_message_behind_a_lost_one_is_held_back_and_then_both_are_delivered() ->
     assert released.seq == resent.seq + 1
 
 
+def test_lost_token_has_a_step_when_it_is_resent() -> None:
+    session = simulate(3)
+    session.intervene(do.DropToken())
+    *_, lost, resent = check_steps(Stepper(session, TOKEN, skips_idle_ring=True), at(6))
+    assert lost.spans[0].state is State.TOKEN_LOST
+    assert session.timeline[resent.moment.event_id].body.kind == "orf_token"
+
+
 @pytest.mark.parametrize(("size", "nodes"), [(StepSize.HOP, 3), (StepSize.LAP, 1)])
 def test_hops_and_laps_stop_at_arrivals_of_the_token(size: StepSize, nodes: int) -> None:
     session = simulate(3)

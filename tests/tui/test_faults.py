@@ -214,7 +214,7 @@ async def test_fault_on_all_nodes_in_the_past_skips_a_node_on_which_it_has_no_ef
         user.simulator.interventions.apply([do.KillProcess(node=nodeid) for nodeid in (1, 2, 3)])
         await user.settle()
         assert not any(node.corosync_alive for node in session.cursor.state.nodes.values())
-        assert "A and C" in user.workspace.notice
+        assert "A and C" in user.text
 
 
 async def test_a_refused_command_is_not_reported_as_done() -> None:

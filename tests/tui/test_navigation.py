@@ -15,12 +15,14 @@ from tests.views.synthetic import recording
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import Job
+from totemviz.session.pacer import Pacer
 from totemviz.session.session import Session
+from totemviz.session.stepper import Arrival, Stepper
 from totemviz.sim.interventions import CutPower
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.widgets import dialogs
 from totemviz.tui.widgets.dialogs import PROGRESS_DELAY_S, ProgressDialog
-from totemviz.tui.workspace.playback_clock import PlaybackClock
+from totemviz.tui.workspace.playback_clock import Motion, PlaybackClock
 from totemviz.units import MS, SECOND
 from totemviz.views.names import DETAILS_PAGES, Page
 
@@ -81,23 +83,23 @@ async def test_space_runs_and_pauses_and_no_frame_timer_remains() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("speed", "backward"), [(1.0, False), (0.001, False), (2.0, True)])
-def test_clock_moves_virtual_time_in_proportion_to_real_time(speed: float, backward: bool) -> None:
+def test_clock_moves_an_idle_ring_in_proportion_to_real_time(speed: float, backward: bool) -> None:
     session = started()
     real_s = [0.0]
     clock = PlaybackClock(lambda: real_s[0], speed)
     start_ns = session.cursor_time_ns
-    clock.start(start_ns, backward=backward)
+    clock.start(*((Motion.REWINDING, None) if backward else (Motion.PLAYING, Pacer(Stepper(session)))))
     for _ in range(4):
         real_s[0] += 0.125
-        assert clock.advance_frame(session)
+        assert clock.advance_frame(Stepper(session)) is Arrival.LIMIT
     assert session.cursor_time_ns - start_ns == (-1 if backward else 1) * round(speed * 500 * MS)
 
 
 def test_clock_reports_lag_instead_of_blocking_a_frame() -> None:
     session = started()
-    clock = PlaybackClock(count(step=0.02).__next__, 1000.0)
-    clock.start(session.cursor_time_ns)
-    assert clock.advance_frame(session)
+    clock = PlaybackClock(count(step=0.05).__next__, 1000.0)
+    clock.start(Motion.PLAYING, Pacer(Stepper(session)))
+    assert clock.advance_frame(Stepper(session)) is Arrival.LIMIT
     assert clock.is_lagging
 
 
@@ -182,7 +184,7 @@ async def test_long_job_shows_progress_and_can_be_canceled(monkeypatch: pytest.M
 async def test_end_of_a_recording_is_explained() -> None:
     async with drive(TotemvizApp(Session(recording().timeline))) as user:
         await user.press("end", "right")
-        assert "There is no later step" in user.text
+        assert "end of the recording" in user.text
         await user.press("space")
         assert "end of the recording" in user.text
 
@@ -318,6 +320,7 @@ async def test_the_clock_and_the_time_axes_are_up_to_date_after_every_step() -> 
     async with drive(TotemvizApp(session), (200, 60)) as user:
         screen = user.simulator
         skipped = 0
+        await user.press("v")
         for key in ["right"] * 14 + ["left"] * 6:
             await user.press(key)
             context = screen.render_context

@@ -99,7 +99,7 @@ def test_links_of_a_dead_node_do_not_seem_to_carry_the_token(after_failure: Sess
 
 
 @pytest.mark.slow
-async def test_first_recording_has_a_step_for_each_write() -> None:
+async def test_first_recording_steps_through_the_three_messages_of_each_write() -> None:
     async with drive(TotemvizApp(start_screen=True)) as user:
         await user.click_text("More experiments")
         await user.click_text("Replay a real cluster")
@@ -108,5 +108,6 @@ async def test_first_recording_has_a_step_for_each_write() -> None:
         await user.settle()
         for file_name in ("100.conf", "101.conf"):
             await user.press("right")
+            await user.press(*["right"] * 5)
             assert user.workspace.session.is_demo_unfinished
             assert file_name in user.text

@@ -11,7 +11,9 @@ from tests.tui.sessions import started
 from tests.views.svg_text import read_visible_text
 from totemviz.cli.svg_export import VIEWS
 from totemviz.lessons.catalog import find_lesson
+from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
 from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Stepper
 from totemviz.sim.interventions import WriteFile
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.headless.recorder import record_app
@@ -37,13 +39,15 @@ def simulate_write(duration_ns: int) -> tuple[Simulation, range]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("duration_ns", [MS // 10, MS, 5 * SECOND])
-def test_moments_cover_the_range_in_order(duration_ns: int) -> None:
+def test_frames_are_the_steps_in_the_range(duration_ns: int) -> None:
     session, events = simulate_write(duration_ns)
-    moments = choose_keyframes(session.timeline, events)
-    assert (moments[0].position, moments[-1].position) == (events[0], events[-1])
+    stepper = Stepper(session, SUBJECT_LAYERS[Subject.WRITE])
+    moments = [frame.moment for frame in choose_keyframes(stepper, events) if not frame.is_wait]
+    assert (moments[0].event_id, moments[-1].event_id) == (events[0], events[-1])
     assert 3 <= len(moments) <= MAX_FRAMES
-    assert [moment[:2] for moment in moments] == sorted({moment[:2] for moment in moments})
-    assert (len(moments) == MAX_FRAMES) == (duration_ns > SECOND), "only a long range is a time lapse"
+    session.cursor.move_to(events[0])
+    steps = [step.moment for step in stepper.iter_steps(moments[-1].time_ns) if step.moment < moments[-1]]
+    assert moments[1:-1] == steps
 
 
 @pytest.mark.slow
@@ -52,7 +56,7 @@ async def test_replayed_frame_equals_the_screen_after_seeking() -> None:
     async with record_app(session) as recorder:
         recorder.replay(events)
         assert session.cursor.position == events[-1]
-        session.seek(*choose_keyframes(session.timeline, events)[5][:2])
+        session.cursor.move_to(choose_keyframes(recorder.app.workspace.stepper, events)[5].moment.event_id)
         await recorder.refresh()
         recorder.capture()
     assert recorder.frames[5].rows == recorder.frames[-1].rows != recorder.frames[4].rows

@@ -101,7 +101,7 @@ def add_svg_options(command: CommandT) -> CommandT:
         click.option(
             "--animation",
             metavar="FILE",
-            help="Write an animated SVG image. Short ranges are shown step by step, and long ranges as a time lapse.",
+            help="Write an animated SVG image with one frame for each step.",
         ),
         click.option("--timeline", metavar="FILE", help="Write the Timeline view of the incident in SVG format."),
     ):

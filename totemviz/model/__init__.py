@@ -6,4 +6,5 @@ Each package imports only the previous ones:
 - `narration` describes events and states in English.
 - `debugger` moves a cursor through the timeline, with conditions and breakpoints.
 - `analysis` looks at a whole run: its cards, its outcome, and why an event happened.
+- `steps` decides where the arrow keys stop in a picture, and what the headline says there.
 """

@@ -61,6 +61,9 @@ def _open_recording(inputs: Inputs, capture: Recording | None) -> Session:
     session = Session(inputs.timeline)
     session.build_report = partial(build_explain_report, inputs)
     session.cursor.move_to(RecordedIncidents(inputs.merged).first_problem_id)
+    links = (link for link in session.cascade.links if link.is_about(session.cursor.position))
+    if link := next(links, None):
+        session.show(link)
     return session
 
 

@@ -118,7 +118,7 @@ class Pacer:
             self._credit_s = 0.0
             self._wait_start_ns = stepper.session.cursor_time_ns
             self.is_time_lapse = clock_speed >= CIRCLING_SPEED
-            return int(elapsed_s * clock_speed * SECOND)
+            return round(elapsed_s * clock_speed * SECOND)
         self._credit_s -= FRAME_S
         waited_ns = stepper.session.cursor_time_ns - self._wait_start_ns
         self.is_time_lapse = waited_ns >= FLIGHT_NS or Layer.MESSAGES not in stepper.layers

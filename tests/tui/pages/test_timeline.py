@@ -39,12 +39,15 @@ async def test_selecting_a_step_moves_the_cursor_and_the_cluster_view_shows_that
         cards = session.history.cards
         timeout = next(card for card in cards if card.kind == "token_timeout")
         await user.click_text(f"+{(timeout.time_ns - cards[0].time_ns) / SECOND:.1f} s")
-        assert session.cursor.position == timeout.event_id
+        assert user.workspace.step.is_about(timeout.event_id)
+        step = user.workspace.step
         for card in reversed(cards[: timeout.number - 1]):
             await user.press("up")
-            assert session.cursor.position == card.event_id
-        await user.press(*["down"] * (timeout.number - 1), "enter")
-        assert (user.simulator.page, session.cursor.position) == (Page.CLUSTER, timeout.event_id)
+            if user.simulator.views.timeline.scene.selected_card is None:  # The demo's write has no card.
+                await user.press("up")
+            assert user.simulator.views.timeline.scene.selected_card is card
+        await user.press(*["down"] * timeout.number, "enter")
+        assert (user.simulator.page, user.workspace.step) == (Page.CLUSTER, step)
 
 
 async def test_a_burst_of_keys_moves_by_as_many_steps_even_if_no_frame_is_drawn(monkeypatch):
@@ -53,7 +56,7 @@ async def test_a_burst_of_keys_moves_by_as_many_steps_even_if_no_frame_is_drawn(
         await user.press("2", "home")
         monkeypatch.setattr(FrameThrottle, "draw_when_ready", lambda self, redraw: None)  # A slow connection
         await user.press("down", "down", "down")
-        assert session.cursor.position == session.history.cards[2].event_id
+        assert session.moment == session.cascade.links[2].moment
 
 
 async def test_the_mouse_seeks_and_zooms_and_the_keys_zoom_and_scroll():

@@ -83,7 +83,7 @@ def _describe_multicast(state: ClusterState, visit: TokenVisit, multicast: totem
     node = format_node(state, visit.node)
     if multicast.count:
         sent = f"{node} multicasts {name_messages(multicast.seqs)} to all {name_peer(state, visit.node)}s."
-        details = describe_full_window(state, multicast.queued) or _describe_contents(state, visit.node, multicast.seqs)
+        details = describe_full_window(state, multicast.queued) or describe_contents(state, visit.node, multicast.seqs)
         return [sent, *details]
     if multicast.queued > 0:
         blocked = f"{node} can't send, because the flow control window is full."
@@ -103,7 +103,8 @@ def describe_full_window(state: ClusterState, queued: int) -> list[str]:
     ]
 
 
-def _describe_contents(state: ClusterState, nodeid: int, seqs: Sequence[int]) -> list[str]:
+def describe_contents(state: ClusterState, nodeid: int, seqs: Sequence[int]) -> list[str]:
+    """Say what some messages of a node's ring carry. The list is empty if that is unknown."""
     ring_id = state.nodes[nodeid].ring_id
     messages = (state.deliveries.find_message(ring_id, seq) for seq in seqs)
     contents = [content for message in filter(None, messages) for content in message.contents]
@@ -185,6 +186,8 @@ def describe_token_position(state: ClusterState, *, explains_holding: bool) -> l
             return [f"{node} has the token, so {_describe_right_to_send(state, token.node)}."]
         case "waiting":
             return [f"The token has reached {node}, but corosync hasn't read it yet."]
+        case "flying" if token.is_resent:
+            return [f"{node} has seen no sign that the token arrived, so it sends it to {target} again."]
         case "flying":
             return [f"{node} has passed the token on to {target}."]
         case "lost" if token.target:

@@ -147,7 +147,8 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
             position = _find_token(state, event.node)
             # A node that has yet to read the token can only resend an old one.
             if position.node == event.node and position.status != "waiting":
-                state.move_token(TokenPosition("flying", event.node, body.target, event.time_ns))
+                is_resent = position.status == "lost"
+                state.move_token(TokenPosition("flying", event.node, body.target, event.time_ns, is_resent=is_resent))
         case "mcast":
             state.multicasts.record_sent(event, body, state.get_or_add_node(event).members)
         case "memb_join" | "memb_commit_token":

@@ -57,7 +57,9 @@ class Focus:
             return not (is_ordinary_use and self.has_stages)
         match link.spans[0].state:
             case State.FILE_WRITTEN:
-                return Layer.FILE in self.layers
+                return Layer.FILE in self.layers and not self.has_visits
+            case State.TOKEN_RESENT:
+                return not self.has_visits
             case State.MESSAGE_RESENT:
                 return not (self.has_visits and Layer.MESSAGES in self.layers)
             case State.TOKEN_TIMEOUT:

@@ -39,6 +39,8 @@ def find_stage(state: ClusterState, focus: Focus) -> Step | None:
         return None
     if isinstance(event.body, VISIT_STAGE_TYPES):
         return _find_visit_stage(state, event, focus.layers)
+    if _is_token_resend(state, event):
+        return _create_step(event, StepKind.VISIT)
     return _find_message_stage(state, event, focus.layers) if Layer.MESSAGES in focus.layers else None
 
 
@@ -76,6 +78,13 @@ def _is_membership_phase(state: ClusterState, event: ev.Event) -> bool:
     if isinstance(body, totem.MessagesMulticast):
         return body.count > 0 and state.nodes[event.node].state == RECOVERY
     return isinstance(body, totem.MembershipInstalled)
+
+
+def _is_token_resend(state: ClusterState, event: ev.Event) -> bool:
+    token = state.token
+    if not token.is_resent or (token.node, token.since_ns) != (event.node, event.time_ns):
+        return False
+    return isinstance(event.body, ev.DatagramSent) and event.body.kind == "orf_token"
 
 
 def _find_visit_stage(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> Step | None:
@@ -129,10 +138,21 @@ def _is_awaiting_step(state: ClusterState, layers: frozenset[Layer]) -> bool:
 
 
 def _find_message_stage(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> Step | None:
+    if state.is_recorded and _is_captured_change(state, event):
+        return _create_step(event, StepKind.PACKET)
     if isinstance(event.body, totem.MessageSubmitted) and state.nodes[event.node].has_test_message:
         is_test_message = event.time_ns - state.last_intervention_ns < MS
         return _create_step(event, StepKind.QUEUED) if is_test_message else None
     return _create_step(event, StepKind.ARRIVAL) if _is_notable_arrival(state, event, layers) else None
+
+
+def _is_captured_change(state: ClusterState, event: ev.Event) -> bool:
+    """Return whether a change to a file is first sent, or reaches its last recipient. A capture shows no more of it."""
+    sent = state.multicasts.find_by_event(event.id)
+    message = sent or find_arrived_message(state, event)
+    if message is None or len(message.send_event_ids) > 1 or not _has_purpose(state, message, Purpose.FILE_CHANGE):
+        return False
+    return sent is not None or message.received >= message.recipients
 
 
 def _is_notable_arrival(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> bool:
@@ -152,5 +172,9 @@ def _is_users(state: ClusterState, message: MulticastProgress) -> bool:
     if message.is_user_write:
         changes = state.write_tracker.find_changes_in_packet(message.ring_id, message.seq)
         return not all(is_background(state, write) for write, _ in changes)
+    return _has_purpose(state, message, Purpose.TEST_MESSAGE)
+
+
+def _has_purpose(state: ClusterState, message: MulticastProgress, purpose: Purpose) -> bool:
     sent = state.deliveries.find_message(message.ring_id, message.seq)
-    return sent is not None and any(content.purpose is Purpose.TEST_MESSAGE for content in sent.contents)
+    return sent is not None and any(content.purpose is purpose for content in sent.contents)

@@ -24,9 +24,10 @@ class StepKind(StrEnum):
         ACTION: The user or a script injects a fault or runs a command.
         BEGINS: A part enters a notable state.
         ENDS: A part recovers.
-        VISIT: A node completes a stage of a token visit.
+        VISIT: A node completes a stage of a token visit, or resends a lost token.
         QUEUED: The user's test message enters a send queue.
         ARRIVAL: A message arrives, and is delivered or held back.
+        PACKET: In a capture, a change to a file is sent or has arrived everywhere.
         WRITE: A write to /etc/pve reaches its next stage.
         MEMBERSHIP: A node enters the next phase of a membership change.
         SYNC: pmxcfs brings an outdated node up to date.
@@ -38,6 +39,7 @@ class StepKind(StrEnum):
     VISIT = auto()
     QUEUED = auto()
     ARRIVAL = auto()
+    PACKET = auto()
     WRITE = auto()
     MEMBERSHIP = auto()
     SYNC = auto()

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from totemviz.events.actions import describe_action
+from collections.abc import Sequence
+
+from totemviz.events.actions import apply_to_nodes, describe_action
 from totemviz.events.events import DatagramReceived, Event
 from totemviz.formatting import format_duration, join_with_and, pluralize
 from totemviz.model.narration import membership_text, token_text, write_text
@@ -12,6 +14,7 @@ from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.headline import Topics, list_sentences
 from totemviz.model.narration.watched_value_text import describe_watched_values
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.spans import Span
 from totemviz.model.state.writes import WriteStage
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import VALUE_ONLY, Layer
@@ -38,6 +41,8 @@ def describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
             return membership_text.describe_membership_step(state, event.node)
         case StepKind.SYNC:
             return [phraser.to_sentence(describe_event(event, state))]
+        case StepKind.PACKET:
+            return _describe_packet(state, event)
         case StepKind.QUEUED:
             return [f"{format_node(state, event.node)} queues a message, which has to wait for the token."]
         case StepKind.ARRIVAL:
@@ -66,9 +71,7 @@ def _describe_link(step: Step, state: ClusterState, phraser: Phraser) -> list[st
     spans = step.spans
     match step.kind:
         case StepKind.ACTION:
-            actions = filter(None, (span.intervention for span in spans))
-            commands = dict.fromkeys(describe_action(action, phraser.name_nodes) for action in actions)
-            clause = f"action: {join_with_and(commands)}"
+            clause = f"action: {_describe_actions(spans, phraser)}"
             details = [span.row.meaning for span in step.effects[:1] if not span.has_recovered]
         case StepKind.ENDS:
             clause = phraser.describe_end(spans)
@@ -79,6 +82,24 @@ def _describe_link(step: Step, state: ClusterState, phraser: Phraser) -> list[st
     if step.waited_ns >= SECOND and state.has_times:
         clause = f"{format_duration(step.waited_ns)} later, {clause}"
     return [phraser.to_sentence(clause), *filter(None, details)]
+
+
+def _describe_actions(spans: Sequence[Span], phraser: Phraser) -> str:
+    """Describe simultaneous actions of one kind. If they differ only in their nodes, they share one clause."""
+    actions = [span.intervention for span in spans if span.intervention]
+    shared = [apply_to_nodes(action, sorted({span.node for span in spans})) for action in actions]
+    if len(actions) > 1 and shared.count(shared[0]) == len(shared):
+        actions = shared[:1]
+    return join_with_and(describe_action(action, phraser.name_nodes) for action in actions)
+
+
+def _describe_packet(state: ClusterState, event: Event) -> list[str]:
+    if arrived := find_arrived_message(state, event):
+        return [f"Message {arrived.seq} has reached {format_nodes(state, sorted(arrived.recipients))}."]
+    sent = state.multicasts.find_by_event(event.id)
+    assert sent is not None
+    contents = token_text.describe_contents(state, event.node, [sent.seq])
+    return [f"{format_node(state, event.node)} multicasts message {sent.seq}.", *contents]
 
 
 def _describe_arrival(state: ClusterState, event: Event) -> list[str]:

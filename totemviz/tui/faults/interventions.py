@@ -107,7 +107,7 @@ class InterventionController:
             sentences.append(workspace.describe_pause() or f"Press {forward} or {play} to see what happens.")
         else:
             sentences.append(workspace.describe_pause())
-        workspace.show_notice(" ".join(sentences).strip())
+        workspace.show_notice(" ".join(sentences).strip(), is_optional=is_narrated and not is_new_branch)
 
     def _describe(self, interventions: Sequence[AnyIntervention]) -> str:
         """Describe an intervention, listing all nodes if it was applied to several."""

@@ -137,6 +137,7 @@ class TimelineView(CanvasWidget, Navigable):
             explanation=self._explain(context) if can_explain else None,
             scroll=self._scrolled_rows,
             in_lesson=context.in_lesson,
+            step=context.step,
             is_behind=not (is_complete or context.playing),
         )
 

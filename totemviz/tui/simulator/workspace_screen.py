@@ -265,6 +265,7 @@ class WorkspaceScreen(Screen[None]):
         self.narration.palette = self.palette
         self.narration.revealed = workspace.layers
         self.narration.notice = notice
+        self.narration.is_notice_optional = workspace.is_notice_optional
         self.narration.headline = workspace.headline
         self.narration.render_context = context if context.state.run and not context.hides_cause else None
         self.set_class(len(context.state.nodes) + FRAME_HEIGHT > self.size.height, "-many-nodes")

@@ -74,6 +74,7 @@ class NarrationBar(CanvasWidget):
         revealed: The layers that the narration can mention.
         headline: A sentence that replaces the narration, such as the result of a lesson's task, or "".
         notice: A message to the user, which replaces everything after the first sentence.
+        is_notice_optional: Whether the notice is left out if the first sentence needs the space.
     """
 
     DEFAULT_CSS = """
@@ -86,6 +87,7 @@ class NarrationBar(CanvasWidget):
     revealed: var[frozenset[Layer]] = var(ALL_LAYERS, init=False)
     headline: var[str] = var("", init=False)
     notice: var[str] = var("", init=False)
+    is_notice_optional = False
 
     @property
     def sentences(self) -> list[str]:
@@ -113,8 +115,9 @@ class NarrationBar(CanvasWidget):
         sentences = self.sentences
         lines = fit_sentences(sentences, room, height)
         if self.notice and not " ".join(line for line, _ in lines).endswith(self.notice):
-            # The user is waiting for the notice, so it takes the place of a first sentence that leaves no space for it.
-            lines = [(line, 0) for line, _ in fit_sentences(sentences[-1:], room, height)]
+            # A notice that the user is waiting for takes the place of a first sentence that leaves no space for it.
+            alone = [(line, 0) for line, _ in fit_sentences(sentences[-1:], room, height)]
+            lines = fit_sentences(sentences[:1], room, height) if self.is_notice_optional else alone
         canvas = Canvas(width, height)
         tone = Tone.DATA if self.notice else Tone.DIM
         for y, (text, length) in enumerate(lines):

@@ -76,6 +76,7 @@ class Workspace:
         subject: What the Cluster view is about, unless a lesson decides that.
         step_size: How far an arrow key moves.
         notice: A message to the user, which stays until the cursor moves.
+        is_notice_optional: Whether the notice only suggests a key, so that a long headline can take its place.
         is_comparing: Whether the Timeline view has a second run to compare the session with.
         picked_event_id: The event that the user jumped to, which the Timeline view can explain, or -1.
         autosaver: The autosaver of the simulation. It is None for recordings and during lessons.
@@ -111,6 +112,7 @@ class Workspace:
         self.lesson: LessonRun | None = None
         self.clock = PlaybackClock(time.monotonic, settings.speed)
         self.notice = ""
+        self.is_notice_optional = False
         self.is_comparing = False
         self.picked_event_id = -1
         self.autosaver: Autosaver | None = None
@@ -272,7 +274,8 @@ class Workspace:
         session = self.session
         if session.is_demo_unfinished:
             self.stepper.return_to_first_step(session.timeline.position_at(session.cursor_time_ns - 1))
-        self.show_notice(self.describe_pause() or self.describe_demo_start())
+        pause = self.describe_pause()
+        self.show_notice(pause or self.describe_demo_start(), is_optional=not pause)
 
     def _read_in_background(self, session: Session) -> None:
         """Keep reading a large file, and show its diagnosis at the end."""
@@ -324,7 +327,8 @@ class Workspace:
             return ""
         offer = f"{beginning}Press {self.keymap.describe('compare.next')} to compare with the"
         long, short, name = list_model_labels(self.suggested_model)
-        notices = [f"{offer} {rest}" for rest in (long + ending, short + ending, f"{short}.", name + ending)]
+        endings = long + ending, short + ending, f"{short}.", name + ending, f"{name}."
+        notices = [f"{offer} {rest}" for rest in endings]
         return next((text for text in notices if len(text) <= self._screen.size.width - NOTICE_MARGIN), notices[-1])
 
     def set_autosave(self, enabled: bool) -> None:
@@ -372,9 +376,10 @@ class Workspace:
                 self.save_progress()
         self._screen.post_message(self.Changed())
 
-    def show_notice(self, text: str) -> None:
+    def show_notice(self, text: str, *, is_optional: bool = False) -> None:
         """Replace the one-line message to the user, or clear it if `text` is empty, and redraw the screen."""
         self.notice = text
+        self.is_notice_optional = is_optional
         self.refresh()
 
     def show_error(self, error: Exception) -> None:
@@ -548,7 +553,8 @@ class Workspace:
         """Start playback, forward or backward."""
         self.pause()
         self._start(Motion.REWINDING if backward else Motion.PLAYING)
-        self._finish_frame(Arrival.LIMIT)
+        has_ended = self.session.cursor.at_end and not (backward or self.session.can_intervene)
+        self._finish_frame(Arrival.END if has_ended else Arrival.LIMIT)
 
     def pose(self, moment: Moment, *, is_wait: bool) -> None:
         """Put the cursor at a moment for a screenshot. With `is_wait`, it looks as if it were on its way to a step."""
@@ -564,6 +570,7 @@ class Workspace:
         self.clock.start(motion, None if motion is Motion.REWINDING else self._create_pacer())
         self._event_count_at_start = len(self.session.timeline)
         self._omissions.start = self.session.moment
+        self.is_notice_optional = True
         self.notice = ""
 
     def _create_pacer(self) -> Pacer:
@@ -603,9 +610,10 @@ class Workspace:
         elif arrival is not Arrival.LIMIT:
             self.pause()
             self.notice = self._describe_omission() or self._describe_arrival(arrival)
+            self.is_notice_optional = arrival is not Arrival.PAUSE
         elif self.session.can_intervene and new_events > MAX_EVENTS_PER_PLAY:
             self.pause()
-            self.notice = self.describe_event_limit()
+            self.show_notice(self.describe_event_limit())
         elif self.step is not None and self.session.moment != self._omissions.start:
             self.notice = self._describe_omission()
         if self.clock.playing and self._frame_timer is None:

@@ -7,9 +7,10 @@ from functools import cached_property
 from typing import NamedTuple
 
 from totemviz.formatting import format_time_of_day
-from totemviz.model.analysis.cards import Card, Incident
+from totemviz.model.analysis.cards import Card, Incident, locate
 from totemviz.model.analysis.history import History
 from totemviz.model.analysis.why import Reason
+from totemviz.model.steps.step import Step
 from totemviz.units import SECOND
 
 
@@ -72,6 +73,7 @@ class TimelineScene:
     Attributes:
         runs: At least one run. The first one has the cursor, and the axis is labeled with its clock.
         cursor_ns: The time of the cursor.
+        step: The step at the cursor, or None.
         cursor_event_id: The ID of the first run's event at the cursor, or -1 if that doesn't matter.
         can_grow: Whether the runs might continue, so that the axis should leave room for that.
         planned_end_ns: The time at which a scripted run ends, or 0 if no end is planned.
@@ -92,6 +94,7 @@ class TimelineScene:
     scroll: int = 0
     in_lesson: bool = False
     is_behind: bool = False
+    step: Step | None = None
 
     @cached_property
     def incidents(self) -> dict[DisplayedRun, Incident]:
@@ -102,6 +105,9 @@ class TimelineScene:
     def selected_card(self) -> Card | None:
         """The card of the first run whose event is at the cursor, or None."""
         for card in self.incidents[self.runs[0]].cards:
+            event_ids = (locate(span, card.edge)[1] for span in card.spans)
+            if self.step is not None and any(map(self.step.is_about, event_ids)):
+                return card
             if Stop(card.time_ns, card.event_id) == (self.cursor_ns, self.cursor_event_id):
                 return card
         return None
