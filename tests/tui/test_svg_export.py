@@ -16,8 +16,8 @@ from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
 from totemviz.sim.interventions import WriteFile
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.files.frame_capture import MAX_FRAMES, choose_keyframes
 from totemviz.tui.headless.recorder import record_app
-from totemviz.tui.terminal.frame_capture import MAX_FRAMES, choose_keyframes
 from totemviz.units import MS, SECOND
 from totemviz.views.names import Page
 

@@ -147,8 +147,8 @@ async def _record_animation(
     timeline: Timeline, events: range, view: str, size: tuple[int, int], comparison: ComparisonRun | None
 ) -> str:
     from totemviz.session.session import Session
+    from totemviz.tui.files.frame_capture import remove_footer
     from totemviz.tui.headless.recorder import record_app
-    from totemviz.tui.terminal.frame_capture import remove_footer
 
     session = Session(timeline)
     session.cursor.move_to(events.start)

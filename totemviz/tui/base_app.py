@@ -101,7 +101,7 @@ class BaseApp(App[None]):
 
     def action_save_svg(self) -> None:
         """Save a screenshot as `totemviz-DATE-TIME.svg` in the current directory, and notify the user of the result."""
-        from totemviz.tui.terminal.frame_capture import capture_screen  # noqa: PLC0415 - not needed for the first frame
+        from totemviz.tui.files.frame_capture import capture_screen  # noqa: PLC0415 - not needed for the first frame
         from totemviz.views.svg.renderer import Frame, render_svg  # noqa: PLC0415
 
         path = Path(f"totemviz-{datetime.now():%Y-%m-%d-%H%M%S}.svg").absolute()

@@ -34,6 +34,12 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
         _infer_deliveries(state)
 
 
+def on_datagram_received(state: ClusterData, event: ev.Event, body: ev.DatagramReceived) -> None:
+    """In a capture, let the event's node deliver a multicast that it has received in order."""
+    if state.has_uninferred_deliveries and body.kind == "mcast":
+        _infer_deliveries(state)
+
+
 def _record_sync_message(state: ClusterData, message: Message) -> None:
     """Advance the synchronization of /etc/pve in the message's ring, and forget those of rings that have ended."""
     ring_id = message.membership.ring_id

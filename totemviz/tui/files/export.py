@@ -12,9 +12,9 @@ from totemviz.errors import UserError
 from totemviz.events.events import Intervened
 from totemviz.fileio.atomic import write_atomic
 from totemviz.model.debugger.breakpoints import select_event_range
+from totemviz.tui.files.frame_capture import capture_keyframes_job, choose_keyframes, remove_footer
 from totemviz.tui.files.sharing import find_unused_filename, validate_new_filename
 from totemviz.tui.pages.timeline import TimelineView
-from totemviz.tui.terminal.frame_capture import capture_keyframes_job, choose_keyframes, remove_footer
 from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
 from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND

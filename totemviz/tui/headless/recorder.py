@@ -21,9 +21,7 @@ from textual.pilot import Pilot
 from totemviz.session.jobs import run_job
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.headless.idle_wait import wait_until_settled
-from totemviz.tui.settings import Settings
-from totemviz.tui.terminal.frame_capture import (
+from totemviz.tui.files.frame_capture import (
     FINAL_DURATION_S,
     MAX_FRAMES,
     STEP_DURATION_S,
@@ -31,6 +29,8 @@ from totemviz.tui.terminal.frame_capture import (
     capture_screen,
     choose_keyframes,
 )
+from totemviz.tui.headless.idle_wait import wait_until_settled
+from totemviz.tui.settings import Settings
 from totemviz.views.svg.renderer import Frame, render_svg
 
 if TYPE_CHECKING:

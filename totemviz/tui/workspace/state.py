@@ -370,7 +370,7 @@ class Workspace:
             self.lesson.update()
             self.session = self.lesson.session
             is_waiting = self.lesson.is_paused and self.lesson.is_at_pause_point
-            if is_waiting and not (self.session.can_intervene or self.clock.backward):
+            if is_waiting and not (self.session.can_intervene or self.clock.motion is Motion.REWINDING):
                 self.pause()  # Unlike a simulation, a recording doesn't pause on its own.
             if self._saved_progress != self.lesson.progress_key:
                 self.save_progress()
