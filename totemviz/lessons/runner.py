@@ -21,6 +21,7 @@ from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, Lesson, LessonStep
 from totemviz.lessons.step_explanation import format_step_explanation, format_verdict
 from totemviz.lessons.task_tracker import TaskTracker
 from totemviz.model.steps.layers import Layer, resolve_step_layers
+from totemviz.model.steps.step import Moment
 from totemviz.session.jobs import Job, run_job
 from totemviz.session.pacer import Pacer
 from totemviz.session.session import Session
@@ -350,6 +351,8 @@ class LessonRun:
         prediction is pending, the cursor can only move to the past.
         """
         self._check_task()
+        if self._newly_completed and self.index in self.completed_at:
+            self._pause_on_link()
         session = self.session
         if not self.in_free_play:
             self._furthest = max(self._furthest, (session.cursor.position, session.cursor_time_ns))
@@ -363,6 +366,14 @@ class LessonRun:
         done = self._newly_completed
         self._newly_completed = []
         return done
+
+    def _pause_on_link(self) -> None:
+        """If a link of a cascade has completed the task, show that link. It can include a few later reports."""
+        event = self._timeline[self._pause_event_id]
+        link = next(self.session.cascade.iter_after(Moment(event.time_ns, event.id - 1)), None)
+        if link and link.moment.time_ns == event.time_ns and event.id in (span.id for span in link.spans):
+            self.completed_at[self.index] = self._pause_event_id = link.moment.event_id
+            self.session.show(link)
 
     def seek_for_intervention(self) -> None:
         """Move the cursor to where the learner's next intervention, such as a fault or a write, should be applied.
