@@ -192,6 +192,7 @@ def test_hints_omit_completed_actions() -> None:
     run.lesson = make_lesson(msgspec.structs.replace(run.step, hints=hints))
     run.session.intervene(CutLinks(nodes=(3,)))
     run.update()
+    assert run.remaining_solution == ()
     assert run.reveal_hint()
     assert [hint[:17] for hint in run.hints] == ["Press {key:play}."]
 

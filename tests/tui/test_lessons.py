@@ -23,6 +23,7 @@ from totemviz.session.jobs import run_job
 from totemviz.session.stepper import Stepper
 from totemviz.tui.lesson.panel import wrap_paragraph
 from totemviz.tui.lesson.text import Paragraph, build_lesson_text
+from totemviz.tui.workspace.playback_clock import Motion
 from totemviz.units import SECOND
 from totemviz.views.drawing.palette import Tone, create_palette
 from totemviz.views.drawing.theme import LIGHT
@@ -110,6 +111,14 @@ def assert_headline_names_a_result(user: User) -> None:
         assert not re.search(r"so only \w+ can send|token is on its way|^The token keeps", headline), user.text
 
 
+async def step_without_waiting(user: User, key: str) -> None:
+    user.send_keys(key)
+    await user.wait_for_input()
+    if user.workspace.clock.motion is Motion.WAITING:
+        user.workspace.step_forward()
+    await user.settle()
+
+
 async def follow_instruction(user: User) -> None:
     """Press the keys that the open task names."""
     run = user.workspace.lesson
@@ -129,9 +138,14 @@ async def follow_instruction(user: User) -> None:
         user.workspace.show_notice("")
         await user.settle()
     else:
+        places = {}
         for _ in range(MAX_PRESSES):
             if (run.progress_key, run.tasks) == before:
-                await user.press("down" if "{key:down}" in task else "right")
+                await step_without_waiting(user, "down" if "{key:down}" in task else "right")
+                assert_picture_holds_still(user, places)
+        last_check = run.lesson.steps[before[0][0]].check[-1:]
+        if run.is_paused and any(check.event == "status" for check in last_check):
+            assert user.workspace.step is not None, "a task that waits for a domino ends on it"
     assert (run.progress_key, run.tasks) != before, user.text
 
 

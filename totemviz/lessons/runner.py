@@ -13,7 +13,7 @@ import msgspec
 from totemviz.events.events import Event
 from totemviz.lessons.free_play_bookmark import Bookmark
 from totemviz.lessons.hints import find_performed_actions, list_hints
-from totemviz.lessons.learner_actions import TIMED_COMMANDS, get_command_id
+from totemviz.lessons.learner_actions import TIMED_COMMANDS, LessonAction, get_command_id
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lessons.quiz import Question, QuizAnswer
 from totemviz.lessons.recordings import find_recording
@@ -506,6 +506,17 @@ class LessonRun:
         if awaited.settle_ns and action is not None and action.id > since_id:  # Let the action take effect first.
             return self.session.cursor_time_ns > action.time_ns + awaited.settle_ns
         return cursor.position >= since_id
+
+    @property
+    def remaining_solution(self) -> tuple[LessonAction, ...]:
+        """The actions of the step's solution that follow those that the learner has performed without a mistake."""
+        remaining = self.step.solution if self.step is not None else ()
+        if isinstance(self.session, Simulation) and not self.near_miss_text:
+            for performed in self._list_task_interventions(self.session):
+                upcoming = next((action for action in remaining if isinstance(action, Intervention)), None)
+                if upcoming is not None and upcoming.to_event_body() == performed.to_event_body():
+                    remaining = remaining[remaining.index(upcoming) + 1 :]
+        return remaining
 
     def _find_performed_actions(self) -> set[str]:
         """Return the tags of the solution's actions that the learner has performed on the right node."""
