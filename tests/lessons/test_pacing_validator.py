@@ -66,9 +66,13 @@ def test_skipped_event_is_reported_unless_the_prediction_is_about_another_check(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("speed", "fragment"), [("0.5", "takes 1"), ("10", "less than a second")])
+@pytest.mark.parametrize(("speed", "fragment"), [("0.5", "waits for more"), ("10", "less than a second")])
 def test_unsuitable_speed_is_reported_with_a_better_one(speed: str, fragment: str) -> None:
-    (problem,) = validate(("speed = 1", f"speed = {speed}"))
+    (problem,) = validate(
+        ("speed = 1", f"speed = {speed}"),
+        ('meanwhile = [{ action = "kill_permanently", node = 3 }]', ""),  # Each step of a fault would be held.
+        ('check = [{ event = "membership_installed" }]', 'goal = "time > 10s"'),
+    )
     assert fragment in problem
     assert "Set speed = 1 " in problem
 

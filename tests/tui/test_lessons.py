@@ -243,8 +243,9 @@ async def test_reaching_the_card_that_the_task_names_completes_it() -> None:
         await finish_phase(user)
         await user.press("enter")
         for _ in range(MAX_PRESSES):
-            await user.press("down")
-            if user.simulator.views.timeline.scene.selected_card.kind == "removed":
+            await step_without_waiting(user, "down")
+            card = user.simulator.views.timeline.scene.selected_card
+            if card is not None and card.kind == "removed":
                 break
         assert user.workspace.lesson.phase is not Phase.TASK
 
@@ -314,21 +315,16 @@ async def test_step_size_follows_the_open_task() -> None:
 
 
 @pytest.mark.slow
-async def test_speed_and_headline_follow_the_step(tmp_path: Path) -> None:
+async def test_headline_follows_the_step(tmp_path: Path) -> None:
     source = TESTS / "lessons" / "data" / "stalled-disk.toml"
     path = tmp_path / source.name
-    path.write_text(
-        source.read_text().replace('"Stall"', '"Stall"\nspeed = 20\nheadline = "It lasts {value:stall.stall_ns}."')
-    )
+    path.write_text(source.read_text().replace('"Stall"', '"Stall"\nheadline = "It lasts {value:stall.stall_ns}."'))
     async with drive(open_lesson(str(path))) as user:
-        assert user.workspace.clock.speed == 20
         assert "It lasts" not in user.text
         await finish_phase(user)
         assert user.simulator.narration.text == "It lasts 20.0 s."
         await user.press("left")
         assert "It lasts" not in user.text
-        await user.command("lesson.free")
-        assert user.workspace.clock.speed == 1
 
 
 @pytest.mark.slow

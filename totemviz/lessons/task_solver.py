@@ -39,7 +39,7 @@ def solve_task_job(run: LessonRun) -> Job[None]:
     if step is None or run.phase is not Phase.TASK:
         return
     timed_ids = [command_id for command_id in TIMED_COMMANDS if step.names_key(command_id)]
-    for action in step.solution:
+    for action in run.remaining_solution:
         is_done = get_command_id(action) in timed_ids and action != run.awaited_intervention
         if run.index == index and not is_done:
             yield from perform_actions_job(run, [action])
