@@ -304,15 +304,14 @@ class StatusWriter:
             return
         self._latest_rings |= dict.fromkeys(body.members, (body.ring_id.seq, board.time_ns))
         self._note_members(node, body)
-        for peer in gone:
-            if (node, board.source) in self._missed_by[peer]:  # The peer must have returned at an unknown time.
-                self._missed_by[peer].clear()
-                self._forget_membership(peer)
-            self._missed_by[peer].add((node, board.source))
+        self._note_departures(node, gone)
         if body.members:
             stopped = [peer for peer in self._nodes if board.get_state(peer, Part.COROSYNC) in _COROSYNC_STOPPED]
             self._report_all(self._memberships.install(body.members, body.left, stopped))
         elif gone or len(body.joined) > 1 or not is_first:  # Otherwise, the node has only joined itself.
+            lacks_peers = any((node, board.source) in witnesses for witnesses in self._missed_by.values())
+            if lacks_peers and body.joined:
+                self._forget_membership(node)  # Without a list, it is unknown whether its side is now the larger one.
             self._report_all(self._memberships.change(node, body.joined, gone))
         for peer in gone:
             if peer not in self._witnesses[board.source]:
@@ -332,6 +331,15 @@ class StatusWriter:
         if self._unreachable[node] and self._unreachable[node] <= set(body.joined):
             self._forget_links(node)
             board.withdraw(node, {Part.KNET})
+
+    def _note_departures(self, node: int, gone: list[int]) -> None:
+        """Note the peers that have left. One that leaves twice must have returned at an unknown time."""
+        witness = node, self._board.source
+        for peer in gone:
+            if witness in self._missed_by[peer]:
+                self._missed_by[peer].clear()
+                self._forget_membership(peer)
+            self._missed_by[peer].add(witness)
 
     def _note_return(self, peer: int) -> None:
         """Handle a sign of life from a peer. If its corosync had stopped, the time of the start is unknown."""

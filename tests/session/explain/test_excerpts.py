@@ -63,6 +63,7 @@ def test_excerpt_opens_with_its_fact(pattern: str, state: str, durations_s: dict
     [
         pytest.param({0: NO_LINKS}, "knet_down", id="the last link"),
         pytest.param(dict.fromkeys((0, 0.1, 0.2), NO_LINKS), "", id="no links at a start that was cut off"),
+        pytest.param({0: NO_LINKS, 0.1: "corosync[8]: [QUORUM] Sync members[1]: 1"}, "", id="the end of a start"),
         pytest.param({0: SAME_MEMBERS, 90: START}, "corosync_down", id="a daemon starts again"),
         pytest.param({0: STOP, 90: BOOT}, "corosync_down off", id="a clean stop before a boot"),
         pytest.param({time: RETRANSMIT.format(time) for time in range(9)}, "", id="different retransmissions"),
@@ -73,6 +74,23 @@ def test_excerpt_opens_with_its_fact(pattern: str, state: str, durations_s: dict
 )
 def test_lines_report_exactly_these_states(lines: dict[float, str], states: str) -> None:
     assert set(explain(make_log(lines))["outcome"]["states_s"]) == set(states.split())
+
+
+@pytest.mark.parametrize(
+    ("loss", "recovery"),
+    [
+        ("[KNET  ] link: host: 2 link: 0 is down", "[KNET  ] rx: host: 2 link: 0 is up"),
+        ("[TOTEM ] A new membership (1.9) was formed. Members left: 2", "[QUORUM] Sync joined[1]: 2"),
+        (
+            "[QUORUM] This node is within the non-primary component and will NOT provide any services.",
+            "[QUORUM] This node is within the primary component and will provide service.",
+        ),
+    ],
+)
+def test_two_outages_stay_apart_if_the_first_recovery_is_missing(loss: str, recovery: str) -> None:
+    log = make_log({0: f"corosync[8]: {loss}", 3000: f"corosync[8]: {loss}", 3005: f"corosync[8]: {recovery}"})
+    spans = RecordedIncidents(open_logs(log).merged).state.spans
+    assert [span.next_state for span in spans if not span.is_neutral] == [State.UNKNOWN, State.OK]
 
 
 def test_flood_of_retransmissions_keeps_its_duration() -> None:

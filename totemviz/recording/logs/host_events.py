@@ -80,6 +80,8 @@ class _HostReader:
         """The process ID of each program that has logged a line since the boot, and hasn't logged a stop."""
         self._stops: dict[str, LogLine] = {}
         """The line with which each daemon that is down has stopped."""
+        self._losses_ns: dict[tuple[str, ...], int] = {}
+        """When each (peer, link) went down, and when each (program,) lost quorum, unless it has recovered."""
         self._disk_until_ns: int | None = None
         self._host_state = State.OK
         self._booted_ns = lines[0].time_ns
@@ -96,7 +98,7 @@ class _HostReader:
             LogEvent.PAUSE_ENDED: self._on_pause_ended,
             LogEvent.LINK_DOWN: self._on_link_down,
             LogEvent.NO_LINKS: self._on_no_links,
-            LogEvent.LINK_UP: lambda: self._add_link_change(self._line, "up"),
+            LogEvent.LINK_UP: self._on_link_up,
             LogEvent.TOKEN_LOST: self._on_token_lost,
             LogEvent.SYNC_COMPLETED: lambda: self._add(SyncCompleted(UNKNOWN_RING)),
             LogEvent.QUORUM_LOST: lambda: self._add_quorum(quorate=False),
@@ -263,6 +265,7 @@ class _HostReader:
     def _on_link_down(self) -> None:
         """Report a failed link. knet's next lines about the peer can add that it was the last one."""
         line = self._line
+        self._note_loss(Part.KNET, line.values["peer"], line.values["link"])
         for later in self._list_neighbors(0, SECOND):
             if later.values.get("peer") != line.values["peer"]:
                 continue
@@ -273,10 +276,22 @@ class _HostReader:
                 self._add_link_change(later, "best")
         self._add_link_change(line, "down")
 
+    def _on_link_up(self) -> None:
+        self._losses_ns.pop((self._line.values["peer"], self._line.values["link"]), None)
+        self._add_link_change(self._line, "up")
+
+    def _note_loss(self, part: Part, *key: str) -> None:
+        """Note that something was lost. If it was lost before, it must have come back at an unknown time."""
+        now_ns = self._line.time_ns
+        if now_ns - self._losses_ns.get(key, now_ns) > SECOND:
+            self._add(Status(part, State.UNKNOWN))
+        self._losses_ns[key] = now_ns
+
     def _on_no_links(self) -> None:
         """Report a lost connection, unless corosync is only starting."""
-        repeats = Counter(line.text for line in self._list_neighbors(-SECOND, SECOND) if line.event is self._line.event)
-        if not self._line.is_at_startup and max(repeats.values()) < _NO_LINKS_LINES_AT_STARTUP:
+        neighbors = self._list_neighbors(-SECOND, SECOND)
+        repeats = Counter(line.text for line in neighbors if line.event is LogEvent.NO_LINKS)
+        if not any(map(_suggests_startup, neighbors)) and max(repeats.values()) < _NO_LINKS_LINES_AT_STARTUP:
             self._add_last_link(self._line)
 
     def _add_last_link(self, line: LogLine) -> None:
@@ -298,6 +313,11 @@ class _HostReader:
         self._add(StateEntered(OPERATIONAL, UNKNOWN, "", membership.ring_id, membership.members, ()))
 
     def _add_quorum(self, *, quorate: bool) -> None:
+        if quorate:
+            for program in _DAEMON_DOWN:
+                self._losses_ns.pop((program,), None)
+        else:
+            self._note_loss(Part.QUORUM, self._line.program)
         self._add(QuorumChanged(quorate, UNKNOWN, UNKNOWN, UNKNOWN, UNKNOWN_RING, ()))
 
     # pmxcfs
@@ -326,6 +346,11 @@ class _HostReader:
             # One update is for the root directory, which holds the version.
             files = format_count(max(1, int(self._line.values["count"]) - 1), "changed file")
             self._add(Status(Part.REPLICATION, State.CAUGHT_UP, peers=tuple(self._leader), detail=files))
+
+
+def _suggests_startup(line: LogLine) -> bool:
+    """Return whether a line is from a start of corosync, in which the node is the only member at first."""
+    return line.is_at_startup or (line.event is LogEvent.MEMBERS_SYNCING and line.values["count"] == "1")
 
 
 def _parse_nodes(line: LogLine) -> set[int]:

@@ -92,7 +92,7 @@ class RecordedIncidents:
     def summarize(self, incident: Incident) -> str:
         """Return the worst thing that happened, its cause, and any problem that the same host had just logged."""
         worst = _find_worst_card(incident)
-        periods = [period for period in self._list_periods(incident) if not self._is_brief_aftermath(period, worst)]
+        periods = self._drop_brief_periods(self._list_periods(incident), worst)
         sentences = summarize(self.state.spans, periods, self._phraser)
         if not sentences or worst.span.state is State.HOST_PROBLEM:
             sentences = [self._phraser.to_sentence(self._describe(worst))]
@@ -168,10 +168,17 @@ class RecordedIncidents:
         span_ids = {span.id for card in incident.cards for span in card.spans}
         return [period for period in self._periods if period.id in span_ids]
 
-    def _is_brief_aftermath(self, period: Span, worst: Card) -> bool:
-        """Return whether `period` is a brief state after the worst step, such as when nodes rejoin one at a time."""
-        is_brief = not period.row.is_moment and period.get_duration_ns(self.end_ns) < SECOND
-        return is_brief and period.start_ns > worst.time_ns
+    def _drop_brief_periods(self, periods: list[Span], worst: Card) -> list[Span]:
+        """Leave out brief states beside longer ones or after the worst step, as when nodes rejoin one at a time."""
+        lasting = {each.id: each.state for each in periods if each.get_duration_ns(self.end_ns) >= SECOND}
+        lasting_states = set(lasting.values())
+
+        def matters(period: Span) -> bool:
+            has_longer_twin = period.has_recovered and period.state in lasting_states
+            is_overshadowed = has_longer_twin or period.start_ns > worst.time_ns
+            return period.row.is_moment or period.id in lasting or not is_overshadowed
+
+        return list(filter(matters, periods))
 
     def _describe(self, card: Card) -> str:
         if card.edge is Edge.END:

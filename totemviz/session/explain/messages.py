@@ -69,7 +69,7 @@ def rank_line(line: LogLine) -> tuple[bool, int]:
 
 def describe_message(lines: Sequence[LogLine]) -> str:
     """Return sentences that quote the first of some similar lines, and that give its meaning if it is known."""
-    line = lines[0]
+    line = min(lines, key=lambda each: each.time_ns)
     count = sum(each.count for each in lines)
     log = f"The log of {line.host}" if line.header.node else "The log"
     time = "" if line.time_ns == NO_TIME else f" {describe_time(line.time_ns)}"

@@ -73,7 +73,7 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
     notable = _list_unexplained(inputs, incidents)
     opening = incidents.write_opening(worst)
     # These lines can give the reason for a failure, but no step shows them.
-    reasons = [lines for lines in notable if lines[0].is_serious and not lines[0].statuses]
+    reasons = [lines for lines in notable if lines[0].is_serious and not (lines[0].statuses or lines[0].event)]
     if notable and is_minor(worst):
         opening = _describe_most_serious(notable)
     elif reasons and _is_excerpt(inputs):
@@ -128,6 +128,8 @@ def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
         return lines[0].message.meaning, []
     if candidates := [*notable.values()] or [[line] for line in lines if line.is_unknown_error]:
         return _describe_most_serious(candidates), sections
+    if changes := [line for line in lines if line.event is LogEvent.PMXCFS_MEMBERS and not line.is_at_startup]:
+        return describe_message([min(changes, key=lambda line: len(line.text))]), sections  # It has the fewest members.
     if groups:
         opening = "The messages that totemviz recognizes here also occur in normal operation."
         if _is_excerpt(inputs):
