@@ -120,7 +120,7 @@ def test_order_and_packaging_do_not_affect_the_result(tmp_path, monkeypatch):
         assert run.timeouts_ms["token"] == 7650, names
         assert session.build_report is not None
         report = "\n".join(render_text(session.build_report(), 80))
-        assert report.startswith("gamma "), names
+        assert "gamma " in report.splitlines()[0], names
         for command in ([], ["explain"]):
             text, _, hint = run_totemviz(*command, *names).stdout.rpartition("\n\n")
             assert (text, hint[:25]) == (report, "To see this as a picture,"), (command, names)

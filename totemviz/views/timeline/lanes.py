@@ -88,7 +88,9 @@ def list_lanes(surface: RunCanvas, plotted: set[Part]) -> list[Lane]:
     spans = _collect_visible_spans(surface)
     keys = _rank_keys(surface, spans)
     if not surface.scene.lists_all_steps:
-        keys = [key for key in keys if key.part not in plotted]
+        # The token keeps circulating during a synchronization, so its plot doesn't show that wait.
+        syncing = {key for key in keys for span in spans[key] if span.state is State.SERVICES_SYNCING}
+        keys = [key for key in keys if key.part not in plotted or key in syncing]
     if not keys:
         keys = sorted(key for key in spans if key.part in _CALM_PARTS)
     lanes: list[Lane] = []

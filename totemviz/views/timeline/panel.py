@@ -6,7 +6,7 @@ from functools import cache
 from itertools import groupby
 from typing import NamedTuple
 
-from totemviz.events.status import Part
+from totemviz.events.status import Part, State
 from totemviz.model.analysis.cards import Card
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
@@ -169,7 +169,7 @@ def _find_row(card: Card, rows: _Rows, token_plot: TokenPlot | None) -> int | No
     """Return the canvas row of the lane or the plot in which a card is marked, or None if that isn't shown."""
     for span in list_marked_spans(card)[:1]:
         key = get_lane_key(span)
-        if key.part is Part.TOKEN and token_plot is not None:
+        if key.part is Part.TOKEN and token_plot is not None and span.state is not State.SERVICES_SYNCING:
             return token_plot.find_y(card.time_ns)
         for lane, y in rows.lanes.items():
             if key in lane.keys:
