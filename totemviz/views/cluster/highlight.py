@@ -56,6 +56,9 @@ _PLACES = {
 }
 """Where a card shows each part. Any other part is highlighted in the title."""
 
+_RECOVERY_LABELS = {State.WRITE_SLOW: "write returns"}
+"""The labels of the recoveries that have a step but no card."""
+
 
 def highlight_link(scene: ClusterScene, link: Step) -> ClusterScene:
     """Return a scene in which only the link's part is solid. Recoveries and instantaneous states get a label too."""
@@ -95,9 +98,9 @@ def _choose_label(scene: ClusterScene, span: Span, shown: Label) -> Label:
         lines = describe_action_card(span.intervention, name_nodes)
         return create_label("action", Tone.DATA, " ".join(lines), lines[-1])
     if span.has_recovered:
-        verb = fill_wording(span.row.end_card[1], [span], name_nodes, scene.now_ns) if span.row.end_card else "done"
-        label = create_label("recovered", Tone.SUCCESS, verb, "OK")
-    elif shown.kind == span.state:
+        wording = span.row.end_card[1] if span.row.end_card else _RECOVERY_LABELS.get(span.state, "OK")
+        label = create_label("recovered", Tone.SUCCESS, fill_wording(wording, [span], name_nodes, scene.now_ns), "OK")
+    elif shown.kind == span.state and span.status.part is Part.GUEST:  # That label names all affected guests.
         return shown
     elif span.state is State.TOKEN_TIMEOUT:  # Its timer is the consensus timeout, which has its own label.
         label = create_label(span.state, Tone.PROBLEM, *list_labels(span, name_nodes, scene.now_ns))

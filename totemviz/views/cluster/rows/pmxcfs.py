@@ -98,7 +98,7 @@ def _draw_disk(card: Card) -> None:
         if shows_file and not status and not _is_disk_of_interest(card):
             card.put_header("config.db", database, indent=indent)
         else:
-            _draw_disk_header(card, database if database.is_highlight else status or database, indent)
+            _draw_disk_header(card, status or database, indent)
         return
     _draw_disk_header(card, status, indent)
     if shows_file:
