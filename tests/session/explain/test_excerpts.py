@@ -14,7 +14,7 @@ from tests.commands import run_totemviz
 from tests.session.explain.reading import open_logs
 from tests.session.explain.test_explain import BOOT, CRON, EXPIRY, explain, make_log
 from totemviz.events.logcatalog.matcher import match_line
-from totemviz.events.status import State
+from totemviz.events.status import Part, State
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.state.spans import Span
 from totemviz.session.explain.incidents import RecordedIncidents
@@ -91,6 +91,12 @@ def test_two_outages_stay_apart_if_the_first_recovery_is_missing(loss: str, reco
     log = make_log({0: f"corosync[8]: {loss}", 3000: f"corosync[8]: {loss}", 3005: f"corosync[8]: {recovery}"})
     spans = RecordedIncidents(open_logs(log).merged).state.spans
     assert [span.next_state for span in spans if not span.is_neutral] == [State.UNKNOWN, State.OK]
+
+
+def test_ring_does_not_look_healthy_after_the_last_line_of_a_stall() -> None:
+    spans = RecordedIncidents(open_logs(*read("broken-pair/pve2.log")).merged).state.spans
+    *_, stall, last = (span.state for span in spans if span.key == (2, Part.TOKEN, ""))
+    assert (stall, last) == (State.SERVICES_SYNCING, State.UNKNOWN)
 
 
 def test_flood_of_retransmissions_keeps_its_duration() -> None:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from itertools import pairwise
 
 from totemviz.events.logcatalog.rows import LogEvent
+from totemviz.events.state_table import NEUTRAL_STATES
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem.config import RING_SEQ_STEP
 from totemviz.protocols.totem.effects import MembershipInstalled
@@ -33,8 +34,15 @@ _STARTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
 _SYNC_ENDS = (LogEvent.SYNC_COMPLETED, LogEvent.MEMBERS_LISTED)
 
 
-def find_stalls(lines: list[LogLine], node: int) -> Iterator[LoggedEvent]:
-    """Yield the start and the end of each stall in the lines of the node with the ID `node`."""
+def find_stalls(lines: list[LogLine], node: int) -> list[LoggedEvent]:
+    """Return the start and the end of each stall in the lines of the node with the ID `node`.
+
+    The ends come first, because a stall can begin at the line with which another one ends.
+    """
+    return sorted(_iter_stalls(lines, node), key=lambda event: event.state not in NEUTRAL_STATES)
+
+
+def _iter_stalls(lines: list[LogLine], node: int) -> Iterator[LoggedEvent]:
     for series in filter(_is_persistent, _list_retransmissions(lines)):
         yield from _report(series, node, Status(Part.NETWORK, State.MESSAGE_STUCK))
     syncs = list(_iter_unfinished_syncs(lines))
@@ -49,8 +57,7 @@ def _report(series: list[LogLine], node: int, status: Status) -> Iterator[Logged
     first, *_, last = series
     afterward = State.OK if last.event in _SYNC_ENDS else State.UNKNOWN
     yield LoggedEvent(first.time_ns, node, status, first, Rule.STALL)
-    # The next stall can begin at the same line.
-    yield LoggedEvent(last.time_ns - 1, node, Status(status.part, afterward), last, Rule.STALL)
+    yield LoggedEvent(last.time_ns, node, Status(status.part, afterward), last, Rule.STALL)
 
 
 def _select(lines: list[LogLine], *events: LogEvent) -> list[LogLine]:
@@ -73,7 +80,7 @@ def _is_persistent(series: list[LogLine]) -> bool:
 
 
 def _list_retransmissions(lines: list[LogLine]) -> list[list[LogLine]]:
-    """Return the series of retransmit lists that have the same message. Each membership numbers its messages anew."""
+    """Return the series of retransmit lists that have the same message. The numbers restart in each membership."""
 
     def continues(series: list[LogLine], line: LogLine) -> bool:
         is_recent = line.time_ns - series[-1].time_ns <= _MAX_ATTEMPT_NS

@@ -35,7 +35,7 @@ _MAX_EXCERPT_LINES = 100
 _MAX_LOOKUPS = 16
 """How many messages are explained if there is no incident, because the messages are then the question."""
 
-_PROGRESS_EVENTS = (LogEvent.DAEMON_STARTED, LogEvent.QUORUM_GAINED, LogEvent.GUEST_STARTED)
+_PROGRESS_EVENTS = (LogEvent.DAEMON_STARTED, LogEvent.NEW_MEMBERSHIP, LogEvent.QUORUM_GAINED, LogEvent.GUEST_STARTED)
 """The routine events that matter in an excerpt, which might lack the problem that they end."""
 
 _MAX_NAMED_NODES = 4
