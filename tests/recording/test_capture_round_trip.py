@@ -14,6 +14,7 @@ import pytest
 
 from tests.recording.timelines import collect_spans
 from tests.recording.wire_tap import WireTap, write_packets
+from tests.views.timeline.situations import read_files
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.status import Part, State
 from totemviz.model.state.spans import Span
@@ -138,3 +139,14 @@ def test_every_captured_state_occurred(case: Case, tmp_path: Path) -> None:
                 false_claims.append(f"{files}: {claim.status.part} of {claim.node} is {claim.state} at {wrong_s} s")
     assert not false_claims, "\n".join(false_claims)
     assert case.expected <= seen
+
+
+def test_each_message_that_is_lost_within_a_second_is_counted(tmp_path: Path) -> None:
+    times = ("3s", "3.4s", "3.8s")
+    faults = tuple(f"{action} at={time}" for time in times for action in ("drop_message target=2", "write node=1"))
+    world = World(*build_scenario(ClusterOptions(ha=False, fault=faults)))
+    world.run_until(5 * SECOND)
+    path = tmp_path / "export.pcapng"
+    write_capture(path, iter_packet_blocks(world.timeline, range(len(world.timeline))))
+    counts = {card.kind: card.count for card in read_files([path]).cards}
+    assert counts["message_lost"] == counts["message_resent"] == len(times)

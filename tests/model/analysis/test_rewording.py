@@ -1,11 +1,11 @@
 """No analysis depends on the words for a state or an action."""
 
 import pytest
-from msgspec.structs import replace
+from msgspec.structs import fields, replace
 
 from tests.sim.runs import seconds
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.events.actions import describe_action, load_actions
+from totemviz.events.actions import ENGINE, describe_action, format_node_ids, load_actions
 from totemviz.events.events import Intervened
 from totemviz.events.state_table import load_table
 from totemviz.model.analysis.why import Change, choose_topic, explain
@@ -60,3 +60,14 @@ def test_a_path_that_looks_like_a_node_keeps_its_name():
 @pytest.mark.parametrize("arguments", [{}, {"node": None}, {"node": 1, "duration": "long"}])
 def test_an_event_with_invalid_arguments_still_has_a_description(arguments):
     assert describe_action(Intervened("stall_disk", arguments=arguments)) == "stall disk"
+
+
+@pytest.mark.parametrize("name", INTERVENTION_TYPES)
+def test_no_valid_action_needs_the_fallback_description(name):
+    samples = {"nodes": (1, "qnetd"), "fault": "full"}
+    required = (field for field in fields(INTERVENTION_TYPES[name]) if field.required)
+    values = {field.name: samples.get(field.name, "word" if field.type is str else 1) for field in required}
+    variables = INTERVENTION_TYPES[name](**values).arguments | {"format_nodes": format_node_ids}
+    row = load_actions()[name]
+    for source in (row.text, row.past, *(row.card or ())):
+        assert ENGINE.render(source, variables)

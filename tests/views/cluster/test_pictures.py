@@ -28,6 +28,7 @@ from totemviz.events.state_table import get_row
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.model.narration.headline import list_sentences
 from totemviz.model.steps.layers import ALL_LAYERS, SHOW_NAMES, SUBJECT_LAYERS, Subject, resolve_layers
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.session import Session
@@ -280,3 +281,21 @@ def test_warning_about_a_lost_write_ends_with_the_next_write() -> None:
     session.advance(at(1))
     assert session.cursor.state.files.lost_writes
     assert "lost" not in render(RenderContext(session, session.cursor_time_ns), SMALL, resolve_layers(["write"]))
+
+
+def test_a_card_and_the_headline_agree_on_a_timer_and_nothing_is_unknown():
+    session = simulate(7, do.CutLinks(at=at(3), nodes=(3,)))
+    for _ in range(5):
+        session.advance(at(0.03))
+        node = build_scene(RenderContext(session, session.cursor_time_ns)).nodes[1]
+        labels = {label.kind: label.wordings[-1] for label in node.labels}
+        assert f" {labels['timeout']}" in " ".join(list_sentences(session.cursor.state, session.cursor_time_ns))
+        assert "unknown" not in labels
+
+
+def test_a_guest_with_a_problem_does_not_hide_a_running_one():
+    session = simulate(15, ha=True)
+    twice = Status(Part.GUEST, State.GUEST_TWICE, "vm:120", peers=(1, 2))
+    session.cursor.move_to(session.timeline.append(session.now_ns, ev.WORLD, ev.NO_CAUSE, twice))
+    node = build_scene(RenderContext(session, session.now_ns)).nodes[1]
+    assert re.findall(r"\d+", node.guests.wordings[0]) == ["120", "110"]
