@@ -6,6 +6,7 @@ import os
 
 import pytest
 
+from tests.sim.runs import format_letters
 from totemviz.session.autosave import MAX_AUTOSAVES, Autosaver, list_autosaves
 from totemviz.session.serialize import restore_session
 from totemviz.session.simulation import Simulation
@@ -45,8 +46,8 @@ def test_each_changed_session_gets_its_own_file():
         autosaver.save(at_exit=True)
     os.utime(autosavers[0].path, (0, 0))  # Both files might have been written within one tick of the clock.
     assert [autosave.interventions for autosave in list_autosaves()] == [
-        (WriteFile(node=1, path="second.cfg").text,),
-        (WriteFile(node=1, path="first.cfg").text,),
+        (WriteFile(node=1, path="second.cfg").describe(format_letters),),
+        (WriteFile(node=1, path="first.cfg").describe(format_letters),),
     ]
     assert (autosavers[2].has_file, autosavers[2].has_unsaved_changes) == (False, False)
 
@@ -115,5 +116,5 @@ def test_the_summary_describes_the_moment_at_which_the_session_resumes(forks):
         write_file(session, "branch.cfg")
     autosaver.save(at_exit=True)
     (autosave,) = list_autosaves()
-    assert autosave.interventions == ((WriteFile(node=1, path="branch.cfg").text,) if forks else ())
+    assert autosave.interventions == ((WriteFile(node=1, path="branch.cfg").describe(format_letters),) if forks else ())
     assert autosave.cursor_time_ns == restore_session(*load_scenario(autosave.path)).cursor.state.time_ns

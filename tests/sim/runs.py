@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from functools import cache
 from pathlib import Path
 from typing import TypeVar
@@ -9,6 +10,7 @@ from typing import TypeVar
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
+from totemviz.formatting import join_with_and
 from totemviz.protocols.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
@@ -81,3 +83,8 @@ def find_events(
         for event in timeline
         if isinstance(event.body, body) and node in (None, event.node) and event.time_ns >= after_s * 1e9
     ]
+
+
+def format_letters(nodeids: Collection[int]) -> str:
+    """Name the nodes of a default cluster as the views do."""
+    return join_with_and(chr(ord("A") + nodeid - 1) for nodeid in nodeids)
