@@ -15,6 +15,7 @@ from totemviz.model.narration.clauses import Phraser
 from totemviz.model.state.causes import CauseGraph
 from totemviz.model.state.periods import collect_roots, group_by_state, has_single_fault, is_part_of, is_serious
 from totemviz.model.state.spans import Span, SpanLog
+from totemviz.units import SECOND
 
 _OBVIOUS_STEPS = (State.WATCHDOG_EXPIRED, State.SEPARATED, State.KNET_DOWN, State.JOIN_STORM)
 """The intermediate states that explanations omit because they restate another state, or are named anyway."""
@@ -56,7 +57,13 @@ def _find_steps(log: SpanLog, effects: Sequence[Span], periods: Sequence[Span]) 
     latest = {effect.key: effect for effect in effects}
     ancestors = {ancestor.id: ancestor for effect in latest.values() for ancestor in graph.list_ancestors(effect)}
     candidates = (period for period in periods if period.state is not effects[0].state)
-    return [period for period in candidates if any(is_part_of(ancestor, period) for ancestor in ancestors.values())]
+    return [period for period in candidates if any(_is_same_step(ancestor, period) for ancestor in ancestors.values())]
+
+
+def _is_same_step(span: Span, period: Span) -> bool:
+    """Return whether a period has `span`, or its twin on another node, which would otherwise seem to be unaffected."""
+    is_twin = (span.state, span.roots) == (period.state, period.roots) and abs(span.start_ns - period.start_ns) < SECOND
+    return is_twin or is_part_of(span, period)
 
 
 def _list_other_effects(periods: Sequence[Span], worst: Sequence[Span], causes: Sequence[Span]) -> list[Span]:
