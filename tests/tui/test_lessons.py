@@ -323,7 +323,7 @@ async def test_headline_follows_the_step(tmp_path: Path) -> None:
         assert "It lasts" not in user.text
         await finish_phase(user)
         assert user.simulator.narration.text == "It lasts 20.0 s."
-        await user.press("left")
+        await user.press("home")
         assert "It lasts" not in user.text
 
 
