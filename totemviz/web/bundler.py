@@ -55,7 +55,7 @@ SAMPLE_LOG = (
 UNCHECKED_PYC_HEADER = MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8)
 """The header of a .pyc file that Python loads without checking it against the source (PEP 552)."""
 
-LAZY_DEPENDENCIES = ("jinja2.meta", "networkx", "statistics", "tomlkit")
+LAZY_DEPENDENCIES = ("jinja2.meta", "networkx", "pygments.lexers.python", "statistics", "tomlkit")
 """Packages that totemviz imports only inside functions."""
 
 FileContents: TypeAlias = dict[str, bytes]
