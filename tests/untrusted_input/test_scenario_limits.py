@@ -44,7 +44,7 @@ def encode_share_string(text: str) -> str:
 @pytest.mark.parametrize("key", ["[cluster]\nconf", "[start]\ndatabase"])
 def test_share_string_cannot_read_files(key: str, tmp_path: Path) -> None:
     (tmp_path / "there").write_text("totem {\n}\n")
-    for name in (str(tmp_path / "there"), "corosync.conf", "/nonexistent", "/dev/zero"):
+    for name in ((tmp_path / "there").as_posix(), "corosync.conf", "/nonexistent", "/dev/zero"):
         assert "can't open the file" in get_load_error(f'{key} = "{name}"')
 
 

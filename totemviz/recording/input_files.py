@@ -48,12 +48,12 @@ class _StrictTarInfo(tarfile.TarInfo):
     """A tar header that reports damage. By default, `tarfile` treats a bad header as the end of the archive."""
 
     @classmethod
-    def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Self:
+    def fromtarfile(cls, archive: tarfile.TarFile) -> Self:
         try:
-            return super().frombuf(buf, encoding, errors)
+            return super().fromtarfile(archive)
+        except tarfile.EOFHeaderError:  # type: ignore[attr-defined]
+            raise  # A block of zeros marks the end of the archive.
         except tarfile.HeaderError as error:
-            if buf == bytes(tarfile.BLOCKSIZE):  # This block marks the end of the archive.
-                raise
             raise tarfile.ReadError(str(error)) from None
 
 
