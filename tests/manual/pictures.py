@@ -53,14 +53,6 @@ def get_simulation(recorder: ScreenRecorder) -> Simulation:
     return session
 
 
-async def intervene(recorder: ScreenRecorder, *interventions: do.Intervention, duration_s: float = 2.0) -> None:
-    """Apply interventions, and add a frame."""
-    for intervention in interventions:
-        get_simulation(recorder).intervene(intervention)
-    await recorder.refresh()
-    recorder.capture(duration_s)
-
-
 async def step_until(
     recorder: ScreenRecorder, condition: str, size: StepSize = StepSize.STEP, duration_s: float = 1.8
 ) -> None:
@@ -168,7 +160,8 @@ def show_timeline_after(duration_s: int) -> Callable[[ScreenRecorder], Awaitable
 
 
 async def show_distant_write(recorder: ScreenRecorder) -> None:
-    await intervene(recorder, do.WriteFile(node=1))
+    await recorder.press("w", "enter")
+    recorder.capture(2)
     await step_until(recorder, "write(1).done and write(1).applied == 3", StepSize.HOP, duration_s=1.2)
 
 

@@ -14,7 +14,7 @@ from totemviz.views.cluster.rows.value import NOTICE, VALUE
 
 def tell_paused_node(story: Story) -> None:
     story.start(VM_100)
-    story.show("corosync")
+    story.show("timers")
     story.do(do.PauseProcess(node=C, duration=Duration(10 * SECOND)))
     story.wait(2)
     story.step(
