@@ -170,7 +170,7 @@ def test_error_names_the_actual_file_type(tmp_path: Path) -> None:
         path.write_bytes(content)
         with pytest.raises(CaptureError, match=f"^{re.escape(str(path))}: {message}"):
             read_payloads(path)
-    with pytest.raises(CaptureError, match=r"No such file or directory\. Check the path"):
+    with pytest.raises(CaptureError, match=r"missing\.pcap: .+\. Check the path"):
         read_payloads(tmp_path / "missing.pcap")
 
 
