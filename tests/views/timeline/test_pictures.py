@@ -190,11 +190,12 @@ def test_the_dominoes_of_the_article_are_one_row_above_the_measured_chain(size):
 @pytest.mark.slow
 def test_the_card_at_the_cursor_is_always_drawn():
     whole = show(run_demo(5))
-    assert len(whole.list_stops()) > MAX_MAIN_CARDS
-    for stop, size in product(whole.list_stops(), (PHONE, (300, 40))):
-        scene = replace(whole, cursor_ns=stop.time_ns, cursor_event_id=stop.event_id)
+    cards = whole.runs[0].history.cards
+    assert len(cards) > MAX_MAIN_CARDS
+    for card, size in product(cards, (PHONE, (300, 40))):
+        scene = replace(whole, cursor_ns=card.time_ns, cursor_event_id=card.event_id)
         event_ids = [hotspot.event_id for hotspot in list_card_hotspots(draw_timeline(scene, *size).canvas)]
-        assert stop.event_id in event_ids
+        assert card.event_id in event_ids
         assert len(event_ids) <= MAX_MAIN_CARDS
 
 

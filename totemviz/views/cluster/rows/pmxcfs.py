@@ -95,7 +95,9 @@ def _draw_disk(card: Card) -> None:
     is_cached = shows_file and database.kind == "cached" and not card.node.pmxcfs.detail
     _draw_arrow_to_disk(card, indent, card.height - 1 if is_cached else 0)
     if card.height == 1:
-        if shows_file and not status and not _is_disk_of_interest(card):
+        if database.is_highlight:
+            card.put_line(database, status, "fsync", indent=indent)
+        elif shows_file and not status and not _is_disk_of_interest(card):
             card.put_header("config.db", database, indent=indent)
         else:
             _draw_disk_header(card, status or database, indent)
