@@ -4,6 +4,7 @@ import asyncio
 import gc
 import sys
 from functools import cache
+from uuid import uuid4
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -85,6 +86,23 @@ def cache_stylesheets():
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Stylesheet, "_parse_rules", parse_with_cache)
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def isolate_dials(tmp_path_factory):
+    """Keep shared fixtures away from the user's cache, and keep open dials from using the CPUs of other tests."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TOTEMVIZ_CACHE_DIR", str(tmp_path_factory.getbasetemp() / "cache"))
+        patch.setattr("totemviz.lessons.dials.background.MAX_PROCESSES", 0)
+        yield
+
+
+@pytest.fixture(autouse=True)
+def start_with_empty_cache(tmp_path_factory):
+    """Give each test a cache directory of its own, which is created only if it is used."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TOTEMVIZ_CACHE_DIR", str(tmp_path_factory.getbasetemp() / f"cache-{uuid4()}"))
         yield
 
 

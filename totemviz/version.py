@@ -1,9 +1,11 @@
-"""The version and Git commit of this build, for use in bug reports."""
+"""What identifies this build: its version and Git commit for bug reports, and a digest of its code for caches."""
 
 from __future__ import annotations
 
+import hashlib
 import subprocess
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 
 from totemviz import __version__
@@ -11,6 +13,9 @@ from totemviz import __version__
 PACKAGE_DIR = Path(__file__).parent
 COMMIT_FILE = "commit.txt"
 """The file that records the commit in an installed package or a web build. `.ci/stamp.py` writes it."""
+
+DIGEST_FILE = "digest.txt"
+"""The file that records the digest of the code in a web build, which starts without its source files."""
 
 
 def format_version() -> str:
@@ -20,6 +25,18 @@ def format_version() -> str:
     """
     commit_info = read_commit()
     return f"{__version__} ({commit_info})" if commit_info else __version__
+
+
+@cache
+def get_code_digest() -> str:
+    """Return a hash of the package's source files and tables, as they were at the first call."""
+    with suppress(FileNotFoundError):
+        return (PACKAGE_DIR / DIGEST_FILE).read_text(encoding="utf-8")
+    digest = hashlib.sha256(__version__.encode())
+    for path in sorted(PACKAGE_DIR.rglob("[!.]*.*")):
+        if path.suffix in (".py", ".toml"):
+            digest.update(path.name.encode() + path.read_bytes())
+    return digest.hexdigest()
 
 
 def read_commit() -> str:

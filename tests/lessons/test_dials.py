@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import json
+import multiprocessing
+import os
 import textwrap
+import time
+from contextlib import closing
 from pathlib import Path
 
 import apsw
@@ -12,13 +16,17 @@ from msgspec.structs import replace
 
 from tests.commands import run_totemviz
 from tests.paths import ROOT
+from totemviz import version
 from totemviz.events.status import State
 from totemviz.fileio.filetypes import FileType
+from totemviz.lessons.dials import background, cache
 from totemviz.lessons.dials import experiment as experiment_module
+from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import find_dial, list_dial_names
-from totemviz.lessons.dials.disks import Verdict, judge_disk, parse_pveperf
+from totemviz.lessons.dials.disks import Verdict, find_slowest_write_ns, judge_disk, parse_pveperf
+from totemviz.lessons.dials.dominoes import Domino
 from totemviz.lessons.dials.experiment import Chain, Experiment
-from totemviz.lessons.dials.text import choose_note
+from totemviz.lessons.dials.text import choose_note, describe_worst_fall, format_margin
 from totemviz.protocols.corosync.conf import parse
 from totemviz.recording.input_files import InputOpener
 from totemviz.sim.scenario import build_cluster_conf, generate_proxmox_conf
@@ -67,39 +75,133 @@ def test_near_miss_agrees_with_a_headless_run_of_full_length(value: str, chain_i
     assert run.outcome.duration_s < outcome["duration_s"]
     assert run.outcome.states_s == outcome["states_s"]
     assert [domino.state for domino in run.fallen] == [state for state in chain.states if state in outcome["states_s"]]
-    assert run.next_limit.margin_ns / SECOND == pytest.approx(outcome["watchdog_margin_s"])
+    assert chain.next_limit.margin_ns / SECOND == pytest.approx(outcome["watchdog_margin_s"])
+    assert chain.next_limit.is_close_call
+    assert not any(map(str.isdigit, format_margin(chain.next_limit)))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("stall_s", "state"), [(1, State.TOKEN_TIMEOUT), (5, State.REMOVED)])
 def test_margin_is_how_much_longer_the_stall_could_last(stall_s: int, state: State) -> None:
     experiment = Experiment(find_dial("fsync-stall"), 1)
-    limit = complete_chain(experiment, f"{stall_s}s").worst_run.next_limit
+    limit = complete_chain(experiment, f"{stall_s}s").next_limit
     assert limit.state is state
+    assert not limit.is_close_call
     for offset_s, falls in ((-0.05, 0), (0.15, 1)):
         experiment.set_own_value(f"{stall_s + limit.margin_ns / SECOND + offset_s:.3f}s")
         while not experiment.chain.runs:
             experiment.chain.advance()
-        assert experiment.chain.count_falls(state) == falls
+        assert experiment.chain.count_falls(limit) == falls
 
 
 @pytest.mark.slow
 def test_result_that_depends_on_timing_is_marked() -> None:
     experiment = Experiment(find_dial("fsync-stall"))
     chain = complete_chain(experiment, "7s", 1)
-    assert [state for state in chain.states if chain.depends_on_timing(state)] == [State.PMXCFS_BLOCKED]
+    assert [state for state in chain.states if chain.depends_on_timing(Domino(state))] == [State.PMXCFS_BLOCKED]
     assert chain.worst_run.fallen[-1].state is State.PMXCFS_BLOCKED
-    assert choose_note(experiment) != experiment.dial.file.note
+    assert "of 3" in describe_worst_fall(chain, chain.worst_run)
 
 
-def test_selected_position_runs_first_and_then_its_neighbors() -> None:
+def test_every_position_runs_once_before_any_is_repeated() -> None:
     experiment = Experiment(find_dial("fsync-stall"), 2)
     order = []
     while chain := experiment.find_next_chain():
         order.append(chain.position.value)
         chain.runs.append(None)
-    assert order[:8] == ["1s", "1s", "3s", "3s", "100ms", "100ms", "1s", "1s"]
-    assert len(order) == len(experiment.list_all_chains()) + 2
+    assert order[:6] == ["1s", "1s", "3s", "3s", "100ms", "100ms"]
+    assert order == 2 * order[: len(experiment.list_all_chains())]
+
+
+@pytest.mark.slow
+def test_worst_run_has_the_most_fenced_nodes() -> None:
+    experiment = Experiment(find_dial("packet-loss"))
+    chain = complete_chain(experiment, 20)
+    counts = [len(run.outcome.fenced) for run in chain.runs]
+    assert len(set(counts)) > 1
+    for _ in chain.runs:
+        chain.runs.append(chain.runs.pop(0))
+        assert len(chain.worst_run.outcome.fenced) == max(counts) > 1
+    assert chain.count_falls(chain.worst_run.fallen[-1]) == counts.count(max(counts))
+    assert choose_note(experiment).count("of 3 runs") == len(set(counts))
+
+
+@pytest.mark.slow
+def test_split_brain_gets_a_domino_of_its_own() -> None:
+    text = generate_proxmox_conf(2).replace("corosync_votequorum", "corosync_votequorum\n  two_node: 1")
+    chain = complete_chain(Experiment(find_dial("switch-outage", parse(text, "two.conf")), 1), "10s")
+    assert chain.worst_run.fallen[-1].state is State.SPLIT_BRAIN
+
+
+@pytest.mark.slow
+def test_run_continues_after_its_last_domino_while_nodes_are_in_danger(example: Path) -> None:
+    text = EXAMPLE.replace('"pause"', '"fail_switch"').replace('"9s"', '"56s"').replace('"corosync_paused", ', "")
+    example.write_text(f"{text}\n[scenario.ha]\nnodes = [3]\n", encoding="utf-8")
+    chain = complete_chain(Experiment(find_dial(str(example)), 1), "56s")
+    assert chain.worst_run.fallen[-1].state is State.FENCED
+
+
+def open_cached(example: Path) -> Experiment:
+    return Experiment(find_dial(str(example)), 1, RunCache())
+
+
+def test_cache_returns_an_equal_run_until_the_dial_or_the_code_changes(example: Path, monkeypatch) -> None:
+    (fresh,) = complete_chain(open_cached(example), "1s").runs
+    (cached,) = open_cached(example).chain.runs
+    assert vars(cached.token_waits) == vars(fresh.token_waits)
+    assert cached._replace(token_waits=None) == fresh._replace(token_waits=None)
+    for old, new in (('"5s"', '"6s"'), ("measured", "article"), ("removed", "fenced")):
+        other = example.with_name("other.toml")
+        other.write_text(EXAMPLE.replace(old, new), encoding="utf-8")
+        assert not open_cached(other).chain.runs
+
+    monkeypatch.setattr(version, "PACKAGE_DIR", example.parent)
+    monkeypatch.setattr(cache, "get_code_digest", version.get_code_digest.__wrapped__)
+    for name, text in (("code.py", "a = 1"), ("code.py", "a = 2"), ("table.toml", "")):
+        example.with_name(name).write_text(text, encoding="utf-8")
+        chain = open_cached(example).chain
+        assert not chain.runs
+        chain.add_run(fresh)
+        assert open_cached(example).chain.runs
+
+
+def test_cache_survives_damage_and_stays_small(example: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (run,) = complete_chain(open_cached(example), "1s").runs
+    (path,) = RunCache().directory.iterdir()
+    content = path.read_bytes()
+    for damaged in (b"", content[:-9], content[:99] + bytes(9) + content[108:]):
+        path.write_bytes(damaged)
+        assert not open_cached(example).chain.runs
+
+    unwritable = RunCache(example)
+    unwritable.store("key", run)
+    assert unwritable.load("key") is None
+
+    os.utime(path, (1, 1))
+    monkeypatch.setattr(cache, "MAX_CACHE_BYTES", len(content))
+    RunCache().store("key", run)
+    assert RunCache().load("key")
+    assert not path.exists()
+
+
+@pytest.mark.slow
+def test_child_process_computes_the_same_runs_and_can_die(example: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(background, "MAX_PROCESSES", 1)
+    monkeypatch.setattr(background, "count_cpus", lambda: 2)
+    experiment = Experiment(find_dial(str(example)))
+    (neighbor,) = experiment.results[1]
+    others = set(multiprocessing.active_children())
+    with closing(background.BackgroundRuns(experiment)) as runs:
+        while not runs.update():
+            assert runs.is_busy
+            time.sleep(0.02)
+        assert neighbor.runs[0].outcome == complete_chain(open_cached(example), "3.5s").runs[0].outcome
+        (child,) = set(multiprocessing.active_children()) - others
+        child.kill()
+        while runs.is_busy:
+            runs.update()
+            time.sleep(0.02)
+        assert len(experiment.list_waiting_chains()) == 3
 
 
 def test_run_with_too_many_events_is_abandoned(example: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -119,6 +221,11 @@ def test_run_with_too_many_events_is_abandoned(example: Path, monkeypatch: pytes
         ("s.0.duration", "s.1.duration", 4),
         ("0.duration", "0.length", 4),
         ("0.duration", "0.duration.x", 4),
+        ("interventions.0.duration", "cluster.totem.tokn", 4),
+        ("interventions.0.duration", "disks.third", 4),
+        ('"interventions.0.duration"', '"disks.3"\ndisk_verdicts = true', 5),
+        ("[[scenario.i", "[scenario.cluster.totem]\ntokn = 1\n[[scenario.i", 11),
+        ("[[scenario.i", '[scenario.cluster]\nconf = "corosync.conf"\n[[scenario.i', 11),
         ('"9s"', "9", 5),
         ('"9s"', '"9000s"', 5),
         ('"9s"', ", ".join(f'"{number}ms"' for number in range(20)), 5),
@@ -169,13 +276,16 @@ def test_verdicts_agree_with_the_lesson() -> None:
     assert verdicts == ["GOOD", "GOOD", "USABLE", "USABLE", "WEAK", "UNFIT", "UNFIT"]
 
 
-@pytest.mark.parametrize(
-    ("reads", "seek", "rate", "speed"),
-    [(171.2, 9.84, 33.18, 90), (480, 0.1, 33.18, 300), (110, 0.8, 33, 12), (28, 0.8, 70, 12), (2000, 0.1, 900, 1000)],
-)
-def test_read_rate_and_seek_time_choose_the_write_speed(reads: float, seek: float, rate: float, speed: int) -> None:
-    text = f"BUFFERED READS:    {reads} MB/sec\nAVERAGE SEEK TIME: {seek} ms\nFSYNCS/SECOND:     {rate}"
-    assert get_profile(parse_pveperf(text)).transfer_mb_per_second == speed
+@pytest.mark.parametrize("rate", [48, 50, 3066])
+def test_write_speed_comes_from_the_user_and_not_from_the_fsync_rate(rate: int) -> None:
+    text = f"BUFFERED READS:    84.20 MB/sec\nAVERAGE SEEK TIME: 0.1 ms\nFSYNCS/SECOND:     {rate}"
+    assert get_profile(parse_pveperf(text)).transfer_mb_per_second == 84
+    assert get_profile(parse_pveperf(text, "20")).transfer_mb_per_second == 20
+
+    experiment = Experiment(find_dial("system-disk"))
+    experiment.set_own_value(parse_pveperf(str(rate)))
+    assert judge_disk(experiment.chain) is (Verdict.WEAK if rate < 100 else Verdict.UNKNOWN)
+    assert find_slowest_write_ns(experiment.chain) is None
 
 
 def test_rate_with_a_comma_is_rejected_because_of_the_comma() -> None:

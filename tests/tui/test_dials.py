@@ -20,7 +20,9 @@ from totemviz.views.dial.picture import draw_dial
 @pytest.fixture(autouse=True)
 def _compute_only_the_selected_run(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep the work of a test independent of how long it takes."""
-    monkeypatch.setattr(Experiment, "find_next_chain", lambda self: None if self.chain.runs else self.chain)
+    monkeypatch.setattr(
+        Experiment, "find_next_chain", lambda self: None if self.chain.runs or self.chain.is_complete else self.chain
+    )
 
 
 async def test_six_keys_show_the_whole_chain_without_color(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -67,8 +69,11 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
     async with drive(TotemvizApp(on_start=lambda app: app.dials.show(experiment)), (80, 24)) as user:
         await user.click_text("Add your own disk")
         await user.submit("900")
-        await user.paste("FSYNCS/SECOND:     60.18")
-        assert [chains[0].position.value for chains in experiment.results[-2:]] == ["usb-stick", "60.18 fsyncs/s"]
+        await user.paste("BUFFERED READS: 90.5 MB/sec\nFSYNCS/SECOND:     60.18")
+        assert [chains[0].position.value for chains in experiment.results[-2:]] == [
+            "usb-stick",
+            "60.18 fsyncs/s and 90 MB/s",
+        ]
         await user.wait_until(lambda: experiment.chain.runs)
         verdict = describe_verdict(experiment.chain)
         assert verdict in user.text

@@ -119,6 +119,16 @@ class BrowserUser:
 
     def tap_terminal_text(self, text: str) -> None:
         """Tap the middle of a text in the terminal."""
+        self.page.touchscreen.tap(**self._locate_terminal_text(text))
+
+    def drag_between_terminal_texts(self, start: str, end: str) -> None:
+        """Drag a finger from one text in the terminal to another. This works only in Chromium."""
+        session = self.page.context.new_cdp_session(self.page)
+        first, last = map(self._locate_terminal_text, (start, end))
+        for kind, points in (("touchStart", [first]), ("touchMove", [last]), ("touchEnd", [])):
+            session.send("Input.dispatchTouchEvent", {"type": kind, "touchPoints": points})
+
+    def _locate_terminal_text(self, text: str) -> dict[str, float]:
         self.wait_for_text(text)
         row, line = next(
             each for each in enumerate(self.page.evaluate(READ_TERMINAL_JS).split("\n")) if text in each[1]
@@ -126,9 +136,7 @@ class BrowserUser:
         columns, rows = self.page.evaluate("[totemviz.terminal.cols, totemviz.terminal.rows]")
         box = self.page.locator(".xterm-screen").bounding_box()
         column = line.index(text) + len(text) / 2
-        self.page.touchscreen.tap(
-            box["x"] + box["width"] * column / columns, box["y"] + box["height"] * (row + 0.5) / rows
-        )
+        return {"x": box["x"] + box["width"] * column / columns, "y": box["y"] + box["height"] * (row + 0.5) / rows}
 
     def swipe(self, x: int, start_y: int, end_y: int) -> None:
         """Flick a finger up the screen. The coordinates are in pixels. This works only in Chromium."""

@@ -389,6 +389,11 @@ def test_dial_turns_by_touch(site: Path) -> None:
         user.page.goto("#play")
         user.page.tap("#menu >> text=Watch an fsync stall")
         user.wait_for_text("■ disk stalled")  # By now, the terminal has grown into the space of the menu.
+        user.drag_between_terminal_texts("●", "1 ms")
+        user.page.wait_for_selector("#headline:has-text('stalls for 1 ms')", state="attached")
+        user.wait_for_text("writes a file")  # This note appears only when all runs of the position have finished.
+        user.press("End")
+        user.wait_for_text("Simulating")  # First runs come before repetitions, so those came from the site's cache.
         user.tap_terminal_text("7 s")
         user.wait_for_text("■ node C removed")
         assert "■ fsync stalls" in user.visible_text

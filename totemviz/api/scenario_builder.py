@@ -14,7 +14,6 @@ from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.paper_scenarios import find_scenario_path
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, load
-from totemviz.protocols.totem.config import TOTEM_KEYS
 from totemviz.session.serialize import (
     SHARE_STRING_PREFIX,
     extract_current_branch,
@@ -23,7 +22,7 @@ from totemviz.session.serialize import (
     resembles_share_string,
 )
 from totemviz.session.trials import shift_interventions
-from totemviz.sim.conf_edits import copy_with_qdevice, copy_with_totem_key
+from totemviz.sim.conf_edits import copy_with_qdevice, copy_with_totem_key, find_totem_key_error
 from totemviz.sim.fault_syntax import build_intervention, find_nodeid, split_fault
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import (
@@ -170,8 +169,8 @@ def _configure_corosync(
     for setting in options.totem:
         key, _, value = setting.removeprefix("totem.").partition("=")
         with _naming_option(options, "totem", setting):
-            if key not in TOTEM_KEYS:
-                raise UserError(f"unknown key; {suggest_names(TOTEM_KEYS, key)}")
+            if message := find_totem_key_error(key):
+                raise UserError(message)
             if not value.isdecimal() or len(value) > 10:
                 raise UserError("Use a whole number as in corosync.conf, where times are in ms, such as token=10000.")
             totem[key] = int(value)

@@ -36,6 +36,7 @@ def dial(
       totemviz dial fsync-stall
       totemviz dial switch-outage --conf corosync.conf --headless
     """  # noqa: D301 - click needs a literal backspace character
+    from totemviz.lessons.dials.cache import RunCache
     from totemviz.lessons.dials.dial import find_dial
     from totemviz.lessons.dials.experiment import Experiment
     from totemviz.protocols.corosync.conf import load
@@ -46,7 +47,7 @@ def dial(
         _print_dials()
         return 0
     own_cluster = None if conf is None else load(conf)
-    experiment = Experiment(find_dial(name, own_cluster, allows_ha=not no_ha), runs)
+    experiment = Experiment(find_dial(name, own_cluster, allows_ha=not no_ha), runs, RunCache())
     if headless or as_json:
         from totemviz.cli.dial_results import print_dial_results
 

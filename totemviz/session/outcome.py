@@ -86,7 +86,7 @@ def _add_measurements(outcome: Outcome, session: Simulation, since_ns: int) -> O
     timeouts_s = {node.info.name: node.token_ms / 1000 for node in state.nodes.values()}
     return replace(
         outcome,
-        not_modeled=state.not_modeled,
+        not_modeled=(*state.not_modeled, *_iter_disk_omissions(outcome, session)),
         has_ha=session.world.has_ha,
         downtime_s=dict.fromkeys(sorted(state.guests), 0.0) | outcome.downtime_s,
         watchdog_margin_s=min(filter(None, margins_s.values()), default=None),
@@ -96,6 +96,17 @@ def _add_measurements(outcome: Outcome, session: Simulation, since_ns: int) -> O
         token_timeout_s=min(timeouts_s.values()),
         token_timeouts_s=timeouts_s,
     )
+
+
+def _iter_disk_omissions(outcome: Outcome, session: Simulation) -> Iterator[str]:
+    """Yield what the simulator ignores or guesses about disks under load."""
+    busy = outcome.states_s.get(State.DISK_BUSY, {})
+    if busy:
+        yield "stalls of an overloaded host"
+    for host in session.world.hosts.values():
+        disk = host.disk.device.profile
+        if host.info.name in busy and disk.is_speed_guessed:
+            yield f"the write speed of the disk on {host.info.name} ({disk.transfer_mb_per_second} MB/s is a guess)"
 
 
 def _complete_summary(outcome: Outcome, state: ClusterState, now_ns: int) -> str:

@@ -1,4 +1,4 @@
-"""Locations of the user's settings and saved state."""
+"""Locations of the user's settings, saved state, and cache."""
 
 from __future__ import annotations
 
@@ -24,6 +24,18 @@ def get_state_dir() -> Path:
     import platformdirs  # noqa: PLC0415 - not needed in headless runs
 
     return Path(platformdirs.user_data_dir(APP_NAME, appauthor=False))
+
+
+def get_cache_dir() -> Path:
+    """Return the directory for results that can be computed again, which might not exist yet.
+
+    The environment variable `TOTEMVIZ_CACHE_DIR` overrides the platform's default.
+    """
+    if directory := os.environ.get("TOTEMVIZ_CACHE_DIR"):
+        return Path(directory)
+    import platformdirs  # noqa: PLC0415
+
+    return Path(platformdirs.user_cache_dir(APP_NAME, appauthor=False))
 
 
 def get_autosave_dir() -> Path:

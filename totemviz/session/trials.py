@@ -120,11 +120,11 @@ def run_trials(trials: Sequence[Trial[T]]) -> Generator[T, None, None]:
     """
     process_count = min(len(trials), count_cpus())
     if process_count <= 1:
-        yield from map(_run_trial, trials)
+        yield from map(run_trial, trials)
         return
     with open_process_pool(process_count) as pool:
         try:
-            futures = [pool.submit(_run_trial, trial) for trial in trials]
+            futures = [pool.submit(run_trial, trial) for trial in trials]
             yield from (future.result() for future in futures)
         except BrokenExecutor:
             raise UserError(
@@ -133,6 +133,7 @@ def run_trials(trials: Sequence[Trial[T]]) -> Generator[T, None, None]:
             ) from None
 
 
-def _run_trial(trial: Trial[T]) -> T:
+def run_trial(trial: Trial[T]) -> T:
+    """Simulate a trial in this process, and return its result. For the errors, see `run_trial_job`."""
     gc.collect()  # The cluster of a long run has reached the oldest generation.
     return run_job(run_trial_job(trial))

@@ -7,8 +7,10 @@ from collections.abc import Callable
 
 import msgspec
 
+from totemviz.errors import suggest_names
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.protocols.corosync.conf_parser import ConfEntry, ConfSection, format_tree, parse_tree
+from totemviz.protocols.totem.config import TOTEM_KEYS
 
 EDITABLE_KEY_PATTERN = re.compile(
     r"(totem(\.interface\.\d)?|quorum(\.device(\.net)?)?|logging|system|nodelist(\.node\.\d\d?)?)\.[a-z][a-z0-9_]*"
@@ -33,6 +35,11 @@ def apply_if_valid(change: Callable[[CorosyncConf], CorosyncConf], conf: Corosyn
         return change(conf)
     except ConfError:
         return conf
+
+
+def find_totem_key_error(key: str) -> str:
+    """Return an error message unless `key` is an integer key of the totem section, in which case return ""."""
+    return "" if key in TOTEM_KEYS else f"unknown key {key[:40]!r}; {suggest_names(TOTEM_KEYS, key)}"
 
 
 def copy_with_totem_key(conf: CorosyncConf, key: str, value: int) -> CorosyncConf:

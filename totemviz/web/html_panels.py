@@ -47,6 +47,7 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
             playback), `lessonInfo` (a dict with `name` and `summary`), `lesson` (the HTML of the lesson, the level, or
             the start menu), and `dialog` (HTML). Each key is the name of a handler in `site/app.js`. An empty value
             hides that part of the page. Unless it is empty, `controls` limits the toolbar to those keys and commands.
+            `arrowLabels` has the words on the buttons for the left and right arrow keys.
     """
     if not (app.screen_stack and app.input_queue.is_open):
         return {}
@@ -55,12 +56,14 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
         "colorScheme": "dark" if app.current_theme.dark else "light",
         "dialog": _render_dialog(screen),
         "controls": [],
+        "arrowLabels": ["Back", "Step"],
     }
     if dial := next((each for each in app.screen_stack if isinstance(each, DialScreen)), None):
         return state | {
             "headline": describe_position(dial.experiment),
             "lessonInfo": {},
             "controls": ["left", "right", "enter", "escape"],
+            "arrowLabels": ["Previous", "Next"],
             "lesson": "",
         }
     if puzzle := next((each for each in app.screen_stack if isinstance(each, PuzzleScreen)), None):

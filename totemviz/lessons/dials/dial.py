@@ -18,8 +18,10 @@ from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.settling import find_faults_end_ns
+from totemviz.sim.conf_edits import find_totem_key_error
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention, WriteFile
+from totemviz.sim.interventions.base import find_unknown_node_error
 from totemviz.sim.scenario import (
     HaSpec,
     Scenario,
@@ -65,6 +67,7 @@ class DialFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         runs: How often each position runs, with different seeds and timing.
         disk_verdicts: Whether the values are disk types that are judged as system disks.
         dominoes: The names of the states to watch, for each host model that runs.
+        captions: The text after the name of a host model, if it should differ from the usual explanation.
     """
 
     title: _Text
@@ -78,6 +81,7 @@ class DialFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     runs: int = 3
     disk_verdicts: bool = False
     dominoes: dict[HostModel, tuple[_Text, ...]]
+    captions: dict[HostModel, _Text] = {}
     scenario: Scenario
 
 
@@ -149,7 +153,8 @@ class Dial:
         target = _name_target([find_first_fault(scenario)], conf)
         writer = _name_target([action for action in scenario.interventions if isinstance(action, WriteFile)], conf)
         heading = self.file.label.replace("{value}", label).replace("{node}", target or "a node")
-        return Position(value, label, heading, msgspec.structs.replace(scenario, title=heading), target, writer)
+        scenario = msgspec.structs.replace(scenario, title=heading, idle_writes=True)
+        return Position(value, label, heading, scenario, target, writer)
 
     def _format_value(self, value: Value) -> str:
         if self.file.field.startswith("disks."):
@@ -219,8 +224,10 @@ def _iter_errors(dial: Dial) -> Iterator[tuple[list[str], str]]:
         yield ["runs"], f"runs is {file.runs}; use 1 to {MAX_RUNS}"
     if file.disk_verdicts and not file.field.startswith("disks."):
         yield ["disk_verdicts"], "only disks can get verdicts; use a field such as disks.3"
-    if file.field == "host_model":
-        yield ["field"], "the dominoes select the host models; use another field"
+    if file.disk_verdicts and not any(isinstance(action, WriteFile) for action in file.scenario.interventions):
+        yield ["disk_verdicts"], 'a verdict needs a write; add an intervention with action = "write"'
+    if file.field in ("host_model", "idle_writes"):
+        yield ["field"], f"a dial sets {file.field} itself; use another field"
     if dial.conf is not None and file.field.startswith("cluster."):
         yield ["field"], "this dial changes the cluster, so it can't use your corosync.conf; remove --conf"
     yield from _iter_domino_errors(file)
@@ -244,6 +251,8 @@ def _iter_position_errors(dial: Dial) -> Iterator[tuple[list[str], str]]:
         _validate_scenario(dial.file.scenario)
     except _InvalidScenarioError as error:
         yield ["scenario", *error.key_path], str(error)
+    if message := _find_key_error(dial.file):
+        yield ["field"], message
     for value in dial.file.values:
         try:
             dial.create_position(value)
@@ -253,10 +262,27 @@ def _iter_position_errors(dial: Dial) -> Iterator[tuple[list[str], str]]:
             yield ["field"], str(error)
 
 
+def _find_key_error(file: DialFile) -> str | None:
+    """Check the last part of the field if it is the key of a table for which the parser accepts any key."""
+    match file.field.split("."):
+        case ["cluster", "totem", key]:
+            return find_totem_key_error(key)
+        case ["disks", key] if key != "default":
+            return find_unknown_node_error(key, build_cluster_conf(file.scenario))
+    return None
+
+
 def _validate_scenario(scenario: Scenario) -> CorosyncConf:
     """Return the configuration of a scenario's cluster, or raise `_InvalidScenarioError`."""
     if violation := find_limit_violation(scenario):
         raise _InvalidScenarioError(*violation)
+    if scenario.cluster.conf:
+        raise _InvalidScenarioError(["cluster", "conf"], "a dial can't open other files; use conf_text or --conf")
+    if scenario.start.database:
+        raise _InvalidScenarioError(["start", "database"], "a dial can't open other files; remove database")
+    for key in scenario.cluster.totem:
+        if message := find_totem_key_error(key):
+            raise _InvalidScenarioError(["cluster", "totem", key], message)
     try:
         conf = build_cluster_conf(scenario)
     except ScenarioError as error:

@@ -6,6 +6,7 @@ The verdicts describe the profiles in `disk_profiles.toml`, not real hardware.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from enum import StrEnum
 
 from totemviz.events.status import State
@@ -20,7 +21,6 @@ from totemviz.sim.storage.disk_profiles import (
     DiskProfile,
     find_profile_error,
     get_profile,
-    infer_disk_type,
 )
 from totemviz.units import SECOND
 
@@ -29,20 +29,22 @@ SLOW_WRITE_NS = SECOND
 _CLUSTER_PROBLEMS = frozenset({State.TOKEN_TIMEOUT, State.REMOVED, State.FENCED})
 _PVEPERF_RATE = re.compile(r"FSYNCS/SECOND:\s*(\S+)")
 _PVEPERF_READS = re.compile(r"BUFFERED READS:\s*([0-9]+(?:\.[0-9]+)?) MB")
-_PVEPERF_SEEK = re.compile(r"AVERAGE SEEK TIME:\s*([0-9]+(?:\.[0-9]+)?) ms")
+_SPEED = re.compile(r"([1-9][0-9]{0,4})(?:\.[0-9]+)?(?: ?MB/s)?")
 
 
 class Verdict(StrEnum):
     """Whether a disk is good enough as a system disk, judging by the writes to /etc/pve during a backup.
 
     With a `GOOD` disk, no write is slow. A disk is `UNFIT` if the cluster is affected, or if a write fails or takes as
-    long as an HA round. Any other disk is `USABLE`, or `WEAK` if it has a low fsync rate.
+    long as an HA round. Any other disk is `USABLE`, or `WEAK` if it has a low fsync rate. Without a write speed, no
+    backup is simulated, so a disk is either `WEAK` or `UNKNOWN`.
     """
 
     GOOD = "good"
     USABLE = "usable"
     WEAK = "low fsync rate"
     UNFIT = "avoid"
+    UNKNOWN = "unknown"
 
 
 _PREDICATES = {
@@ -50,6 +52,7 @@ _PREDICATES = {
     Verdict.USABLE: "is usable if backups stay off it",
     Verdict.WEAK: f"is a poor choice (under {LOW_FSYNCS_PER_SECOND} fsyncs/s)",
     Verdict.UNFIT: "isn't good enough",
+    Verdict.UNKNOWN: "can't be judged by its fsync rate alone",
 }
 
 
@@ -68,11 +71,15 @@ def judge_disk(chain: Chain) -> Verdict | None:
     """Return the verdict of a chain's worst run, or None until all of its runs have finished."""
     if not chain.is_complete:
         return None
+    disk = get_disk(chain)
+    has_low_rate = disk.fsync_per_second < LOW_FSYNCS_PER_SECOND
+    if disk.is_speed_guessed:
+        return Verdict.WEAK if has_low_rate else Verdict.UNKNOWN
     write_ns = find_slowest_write_ns(chain)
     affects_cluster = any(not _CLUSTER_PROBLEMS.isdisjoint(run.outcome.states_s) for run in chain.runs)
     if affects_cluster or write_ns is None or write_ns >= ROUND_S * SECOND:
         return Verdict.UNFIT
-    if get_disk(chain).fsync_per_second < LOW_FSYNCS_PER_SECOND:
+    if has_low_rate:
         return Verdict.WEAK
     return Verdict.GOOD if write_ns < SLOW_WRITE_NS else Verdict.USABLE
 
@@ -84,26 +91,54 @@ def describe_verdict(chain: Chain) -> str:
         return ""
     disk = get_disk(chain)
     subject = f"This {disk.title}" if disk.name in DISK_PROFILES else "Your disk"
+    if disk.is_speed_guessed:
+        return f"{subject} {_PREDICATES[verdict]}."
     write_ns = find_slowest_write_ns(chain)
     reason = "Some writes didn't succeed" if write_ns is None else f"A write took up to {format_duration(write_ns)}"
     return f"{subject} {_PREDICATES[verdict]}. {reason}."
 
 
-def describe_assumptions(disk: DiskProfile) -> str:
-    """Return the caveats about the user's own disk, or "" for a predefined type."""
+def format_fsync_time(disk: DiskProfile) -> str:
+    """Return the mean duration of one fsync on the idle disk, which is what `pveperf` measures."""
+    return format_duration(SECOND // disk.fsync_per_second)
+
+
+def format_write_speed(disk: DiskProfile) -> str:
+    """Return the assumed write speed in MB/s without its unit, or `?` if there is no basis for it."""
+    return "?" if disk.is_speed_guessed else f"{disk.transfer_mb_per_second:,}"
+
+
+def format_slowest_write(chain: Chain) -> str:
+    """Return the duration of the slowest write, or `failed`, or `?` if no run has finished."""
+    write_ns = find_slowest_write_ns(chain)
+    if write_ns is None:
+        return "failed" if chain.runs else "?"
+    return format_duration(write_ns)
+
+
+def iter_assumptions(chain: Chain) -> Iterator[str]:
+    """Yield sentences about what the verdict on a disk rests on."""
+    disk = get_disk(chain)
+    if disk.is_speed_guessed:
+        yield "The effect of a backup depends on the write speed, which is unknown."
+    else:
+        yield f"The verdict assumes a write speed of {format_write_speed(disk)} MB/s."
     if disk.name in DISK_PROFILES:
-        return ""
-    text = f"This estimate assumes a write speed of {disk.transfer_mb_per_second:,} MB/s."
+        yield chain.dial.file.note
+        return
+    if not disk.is_speed_guessed:
+        yield "If that is the read rate, real writes can take much longer."
     if disk.fsync_per_second > HIGH_FSYNCS_PER_SECOND:
-        text += " Unless the disk is a fast NVMe SSD or has a protected cache, it probably skips flushes."
-    return text
+        yield "Unless the disk is a fast NVMe SSD or has a protected cache, it might be skipping flushes."
 
 
-def parse_pveperf(text: str) -> str:
+def parse_pveperf(text: str, write_speed: str = "") -> str:
     """Return the name of a disk profile, given the output of `pveperf` or only its FSYNCS/SECOND figure.
 
+    `write_speed` is in MB/s. If it is empty, the read rate stands in for it, provided that `text` has one.
+
     Raises:
-        ValueError: The text doesn't have exactly one valid figure.
+        ValueError: The text doesn't have exactly one valid figure, or the speed is invalid.
     """
     rate, *others = _PVEPERF_RATE.findall(text) or [text.strip()]
     if others:
@@ -113,12 +148,9 @@ def parse_pveperf(text: str) -> str:
     name = f"{rate} fsyncs/s"
     if not rate[:1].isdigit() or find_profile_error(name):
         raise ValueError(f"Enter a number from 1 to {MAX_FSYNCS_PER_SECOND}, such as 250.")
-    read_mb_per_second = _find_figure(_PVEPERF_READS, text)
-    seek_ms = _find_figure(_PVEPERF_SEEK, text)
-    disk_type = infer_disk_type(round(float(rate)), read_mb_per_second, seek_ms)
-    return f"{disk_type} at {name}" if disk_type else name
-
-
-def _find_figure(pattern: re.Pattern[str], text: str) -> float | None:
-    match = pattern.search(text)
-    return float(match[1]) if match else None
+    speed = write_speed or next(iter(_PVEPERF_READS.findall(text)), "")
+    if not speed:
+        return name
+    if match := _SPEED.fullmatch(speed):
+        return f"{name} and {match[1]} MB/s"
+    raise ValueError("Enter a write speed from 1 to 99999 MB/s, such as 300.")

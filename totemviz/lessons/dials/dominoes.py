@@ -6,15 +6,15 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from totemviz.events.events import WORLD
-from totemviz.events.state_table import get_row
+from totemviz.events.state_table import get_rank, get_row
 from totemviz.events.status import Part, State, Status
 from totemviz.lessons.dials.dial import find_first_fault
-from totemviz.model.analysis.outcome import Outcome
+from totemviz.model.analysis.outcome import Outcome, depends_on_luck, is_close_call
 from totemviz.model.analysis.plot_series import Timeouts
 from totemviz.model.analysis.time_series import LongestWaitSeries
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.summary import summarize
-from totemviz.model.state.periods import list_periods
+from totemviz.model.state.periods import is_serious, list_periods
 from totemviz.model.state.spans import Span
 from totemviz.session.outcome import measure_outcome
 from totemviz.session.settling import find_faults_end_ns
@@ -24,6 +24,12 @@ from totemviz.units import SECOND
 AFTERMATH_NS = 3 * SECOND
 """The minimum time that a run continues after the last fault ends and the last domino falls."""
 
+FENCING_STATES = (State.WATCHDOG_EXPIRED, State.FENCED)
+"""The states that the watchdog's timer leads to. Nothing prevents the reset once the watchdog has expired."""
+
+_AFTERMATH_STATES = frozenset({State.FENCED, State.REMOVED, State.KNET_DOWN, State.GUEST_DOWN})
+"""The states that remain while a fenced node boots, and that don't endanger the other nodes."""
+
 
 class Domino(NamedTuple):
     """What became of one watched state in a run.
@@ -32,18 +38,23 @@ class Domino(NamedTuple):
         span: The first occurrence of the state, or None if the domino still stands.
         nodes: The labels of the nodes on which the state occurred, such as `A B`.
         margin_ns: For a standing domino, the least time that was left on the timer that leads to it, if there is one.
+        is_close_call: Whether that margin is too small or too variable to rely on.
+        node_count: The number of nodes on which the state occurred.
     """
 
     state: State
     span: Span | None = None
     nodes: str = ""
     margin_ns: int | None = None
+    is_close_call: bool = False
+    node_count: int = 0
 
 
 class DialRun(NamedTuple):
     """What a dial keeps of one run.
 
     Attributes:
+        dominoes: One domino for each of the dial's states, and one more if something even worse occurred.
         outcome: The outcome, as `totemviz run --headless` reports it for a run of the same length.
         sentences: The opening sentences of the outcome, in which nodes have the same labels as in the views.
         start_ns: The time of the first fault.
@@ -64,12 +75,6 @@ class DialRun(NamedTuple):
         return [domino for domino in self.dominoes if domino.span is not None]
 
     @property
-    def next_limit(self) -> Domino | None:
-        """The first domino after the fallen ones that has a margin, or None."""
-        first = self.dominoes.index(self.fallen[-1]) + 1 if self.fallen else 0
-        return next((domino for domino in self.dominoes[first:] if domino.margin_ns is not None), None)
-
-    @property
     def slowest_write_ns(self) -> int | None:
         """The duration of the slowest of the scenario's writes, or None unless there are some and all succeeded."""
         writes = self.outcome.writes
@@ -79,12 +84,15 @@ class DialRun(NamedTuple):
 
 
 def is_chain_decided(states: Sequence[State], session: Simulation) -> bool:
-    """Return whether the faults are over, and either the cluster is healthy or all of `states` have occurred."""
+    """Return whether the faults are over, and neither another of `states` nor more fencing is to be expected."""
     latest_ns = session.world.now_ns - AFTERMATH_NS
     if latest_ns < find_faults_end_ns(session.scenario.interventions):
         return False
-    if all(span.is_neutral for span in session.cursor.state.spans.list_current()):
+    problems = [span for span in session.cursor.state.spans.list_current() if not span.is_neutral]
+    if not problems:
         return True
+    if not all(span.state in _AFTERMATH_STATES or span.status.part is Part.HA for span in problems):
+        return False
     occurred = {period.state for period in _list_consequences(session) if period.start_ns <= latest_ns}
     return occurred.issuperset(states)
 
@@ -93,19 +101,13 @@ def measure_run(states: Sequence[State], session: Simulation) -> DialRun:
     """Return the result of a simulation whose cursor is at the end, with one domino for each of `states`."""
     outcome = measure_outcome(session)
     periods = _list_consequences(session)
-    dominoes = []
-    for state in states:
-        spans = [period for period in periods if period.state is state]
-        if spans:
-            nodes = session.history.abbreviate_nodes({span.node for span in spans} - {WORLD})
-            dominoes.append(Domino(state, spans[0], nodes))
-        else:
-            margin_ns = _measure_margin_ns(state, session, outcome)
-            dominoes.append(Domino(state, margin_ns=margin_ns if margin_ns > 0 else None))
+    worst = min(filter(is_serious, periods), key=lambda period: period.rank, default=None)
+    if worst is not None and worst.rank < min(map(get_rank, states)):
+        states = [*states, worst.state]
     cluster = session.cursor.state
     end_ns = session.world.now_ns
     return DialRun(
-        dominoes=tuple(dominoes),
+        dominoes=tuple(_measure_domino(state, periods, session, outcome) for state in states),
         outcome=outcome,
         sentences=summarize(cluster.spans, periods, Phraser.with_labels(cluster, end_ns)),
         token_waits=session.history.series.token_waits,
@@ -121,6 +123,26 @@ def _list_consequences(session: Simulation) -> list[Span]:
     return [period for period in periods if period.start_ns >= start_ns]
 
 
+def _measure_domino(state: State, periods: Sequence[Span], session: Simulation, outcome: Outcome) -> Domino:
+    if spans := [period for period in periods if period.state is state]:
+        nodeids = {span.node for span in spans} - {WORLD}
+        return Domino(state, spans[0], session.history.abbreviate_nodes(nodeids), node_count=len(nodeids))
+    margin_ns = _measure_margin_ns(state, session, outcome)
+    if margin_ns <= 0:
+        return Domino(state)
+    is_close = is_close_call(outcome) if state in FENCING_STATES else _is_close_for_totem(margin_ns, outcome)
+    return Domino(state, margin_ns=margin_ns, is_close_call=is_close)
+
+
+def _is_close_for_totem(margin_ns: int, outcome: Outcome) -> bool:
+    """Return whether the token timer or the consensus timer might have expired with other timing.
+
+    By default, knet needs half a token timeout to bring a link back, so one lost ping can use up a smaller margin.
+    """
+    was_unlucky = depends_on_luck(outcome) and State.TOKEN_LOST in outcome.states_s
+    return was_unlucky or margin_ns < outcome.token_timeout_s * SECOND / 2
+
+
 def _measure_margin_ns(state: State, session: Simulation, outcome: Outcome) -> int:
     """Return the minimum time left on the timer that triggers `state`, or a value <= 0 if there was no margin."""
     match state:
@@ -128,7 +150,7 @@ def _measure_margin_ns(state: State, session: Simulation, outcome: Outcome) -> i
             return round((outcome.token_timeout_s - outcome.longest_token_wait_s) * SECOND)
         case State.REMOVED | State.SEPARATED | State.NO_QUORUM:
             return min(_iter_consensus_margins_ns(session), default=0)
-        case State.WATCHDOG_EXPIRED | State.FENCED:  # Nothing prevents the reset once the watchdog has expired.
+        case _ if state in FENCING_STATES:
             return round(min(outcome.watchdog_margins_s.values(), default=0) * SECOND)
         case _:
             return 0

@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterable
+from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
 
 from msgspec.structs import replace
 
 from totemviz.errors import SimulationLimitError
-from totemviz.events.status import State
+from totemviz.events.status import Part, State
+from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import Dial, Position, Value
-from totemviz.lessons.dials.dominoes import DialRun, is_chain_decided, measure_run
+from totemviz.lessons.dials.dominoes import FENCING_STATES, DialRun, Domino, is_chain_decided, measure_run
+from totemviz.model.analysis.endings import Ending, classify_ending
 from totemviz.session.jobs import Job
 from totemviz.session.settling import QUIET_NS, find_faults_end_ns
-from totemviz.session.trials import Trial, run_trial_job, vary_scenario
+from totemviz.session.trials import Trial, run_trial_job, run_trials, vary_scenario
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.scenario import Scenario, dump_scenario
+from totemviz.sim.scenario import Scenario, convert_to_toml_table, dump_scenario
+from totemviz.sim.storage.disk_profiles import get_profile
 from totemviz.units import Duration
 
 MAX_RUN_EVENTS = 2_000_000
@@ -28,20 +32,28 @@ class Chain:
     """The dominoes of one host model at one position of a dial.
 
     Attributes:
-        run_count: The number of runs that the chain needs to be complete.
+        run_count: The number of runs that the chain needs to be complete. It is 0 if nothing can be simulated.
+        cache: Where finished runs are looked up and stored, or None.
         runs: The finished runs, by repetition.
         progress: The progress of the next run, from 0 to 1.
         error: The reason why the next run was abandoned, or "".
+        is_delegated: Whether another process is computing the next run.
     """
 
     dial: Dial
     position: Position
     model: HostModel
     run_count: int
+    cache: RunCache | None = None
     runs: list[DialRun] = field(default_factory=list)
     progress: float = 0.0
     error: str = ""
+    is_delegated: bool = False
     _job: Job[DialRun] | None = None
+
+    def __post_init__(self) -> None:
+        while self.cache and not self.is_complete and (run := self.cache.load(self.list_inputs(len(self.runs)))):
+            self.runs.append(run)
 
     @property
     def states(self) -> tuple[State, ...]:
@@ -55,23 +67,58 @@ class Chain:
 
     @property
     def worst_run(self) -> DialRun | None:
-        """The run in which the most dominoes fell, or None. The margin or a disk's slowest write breaks a tie."""
+        """The run with the worst ending, as `totemviz run --runs` ranks them, or None.
 
-        def rank(run: DialRun) -> tuple[int, int]:
-            if self.dial.file.disk_verdicts:
-                return len(run.fallen), run.slowest_write_ns or run.end_ns
-            margin_ns = run.next_limit.margin_ns if run.next_limit else None
-            return len(run.fallen), -round(margin_ns or 0, -8)  # A smaller difference isn't worth a new picture.
+        The number of fallen dominoes breaks a tie, and then the smallest margin or a disk's slowest write.
+        """
+        limit = self.next_limit
+
+        def rank(run: DialRun) -> tuple[Ending, int, int]:
+            is_disk = self.dial.file.disk_verdicts
+            tiebreaker = (run.slowest_write_ns or run.end_ns) if is_disk else limit in run.dominoes
+            return classify_ending(run.outcome), len(run.fallen), tiebreaker
 
         return max(self.runs, key=rank, default=None)
 
-    def count_falls(self, state: State) -> int:
-        """Return the number of finished runs in which a domino fell."""
-        return sum(any(domino.state is state for domino in run.fallen) for run in self.runs)
+    @property
+    def next_limit(self) -> Domino | None:
+        """The domino whose margin is worth showing, from the run in which it came closest to falling, or None.
 
-    def depends_on_timing(self, state: State) -> bool:
+        This is the first one with a timer after all that have fallen in any run, unless fencing was a close call.
+        """
+        standing: list[Domino] = []
+        for index in range(len(self.states)):
+            dominoes = [run.dominoes[index] for run in self.runs]
+            if any(domino.span for domino in dominoes):
+                standing.clear()
+            elif timed := [domino for domino in dominoes if domino.margin_ns]:
+                standing.append(min(timed, key=lambda domino: (not domino.is_close_call, domino.margin_ns)))
+        urgent = [domino for domino in standing if domino.is_close_call and domino.state in FENCING_STATES]
+        return next(iter(urgent + standing), None)
+
+    def count_falls(self, domino: Domino) -> int:
+        """Return the number of finished runs in which a domino fell, on at least as many nodes as it names."""
+        is_shared = domino.span is not None and domino.span.status.part is Part.TOKEN  # A ring has only one token.
+        node_count = 0 if is_shared else domino.node_count
+        return sum(
+            any(each.state is domino.state and each.node_count >= node_count for each in run.fallen)
+            for run in self.runs
+        )
+
+    def depends_on_timing(self, domino: Domino) -> bool:
         """Return whether a domino fell in some of the finished runs, but not in all of them."""
-        return 0 < self.count_falls(state) < len(self.runs)
+        return 0 < self.count_falls(domino) < len(self.runs)
+
+    def list_inputs(self, repetition: int) -> tuple[object, ...]:
+        """Return everything except the code that determines the result of a run."""
+        return convert_to_toml_table(self.position.scenario), self.model, self.states, repetition
+
+    def add_run(self, run: DialRun) -> None:
+        """Accept the result of the next run, and store it in the cache."""
+        if self.cache:
+            self.cache.store(self.list_inputs(len(self.runs)), run)
+        self.runs.append(run)
+        self.cancel()
 
     def create_trial(self, repetition: int) -> Trial[DialRun]:
         """Return the trial whose result belongs at the index `repetition` of `runs`."""
@@ -97,8 +144,7 @@ class Chain:
         try:
             self.progress = next(self._job)
         except StopIteration as stop:
-            self.runs.append(stop.value)
-            self.cancel()
+            self.add_run(stop.value)
         except SimulationLimitError as error:
             self.error = str(error)
 
@@ -116,6 +162,7 @@ class Experiment:
     Args:
         dial: The dial.
         run_count: The number of runs of each chain, or None for the number in the dial's file.
+        cache: Where finished runs are looked up and stored, or None.
 
     Attributes:
         results: For each position, the chain of each host model.
@@ -123,7 +170,8 @@ class Experiment:
         chain_index: The index of the selected chain of that position.
     """
 
-    def __init__(self, dial: Dial, run_count: int | None = None) -> None:
+    def __init__(self, dial: Dial, run_count: int | None = None, cache: RunCache | None = None) -> None:
+        self._cache = cache
         self.dial = dial
         self.run_count = run_count or dial.file.runs
         self.results = [self._create_chains(position) for position in dial.positions]
@@ -131,7 +179,9 @@ class Experiment:
         self.chain_index = 0
 
     def _create_chains(self, position: Position) -> list[Chain]:
-        return [Chain(self.dial, position, model, self.run_count) for model in self.dial.chains]
+        would_guess = self.dial.file.disk_verdicts and get_profile(str(position.value)).is_speed_guessed
+        run_count = 0 if would_guess else self.run_count
+        return [Chain(self.dial, position, model, run_count, self._cache) for model in self.dial.chains]
 
     @property
     def chains(self) -> list[Chain]:
@@ -161,21 +211,29 @@ class Experiment:
         self.index = len(self.dial.positions)
         self.results[self.index :] = [chains]
 
-    def find_next_chain(self) -> Chain | None:
-        """Return the chain whose next run is the most urgent, or None if no run is needed until the dial is turned."""
-        for index, run_count in self._iter_goals():
-            chains = [chain for chain in self.results[index] if len(chain.runs) < run_count and not chain.error]
-            if chains:
-                return min(chains, key=lambda chain: len(chain.runs))
-        return None
+    def list_waiting_chains(self) -> list[Chain]:
+        """Return the chains that need another run and aren't delegated, starting with the most urgent.
 
-    def _iter_goals(self) -> Iterator[tuple[int, int]]:
-        """Yield (position index, run count) pairs in the order in which the user is likely to need them."""
+        Every position gets one run before any is repeated. Otherwise, those nearest to the selected one come first.
+        """
         nearest = sorted(range(len(self.results)), key=lambda index: (abs(index - self.index), -index))
-        if self.dial.file.disk_verdicts:  # The table shows all positions together.
-            yield from ((index, 1) for index in nearest)
-            yield from ((index, self.run_count) for index in nearest)
-        else:
-            yield from ((index, 1) for index in nearest if abs(index - self.index) <= 1)
-            yield self.index, self.run_count
-            yield from ((index, 1) for index in nearest)
+        chains = [chain for index in nearest for chain in self.results[index]]
+        waiting = [chain for chain in chains if not (chain.is_complete or chain.error or chain.is_delegated)]
+        return sorted(waiting, key=lambda chain: bool(chain.runs))
+
+    def find_next_chain(self) -> Chain | None:
+        """Return the chain whose next run is the most urgent, or None."""
+        return next(iter(self.list_waiting_chains()), None)
+
+
+def complete_chains(chains: Iterable[Chain]) -> Generator[DialRun, None, None]:
+    """Compute the missing runs on all CPUs, and yield each one after adding it to its chain.
+
+    Every chain gets its first run before any gets its second. For the errors, see `run_trials`.
+    """
+    plan = [(chain, repetition) for chain in chains for repetition in range(len(chain.runs), chain.run_count)]
+    plan.sort(key=lambda item: item[1])
+    with closing(run_trials([chain.create_trial(repetition) for chain, repetition in plan])) as runs:
+        for (chain, _), run in zip(plan, runs, strict=True):
+            chain.add_run(run)
+            yield run

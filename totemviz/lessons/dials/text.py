@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 
 from totemviz.events.state_table import get_rank, get_row
 from totemviz.events.wordings import fill
 from totemviz.formatting import format_duration
-from totemviz.lessons.dials.disks import describe_assumptions, describe_verdict, get_disk
+from totemviz.lessons.dials.disks import describe_verdict, iter_assumptions
 from totemviz.lessons.dials.dominoes import DialRun, Domino
 from totemviz.lessons.dials.experiment import Chain, Experiment
+from totemviz.model.analysis.endings import Ending, classify_ending, describe_ending, format_share
+from totemviz.model.analysis.outcome import Outcome, is_close_call, join_clauses
+from totemviz.model.narration.formatting import format_sentence
 from totemviz.units import SECOND
 
 _GENERAL_WORDS = {"name": "guest", "peers": "a node"}
@@ -41,16 +45,27 @@ def format_fall(chain: Chain, run: DialRun, domino: Domino) -> str:
 
     If it fell in only some runs, return a count such as `in 1 of 3` instead.
     """
-    if chain.depends_on_timing(domino.state):
-        return f"in {chain.count_falls(domino.state)} of {len(chain.runs)}"
+    if chain.depends_on_timing(domino):
+        return f"in {chain.count_falls(domino)} of {len(chain.runs)}"
     return "" if domino.span is None else f"+{(domino.span.start_ns - run.start_ns) / SECOND:.1f} s"
 
 
-def format_margin(domino: Domino) -> str:
-    """Return the margin of a domino that has one, such as `1.8 s to spare`."""
+def format_time_left(domino: Domino) -> str:
+    """Return a short form of `format_margin`, such as `close call` or `2.1 s left`."""
     assert domino.margin_ns is not None
+    if domino.is_close_call:
+        return "close call"
     is_short = domino.margin_ns < SECOND
-    return f"{format_duration(domino.margin_ns if is_short else round(domino.margin_ns, -8))} to spare"
+    return f"{format_duration(domino.margin_ns if is_short else round(domino.margin_ns, -8))} left"
+
+
+def format_margin(domino: Domino) -> str:
+    """Return `close call`, or how much time was left on the timer of a domino that has a margin.
+
+    The fault can't necessarily last that much longer, because knet and HA retry only at intervals.
+    """
+    text = format_time_left(domino)
+    return text if domino.is_close_call else f"timer had {text}"
 
 
 def describe_worst_fall(chain: Chain, run: DialRun) -> str:
@@ -60,12 +75,12 @@ def describe_worst_fall(chain: Chain, run: DialRun) -> str:
     domino = min(run.fallen, key=lambda domino: get_rank(domino.state))
     name = format_domino(domino, chain.position.target)
     fall = format_fall(chain, run, domino)
-    return f"{name} {fall} runs" if chain.depends_on_timing(domino.state) else f"{name} at {fall}"
+    return f"{name} {fall} runs" if chain.depends_on_timing(domino) else f"{name} at {fall}"
 
 
-def describe_next_limit(chain: Chain, run: DialRun) -> str:
-    """Return the next domino with a margin, such as `node C removed: 1.8 s to spare`, or "" if there is none."""
-    domino = run.next_limit
+def describe_next_limit(chain: Chain) -> str:
+    """Return the next domino with a margin, such as `node C removed: close call`, or "" if there is none."""
+    domino = chain.next_limit
     if domino is None:
         return ""
     return f"{format_domino(domino, chain.position.target)}: {format_margin(domino)}"
@@ -74,10 +89,10 @@ def describe_next_limit(chain: Chain, run: DialRun) -> str:
 def describe_result(chain: Chain) -> str:
     """Return the conclusion from a chain's worst run, or "" if no run has finished."""
     run = chain.worst_run
-    if chain.error or run is None:
-        return chain.error
     if chain.dial.file.disk_verdicts and chain.is_complete:
         return describe_verdict(chain)
+    if chain.error or run is None:
+        return chain.error
     if not run.sentences:
         return "Nothing went wrong."
     has_only_the_fault = len(run.outcome.states_s) == 1
@@ -86,19 +101,37 @@ def describe_result(chain: Chain) -> str:
 
 def describe_position(experiment: Experiment) -> str:
     """Return the selected position and its results so far, for screen readers."""
-    chains = [chain for chain in experiment.chains if chain.runs]
+    chains = [chain for chain in experiment.chains if chain.runs or chain.is_complete]
     results = [f"{chain.model.value.capitalize()} model: {describe_result(chain)}" for chain in chains]
-    return " ".join([f"{experiment.chain.position.heading}.", *results])
+    return " ".join([f"{experiment.chain.position.heading}.", *results, *iter_warnings(experiment.chain)])
+
+
+def iter_warnings(chain: Chain) -> Iterator[str]:
+    """Yield sentences about what the dominoes of the worst run don't show: other endings, and a close call."""
+    groups: dict[Ending, list[Outcome]] = {}
+    for run in chain.runs:
+        groups.setdefault(classify_ending(run.outcome), []).append(run.outcome)
+    exceeds_dominoes = any(len(run.dominoes) > len(chain.states) for run in chain.runs)
+    if len(groups) > 1 or exceeds_dominoes:
+        for _, outcomes in sorted(groups.items(), reverse=True):
+            clauses = describe_ending(outcomes, outcomes[0].letters.__getitem__)
+            yield format_sentence(f"in {format_share(len(outcomes), len(chain.runs))}, {join_clauses(clauses)}")
+    worst = chain.worst_run
+    if worst is not None and is_close_call(worst.outcome):
+        victims = "more nodes" if worst.outcome.fenced else "a node"
+        yield f"This was a close call. With other timing, {victims} might be fenced."
 
 
 def choose_note(experiment: Experiment) -> str:
-    """Return the most important remark about the selected position."""
-    run = experiment.chain.worst_run
-    if run is not None and run.outcome.not_modeled:
-        return f"Not modeled: {'; '.join(run.outcome.not_modeled)}."
+    """Return the remarks about the selected position, starting with the most important one."""
+    chain = experiment.chain
+    sentences = list(iter_warnings(chain))
+    if sentences and len(experiment.chains) > 1:
+        sentences.insert(0, f"{chain.model.value.capitalize()} model:")
     if experiment.dial.file.disk_verdicts:
-        return describe_assumptions(get_disk(experiment.chain)) or experiment.dial.file.note
-    for chain in experiment.chains:
-        if any(map(chain.depends_on_timing, chain.states)):
-            return f"Here, the result depends on timing. The worst of {len(chain.runs)} runs is shown."
-    return experiment.dial.file.note
+        sentences += iter_assumptions(chain)
+    elif not all(each.is_complete or each.error for each in experiment.chains):
+        sentences.append("More runs will follow, and they might end worse.")
+    if chain.runs and (omissions := chain.runs[0].outcome.not_modeled):
+        sentences.append(f"Not modeled: {'; '.join(omissions)}.")
+    return " ".join(sentences) or experiment.dial.file.note

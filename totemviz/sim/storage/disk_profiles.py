@@ -42,6 +42,7 @@ class DiskProfile(msgspec.Struct, frozen=True):
             `stall_max_ns`.
         transfer_mb_per_second: The sustained rate of large writes, such as those of a backup.
         power_loss_protection: Whether the drive's cache survives a power loss.
+        is_speed_guessed: Whether the user gave only an fsync rate, which says little about the transfer rate.
     """
 
     name: str
@@ -55,6 +56,7 @@ class DiskProfile(msgspec.Struct, frozen=True):
     stall_max_ns: int = 0
     transfer_mb_per_second: int = 100
     power_loss_protection: bool = False
+    is_speed_guessed: bool = False
 
     def sample_sync_ns(self, rng: Random) -> int:
         """Return a random sync latency in nanoseconds, which is at least 1.
@@ -101,17 +103,16 @@ MAX_FSYNCS_PER_SECOND = 100_000
 LOW_FSYNCS_PER_SECOND = 100
 """A lower rate is typical of a hard disk or a USB stick, and is a warning sign for a system disk."""
 HIGH_FSYNCS_PER_SECOND = 1_000
-"""A higher rate takes a fast NVMe SSD or a protected cache. On any other disk, it means that flushes are skipped."""
+"""A higher rate takes a fast NVMe SSD or a protected cache. On any other disk, it suggests that flushes are skipped."""
 
-_MIN_HDD_SEEK_MS = 3
-_MAX_USB_2_MB_PER_SECOND = 45
-_FSYNC_RATE = re.compile(r"(?:(\S+) at )?([0-9]{1,9}(?:\.[0-9]{1,9})?)(?: fsyncs/s)?")
+_FSYNC_RATE = re.compile(r"(?:(\S+) at )?([0-9]{1,9}(?:\.[0-9]{1,9})?)(?: fsyncs/s)?(?: and ([1-9][0-9]{0,4}) MB/s)?")
 
 
 def get_profile(name: str) -> DiskProfile:
     """Return the profile with this name. The name can also be the FSYNCS/SECOND figure that `pveperf` reports.
 
-    A name such as `hdd-2.5 at 33 fsyncs/s` also says which type of disk has that figure.
+    A name such as `hdd-2.5 at 33 fsyncs/s` also says which type of disk has that figure, and one such as
+    `33 fsyncs/s and 90 MB/s` also gives the write speed.
 
     Raises:
         ValueError: The name is unknown, or the figure is out of range.
@@ -121,7 +122,7 @@ def get_profile(name: str) -> DiskProfile:
     if (match := _FSYNC_RATE.fullmatch(name)) and 1 <= float(match[2]) <= MAX_FSYNCS_PER_SECOND:
         disk_type = match[1] or ""
         if not disk_type or disk_type in DISK_PROFILES:
-            return _create_profile(round(float(match[2])), disk_type)
+            return _create_profile(round(float(match[2])), disk_type, int(match[3] or 0))
     raise ValueError(
         f"unknown disk type {name!r}. Use one of {', '.join(DISK_PROFILES)}, or the FSYNCS/SECOND figure from "
         f"pveperf (1 to {MAX_FSYNCS_PER_SECOND})"
@@ -151,21 +152,13 @@ def find_similar_profile(fsync_per_second: int) -> DiskProfile:
     )
 
 
-def infer_disk_type(fsync_per_second: int, read_mb_per_second: float | None, seek_ms: float | None) -> str:
-    """Return the name of the profile that a read rate or seek time points to, or "" if the fsync rate must decide."""
-    if seek_ms is not None and seek_ms >= _MIN_HDD_SEEK_MS:
-        return "hdd-2.5"
-    if read_mb_per_second is None:
-        return ""
-    if read_mb_per_second <= _MAX_USB_2_MB_PER_SECOND:
-        return "usb-stick"
-    similar = find_similar_profile(fsync_per_second)
-    ssd = DISK_PROFILES["sata-ssd"]
-    return ssd.name if similar.transfer_mb_per_second < ssd.transfer_mb_per_second <= read_mb_per_second else ""
+def _create_profile(fsync_per_second: int, disk_type: str, mb_per_second: int) -> DiskProfile:
+    """Scale the latencies of a type of disk, or of the most similar one, to an fsync rate.
 
-
-def _create_profile(fsync_per_second: int, disk_type: str) -> DiskProfile:
-    """Scale the latencies of a type of disk, or of the most similar one, to an fsync rate. Keep the other fields."""
+    If `mb_per_second` is 0, that disk also supplies the transfer rate.
+    """
+    prefix = f"{disk_type} at " if disk_type else ""
+    suffix = f" and {mb_per_second} MB/s" if mb_per_second else ""
     similar = DISK_PROFILES.get(disk_type) or find_similar_profile(fsync_per_second)
     latencies_ns = {
         field: getattr(similar, field) * similar.fsync_per_second // fsync_per_second
@@ -173,9 +166,11 @@ def _create_profile(fsync_per_second: int, disk_type: str) -> DiskProfile:
     }
     return msgspec.structs.replace(
         similar,
-        name=(f"{disk_type} at " if disk_type else "") + f"{fsync_per_second} fsyncs/s",
+        name=f"{prefix}{fsync_per_second} fsyncs/s{suffix}",
         title=f"Disk with {fsync_per_second:,} fsyncs/s",
         short_title="Your disk",
         fsync_per_second=fsync_per_second,
+        transfer_mb_per_second=mb_per_second or similar.transfer_mb_per_second,
+        is_speed_guessed=not (disk_type or mb_per_second),
         **latencies_ns,
     )

@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from totemviz.errors import UserError
+from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.lessons.dials.text import describe_result
@@ -40,7 +41,7 @@ class DialController:
             self._workspace.show_dialog(TextDialog("The dial can't be opened", [str(error)]))
             return
         if name not in self._experiments or self._experiments[name].dial != dial:
-            self._experiments[name] = Experiment(dial)
+            self._experiments[name] = Experiment(dial, cache=RunCache())
         self.show(self._experiments[name])
 
     def open_for_lesson(self, lesson: LessonRun) -> None:
@@ -49,7 +50,7 @@ class DialController:
         model = lesson.lesson.get_host_model(lesson.index)
         key = f"{lesson.step.dial}/{model}"
         if key not in self._experiments:
-            self._experiments[key] = Experiment(find_dial(lesson.step.dial).limit_to(model))
+            self._experiments[key] = Experiment(find_dial(lesson.step.dial).limit_to(model), cache=RunCache())
         self.show(self._experiments[key], lesson)
 
     def show(self, experiment: Experiment, lesson: LessonRun | None = None) -> None:

@@ -1,7 +1,8 @@
-"""The screen on which the user turns a dial. It computes the runs between frames, without threads or processes."""
+"""The screen on which the user turns a dial. Missing runs are computed between frames and in child processes."""
 
 from __future__ import annotations
 
+import sys
 import time
 from dataclasses import dataclass
 from typing import ClassVar
@@ -13,6 +14,7 @@ from textual.message import Message
 from textual.reactive import var
 from textual.screen import Screen
 
+from totemviz.lessons.dials.background import BackgroundRuns
 from totemviz.lessons.dials.disks import parse_pveperf
 from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.lessons.dials.text import choose_note
@@ -28,7 +30,10 @@ from totemviz.views.drawing.palette import Palette, create_palette
 from totemviz.views.drawing.theme import DARK
 
 SLICE_S = 0.015
-SLICE_GAP_S = 0.002
+SLICE_GAP_S = 0.005 if sys.platform == "emscripten" else 0.001
+"""The pause between two slices. Pyodide skips a delay of up to 2 ms, which would leave no time for input."""
+
+POLL_INTERVAL_S = 0.05
 INPUT_PAUSE_S = 0.06
 """How long the simulations pause after user input.
 
@@ -41,6 +46,7 @@ PVEPERF_PROMPT = (
     "On your node, run pveperf /var/lib/pve-cluster. It drops the host's caches, so choose a quiet time. "
     "Paste its output, or enter the FSYNCS/SECOND figure."
 )
+SPEED_PROMPT = "If you know the sustained write speed, enter it in MB/s."
 
 
 class DialView(CanvasWidget):
@@ -95,8 +101,9 @@ class DialScreen(Screen[Chain | None]):
     AUTO_FOCUS = ""
     HELP = (
         "Each position of the dial is a simulation. A domino lights up if its state occurred, and shows how long after "
-        "the fault that was. The next limit shows how much time was left on its timer. Each position runs several "
-        "times with different timing, and the worst run is shown."
+        "the fault that was. The next domino shows how much time was left on its timer, but the fault can't "
+        "necessarily last that much longer. After a close call, the domino might fall with other timing. Each position "
+        "runs several times, and the worst run is shown."
     )
 
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
@@ -107,11 +114,12 @@ class DialScreen(Screen[Chain | None]):
         self._view = DialView(experiment, task)
         self._footer = KeyFooter(keymap)
         self._footer.hints = (
-            KeyHint("step.next", "disk" if experiment.dial.file.disk_verdicts else "turn the dial"),
+            KeyHint("step.next", "disk" if experiment.dial.file.disk_verdicts else "turn the dial", priority=1),
             *([KeyHint("down", "model", priority=-1)] if len(experiment.chains) > 1 else []),
             KeyHint("lesson.next", "open this run", priority=1),
             KeyHint("back", "lesson" if task else "back", priority=1),
         )
+        self._background = BackgroundRuns(experiment)
         self._is_slice_scheduled = False
         self._resume_at_s = 0.0
         self._drawn_at_s = 0.0
@@ -127,6 +135,7 @@ class DialScreen(Screen[Chain | None]):
         self._show_selection()
 
     def on_unmount(self) -> None:
+        self._background.close()
         for chain in self.experiment.list_all_chains():
             chain.cancel()
 
@@ -140,19 +149,25 @@ class DialScreen(Screen[Chain | None]):
         self._resume_at_s = time.monotonic() + INPUT_PAUSE_S
         self._schedule_slice()
 
-    def _schedule_slice(self) -> None:
+    def _schedule_slice(self, gap_s: float = SLICE_GAP_S) -> None:
         if not self._is_slice_scheduled:
             self._is_slice_scheduled = True
-            call_after_delay(self, max(SLICE_GAP_S, self._resume_at_s - time.monotonic()), self._run_slice)
+            call_after_delay(self, max(gap_s, self._resume_at_s - time.monotonic()), self._run_slice)
 
     def _run_slice(self) -> None:
         self._is_slice_scheduled = False
-        chain = self.experiment.find_next_chain()
-        if chain is None or not self.is_active:  # Behind a dialog, the work would slow down typing.
+        if not self.is_active:  # Behind a dialog, the work would slow down typing.
             return
-        if time.monotonic() >= self._resume_at_s:
-            self._advance(chain)
-        self._schedule_slice()
+        if self._background.update():
+            self._view.request_redraw()
+        if chain := self.experiment.find_next_chain():
+            if time.monotonic() >= self._resume_at_s:
+                self._advance(chain)
+            self._schedule_slice()
+        elif self._background.is_busy:
+            self._schedule_slice(POLL_INTERVAL_S)
+        else:
+            self._background.close()
 
     def _advance(self, chain: Chain) -> None:
         """Continue a chain's run for one slice, and redraw if that has changed the picture."""
@@ -198,11 +213,16 @@ class DialScreen(Screen[Chain | None]):
         self._show_selection()
 
     def action_open_run(self) -> None:
-        self.dismiss(self.experiment.chain)
+        if self.experiment.chain.run_count:
+            self.dismiss(self.experiment.chain)
+        else:
+            self.action_ask_for_disk()
 
     def action_ask_for_disk(self) -> None:
         if self.experiment.dial.file.disk_verdicts:
-            dialog = PromptDialog("Add your disk", [PromptField(PVEPERF_PROMPT)], parse_pveperf, "add")
+            dialog = PromptDialog(
+                "Add your disk", [PromptField(PVEPERF_PROMPT), PromptField(SPEED_PROMPT)], parse_pveperf, "add"
+            )
             self.app.push_screen(dialog, self._add_disk)
 
     def on_paste(self, event: events.Paste) -> None:

@@ -8,7 +8,15 @@ from totemviz.events.state_table import get_row
 from totemviz.formatting import format_duration
 from totemviz.lessons.dials.dominoes import Domino
 from totemviz.lessons.dials.experiment import Chain
-from totemviz.lessons.dials.text import describe_result, format_domino, format_fall, format_margin, name_domino
+from totemviz.lessons.dials.text import (
+    describe_result,
+    format_domino,
+    format_fall,
+    format_margin,
+    format_time_left,
+    name_domino,
+)
+from totemviz.views.dial.selectors import OWN_DISK_KEY
 from totemviz.views.dial.token_plot import TokenWaitPlot
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
@@ -25,7 +33,7 @@ _MIN_BOX_WIDTH = 9
 _MAX_PADDING = 4
 _MIN_PLOT_HEIGHT = 3
 _MAX_PLOT_HEIGHT = 7
-_MIN_WIDTH_WITH_TIMES = 38
+_MIN_WIDTH_WITH_TIMES = 42
 _WRITE_TIME_WIDTH = len("  write on A: 100 ms")
 _FALLEN_SHARE = 0.42
 
@@ -46,9 +54,12 @@ class ChainPanel:
         self._duration_ns = duration_ns
         self._is_marked = is_marked
         self._run = chain.worst_run
-        blank = tuple(Domino(state) for state in chain.states)
-        self._dominoes = blank if self._run is None else self._run.dominoes
-        # The widths don't depend on the result, so the dominoes stay in place while the dial turns.
+        self._limit = limit = chain.next_limit
+        self._limit_tone = Tone.PROBLEM if limit and limit.is_close_call else Tone.SUCCESS
+        dominoes = map(Domino, chain.states) if self._run is None else self._run.dominoes
+        self._dominoes = [limit if limit and limit.state is domino.state else domino for domino in dominoes]
+        blank = [Domino(domino.state) for domino in self._dominoes]
+        # The widths don't depend on the nodes, so the dominoes stay in place while the dial turns.
         self._widths = [max(_MIN_BOX_WIDTH, max(map(cell_len, self._name(domino))) + 2) for domino in blank]
 
     @property
@@ -82,10 +93,10 @@ class ChainPanel:
         inner = area.shrink((1, 1, 0, 1))
         for y, domino in enumerate(self._dominoes, inner.y):
             self._draw_list_item(Region(inner.x, y, inner.width, 1), domino)
-        line_count = max(map(len, self._chain.dial.chains.values()))
-        limit = None if self._run is None else self._run.next_limit
+        line_count = max(len(self._dominoes), *map(len, self._chain.dial.chains.values()))
+        limit = self._limit
         if limit is not None and inner.width < _MIN_WIDTH_WITH_TIMES:
-            self._canvas.put(inner.x, inner.y + line_count, f"▸ {format_margin(limit)}", Tone.SUCCESS, bold=True)
+            self._canvas.put(inner.x, inner.y + line_count, f"▸ {format_margin(limit)}", self._limit_tone, bold=True)
         rest = inner.shrink((line_count + 1, 0, 0, 0))
         self._draw_plot(rest.shrink((1, 0, 0, 0)) if rest.height > _MIN_PLOT_HEIGHT + 2 else rest)
 
@@ -103,8 +114,10 @@ class ChainPanel:
         else:
             x = canvas.put(area.x, area.y, f" {name} ", Tone.HEAD, bold=True) + 1
         room = area.right - 1 - x
-        explanation = choose_label(MODEL_EXPLANATIONS[model], room - _WRITE_TIME_WIDTH)
-        canvas.put(x, area.y, explanation or choose_label(MODEL_EXPLANATIONS[model], room), Tone.DIM)
+        caption = self._chain.dial.file.captions.get(self._chain.model, MODEL_EXPLANATIONS[model][0])
+        captions = [caption, *MODEL_EXPLANATIONS[model]]
+        explanation = choose_label(captions, room - _WRITE_TIME_WIDTH)
+        canvas.put(x, area.y, explanation or choose_label(captions, room), Tone.DIM)
         if explanation:
             canvas.put_right(area.right - 1, area.y, self._describe_write(), Tone.DATA)
 
@@ -128,8 +141,8 @@ class ChainPanel:
                 canvas.put(box.x, y, f"{line:^{box.width}}", Tone.INK if canvas.flat else Tone.HEAD, color, bold=True)
             canvas.put(box.x, box.bottom - 1, "▀" * box.width, color)
             return
-        is_limit = self._run is not None and domino is self._run.next_limit
-        border = Tone.SUCCESS if is_limit else Tone.LINE
+        is_limit = domino is self._limit
+        border = self._limit_tone if is_limit else Tone.LINE
         horizontal, vertical = "┄┊" if self._run is None else "─│"
         canvas.put(box.x, box.y, f"╭{horizontal * inside}╮", border)
         for y, line in enumerate(lines, box.y + 1):
@@ -141,12 +154,12 @@ class ChainPanel:
         """Write when a domino fell, or its margin. A margin can be wider than its box, but stays within `area`."""
         if self._run is None:
             return
-        if domino is self._run.next_limit:
-            margin = format_margin(domino)
+        if domino is self._limit:
+            margin = choose_label([format_margin(domino)], area.right - box.x) or format_time_left(domino)
             x = box.x + max(0, (box.width - len(margin)) // 2)
-            self._canvas.put(min(x, area.right - len(margin)), box.bottom, margin, Tone.SUCCESS, bold=True)
+            self._canvas.put(min(x, area.right - len(margin)), box.bottom, margin, self._limit_tone, bold=True)
         elif fall := format_fall(self._chain, self._run, domino):
-            tone = Tone.HEAD if self._chain.depends_on_timing(domino.state) else Tone.DIM
+            tone = Tone.HEAD if self._chain.depends_on_timing(domino) else Tone.DIM
             self._canvas.put_centered(box.x + box.width // 2, box.bottom, fall, tone)
 
     def _draw_list_item(self, line: Region, domino: Domino) -> None:
@@ -161,14 +174,14 @@ class ChainPanel:
             canvas.fill(line, tint(tone, _FALLEN_SHARE / 2))
             canvas.put(line.x, line.y, "■", tone)
             canvas.put(line.x + 2, line.y, text, Tone.HEAD, bold=True)
-        elif domino is self._run.next_limit:
-            canvas.put(line.x, line.y, f"▸ {text}", Tone.SUCCESS)
+        elif domino is self._limit:
+            canvas.put(line.x, line.y, f"▸ {text}", self._limit_tone)
         else:
             canvas.put(line.x, line.y, f"□ {text}", Tone.FAINT)
         if line.width < _MIN_WIDTH_WITH_TIMES:
             return
-        if domino is self._run.next_limit:
-            canvas.put_right(line.right, line.y, format_margin(domino), Tone.SUCCESS, bold=True)
+        if domino is self._limit:
+            canvas.put_right(line.right, line.y, format_margin(domino), self._limit_tone, bold=True)
         else:
             fall = choose_label([format_fall(self._chain, self._run, domino)], line.width - cell_len(text) - 3)
             canvas.put_right(line.right, line.y, fall, Tone.DIM)
@@ -177,9 +190,14 @@ class ChainPanel:
         tooltip = f"{format_domino(domino, self._chain.position.target)}\n{get_row(domino.state).meaning}"
         self._canvas.hotspots.append(Hotspot(region, tooltip=tooltip))
 
+    def _describe_progress(self) -> str:
+        if self._chain.is_complete:
+            return f"To simulate a backup, press {OWN_DISK_KEY} and enter the write speed too."
+        return "Simulating…" if self._chain.is_delegated else f"Simulating… {self._chain.progress:.0%}"
+
     def _draw_plot(self, area: Region) -> None:
         if self._run is None or self._chain.error:
-            text = self._chain.error or f"Simulating… {self._chain.progress:.0%}"
+            text = self._chain.error or self._describe_progress()
             for y, line in zip(area.line_range, wrap_text(text, area.width, max(1, area.height)), strict=False):
                 self._canvas.put(area.x, y, line, Tone.DIM)
         elif area.height >= _MIN_PLOT_HEIGHT:

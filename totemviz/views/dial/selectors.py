@@ -5,20 +5,30 @@ Both functions draw from the top of an area, and return the region that selects 
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from itertools import pairwise
 from math import ceil, log
+from typing import TypeAlias
 
 from rich.cells import cell_len
 
-from totemviz.formatting import format_duration
-from totemviz.lessons.dials.disks import Verdict, find_slowest_write_ns, get_disk, judge_disk
+from totemviz.lessons.dials.disks import (
+    Verdict,
+    find_slowest_write_ns,
+    format_fsync_time,
+    format_slowest_write,
+    format_write_speed,
+    get_disk,
+    judge_disk,
+)
 from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
+from totemviz.sim.storage.disk_profiles import DiskProfile
 from totemviz.units import MS, SECOND
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import CURSOR_BACKGROUND, Tone
-from totemviz.views.drawing.text import truncate
+from totemviz.views.drawing.text import choose_label, truncate
 
 OWN_DISK_KEY = "f"
 
@@ -28,12 +38,23 @@ _VERDICT_MARKS = {
     Verdict.USABLE: ("~", Tone.TEXT),
     Verdict.WEAK: ("!", Tone.TEXT),
     Verdict.UNFIT: ("✗", Tone.PROBLEM),
+    Verdict.UNKNOWN: ("?", Tone.TEXT),
 }
 _NAME_WIDTH = 12
 _FIGURE_WIDTH = 9
 _VERDICT_WIDTH = 17
-_MIN_WIDTH_WITH_RATES = 60
+_MIN_WIDTH_WITH_RATES = 72
 _SHORTEST_BAR_NS = 10 * MS
+
+_Column: TypeAlias = tuple[str, int, Callable[[DiskProfile], str]]
+"""The heading of a column, its right edge as counted from the end of the names, and the source of its text."""
+
+_WIDE_COLUMNS: tuple[_Column, ...] = (
+    ("fsyncs/s", 8, lambda disk: f"{disk.fsync_per_second:,}"),
+    ("One fsync", 19, format_fsync_time),
+    ("MB/s", 26, format_write_speed),
+)
+_NARROW_COLUMNS: tuple[_Column, ...] = (("fsync", 7, format_fsync_time),)
 
 
 def draw_slider(canvas: Canvas, area: Region, experiment: Experiment) -> list[Region]:
@@ -63,13 +84,15 @@ def draw_slider(canvas: Canvas, area: Region, experiment: Experiment) -> list[Re
 
 def draw_disk_table(canvas: Canvas, area: Region, experiment: Experiment) -> list[Region]:
     """Draw a row for each disk, and an "Add your own disk" row until the user adds one. Return the rows' regions."""
-    is_wide = area.width >= _MIN_WIDTH_WITH_RATES
-    write_x = area.x + _NAME_WIDTH + (_FIGURE_WIDTH + 2 if is_wide else 0)
+    columns = _WIDE_COLUMNS if area.width >= _MIN_WIDTH_WITH_RATES else _NARROW_COLUMNS
+    figures_x = area.x + _NAME_WIDTH
+    write_x = figures_x + columns[-1][1] + 2
     verdict_x = area.right - _VERDICT_WIDTH
     canvas.put(area.x + 2, area.y, "Disk", Tone.FAINT)
-    if is_wide:
-        canvas.put_right(write_x - 2, area.y, "fsyncs/s", Tone.FAINT)
-    canvas.put(write_x, area.y, "Slowest write (log scale)" if is_wide else "Slowest write", Tone.FAINT)
+    for heading, edge, _ in columns:
+        canvas.put_right(figures_x + edge, area.y, heading, Tone.FAINT)
+    write_headings = ["Slowest write (log scale)", "Slowest write (log)", "Slowest write", "   Write"]
+    canvas.put(write_x, area.y, choose_label(write_headings, verdict_x - write_x - 1), Tone.FAINT)
     canvas.put(verdict_x, area.y, "Verdict", Tone.FAINT)
 
     rows = [Region(area.x, area.y + 1 + index, area.width, 1) for index in range(len(experiment.dial.positions) + 1)]
@@ -80,8 +103,8 @@ def draw_disk_table(canvas: Canvas, area: Region, experiment: Experiment) -> lis
             canvas.fill(row, CURSOR_BACKGROUND)
             canvas.put(row.x, row.y, "▶", Tone.DATA)
         canvas.put(row.x + 2, row.y, chain.position.label, Tone.HEAD if is_selected else Tone.TEXT, bold=is_selected)
-        if is_wide:
-            canvas.put_right(write_x - 2, row.y, f"{get_disk(chain).fsync_per_second:,}", Tone.DIM)
+        for _, edge, format_figure in columns:
+            canvas.put_right(figures_x + edge, row.y, format_figure(get_disk(chain)), Tone.DIM)
         _draw_result(canvas, Region(write_x, row.y, verdict_x - write_x, 1), chain)
     if len(rows) > len(experiment.results):
         canvas.put(area.x, rows[-1].y, f"+ Add your own disk (press {OWN_DISK_KEY})", Tone.DATA)
@@ -99,9 +122,8 @@ def _draw_result(canvas: Canvas, cell: Region, chain: Chain) -> None:
         canvas.put(cell.right, cell.y, f"{mark} {verdict}", tone)
     write_ns = find_slowest_write_ns(chain)
     bar_x = cell.x + _FIGURE_WIDTH
-    if write_ns is None:
-        canvas.put_right(bar_x - 1, cell.y, "failed" if chain.runs else "…", tone)
+    canvas.put_right(bar_x - 1, cell.y, format_slowest_write(chain))
+    if write_ns is None or cell.width <= _FIGURE_WIDTH + 2:
         return
-    canvas.put_right(bar_x - 1, cell.y, format_duration(write_ns))
     share = log(write_ns / _SHORTEST_BAR_NS) / log(CLIENT_TIMEOUT_S * SECOND / _SHORTEST_BAR_NS)
     canvas.put_bar(bar_x, cell.y, cell.right - bar_x - 2, share, tone, thin=True)

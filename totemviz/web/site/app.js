@@ -12,7 +12,7 @@ const SITE_URL = new URL("..", import.meta.url).href;
 const FOCUS_KEY = "F6"; // The application uses Tab and Escape, so this key moves the focus out of the terminal.
 const PAGE_STATE_OSC = 7378; // See textual_driver.py.
 const CLIPBOARD_OSC = 52;
-const [WHEEL_UP, WHEEL_DOWN] = [64, 65]; // The button numbers in an SGR mouse report.
+const [LEFT_DRAG, WHEEL_UP, WHEEL_DOWN] = [32, 64, 65]; // The button numbers in an SGR mouse report.
 const SWIPE_STEP_PX = 30;
 
 const { body } = document;
@@ -127,6 +127,10 @@ const pageStateHandlers = {
             button.hidden = names.length > 0 && !names.includes(button.dataset.key ?? button.dataset.command);
         }
     },
+    arrowLabels([left, right]) {
+        byId("toolbar").querySelector("[data-key=left]").textContent = `◀ ${left}`;
+        byId("toolbar").querySelector("[data-key=right]").textContent = `${right} ▶`;
+    },
     colorScheme(scheme) {
         document.documentElement.style.colorScheme = scheme;
         terminal.options.theme = { background: getComputedStyle(body).backgroundColor };
@@ -154,21 +158,30 @@ function copyFromTerminal(payload) {
     return true;
 }
 
-/** Send vertical swipes to the application as turns of the mouse wheel, which the terminal doesn't do. */
-function scrollBySwiping(element) {
-    let lastY;
-    element.addEventListener("touchstart", ({ touches }) => (lastY = touches[0].clientY), { passive: true });
+/** Send vertical swipes as turns of the mouse wheel, and horizontal ones as mouse drags. The terminal does neither. */
+function forwardSwipes(element) {
+    let start, lastY;
+    const report = (button, x, y) => {
+        const { left, top, width, height } = element.querySelector(".xterm-screen").getBoundingClientRect();
+        const column = Math.max(1, Math.ceil(((x - left) / width) * terminal.cols));
+        const row = Math.max(1, Math.ceil(((y - top) / height) * terminal.rows));
+        sendInput("feed_input", `\x1b[<${button};${column};${row}M`);
+    };
+    element.addEventListener("touchstart", ({ touches: [{ clientX, clientY }] }) => {
+        start = { x: clientX, y: clientY };
+        lastY = clientY;
+    }, { passive: true });
     element.addEventListener("touchmove", event => {
         const [{ clientX, clientY }, secondFinger] = event.touches;
         if (secondFinger) return; // The user is zooming.
         // Otherwise, the browser would continue the swipe invisibly, and the next tap would only stop that motion.
         event.preventDefault();
-        if (Math.abs(clientY - lastY) < SWIPE_STEP_PX) return;
-        const { left, top, width, height } = element.getBoundingClientRect();
-        const column = Math.ceil(((clientX - left) / width) * terminal.cols);
-        const row = Math.max(1, Math.ceil(((clientY - top) / height) * terminal.rows));
-        sendInput("feed_input", `\x1b[<${clientY > lastY ? WHEEL_UP : WHEEL_DOWN};${column};${row}M`);
-        lastY = clientY;
+        if (Math.abs(clientX - start.x) > Math.abs(clientY - start.y)) {
+            report(LEFT_DRAG, clientX, start.y); // A finger drifts, so the drag stays in the row where it began.
+        } else if (Math.abs(clientY - lastY) >= SWIPE_STEP_PX) {
+            report(clientY > lastY ? WHEEL_UP : WHEEL_DOWN, clientX, clientY);
+            lastY = clientY;
+        }
     }, { passive: false });
 }
 
@@ -192,7 +205,7 @@ function openTerminal() {
     } catch {
         // Without WebGL, the terminal uses its DOM renderer.
     }
-    scrollBySwiping(terminal.element);
+    forwardSwipes(terminal.element);
     fitAddon.fit();
     new ResizeObserver(() => fitAddon.fit()).observe(byId("terminal"));
     terminal.onResize(({ cols, rows }) => worker.postMessage({ resize: [cols, rows] }));

@@ -1,0 +1,71 @@
+"""Computes the runs of an open dial on the CPUs that the user interface doesn't need."""
+
+from __future__ import annotations
+
+from concurrent.futures import BrokenExecutor, Executor, Future
+from contextlib import ExitStack
+
+from totemviz.errors import SimulationLimitError
+from totemviz.lessons.dials.dominoes import DialRun
+from totemviz.lessons.dials.experiment import Chain, Experiment
+from totemviz.session.process_pool import count_cpus, open_process_pool
+from totemviz.session.trials import run_trial
+
+MAX_PROCESSES = 7
+"""The limit on child processes, each of which needs about 100 MB."""
+
+
+class BackgroundRuns:
+    """Delegates runs to child processes. Call `update` regularly, and `close` at the end.
+
+    The most urgent run is left to the caller, who can start it immediately and show its progress. Without child
+    processes, as in a browser, the caller thus computes all runs.
+    """
+
+    def __init__(self, experiment: Experiment) -> None:
+        self._experiment = experiment
+        self._size = min(MAX_PROCESSES, count_cpus() - 1)
+        self._resources = ExitStack()
+        self._pool: Executor | None = None
+        self._futures: dict[Chain, Future[DialRun]] = {}
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a result has yet to be collected."""
+        return bool(self._futures)
+
+    def update(self) -> bool:
+        """Add finished runs to their chains, start more runs, and return whether any had finished."""
+        finished = [chain for chain, future in self._futures.items() if future.done()]
+        try:
+            for chain in finished:
+                self._collect(chain)
+            self._delegate()
+        except (BrokenExecutor, OSError, NotImplementedError):  # A child has died, or the system can't start any.
+            self._size = 0
+            self.close()
+        return bool(finished)
+
+    def close(self) -> None:
+        """End the child processes, and discard their unfinished runs. `update` starts new ones if necessary."""
+        self._resources.close()
+        self._pool = None
+        for chain in self._futures:
+            chain.is_delegated = False
+        self._futures.clear()
+
+    def _collect(self, chain: Chain) -> None:
+        chain.is_delegated = False
+        try:
+            chain.add_run(self._futures.pop(chain).result())
+        except SimulationLimitError as error:
+            chain.error = str(error)
+
+    def _delegate(self) -> None:
+        idle_count = self._size - len(self._futures)
+        unstarted = [chain for chain in self._experiment.list_waiting_chains()[1:] if not chain.progress]
+        for chain in unstarted[:idle_count]:
+            if self._pool is None:
+                self._pool = self._resources.enter_context(open_process_pool(self._size))
+            self._futures[chain] = self._pool.submit(run_trial, chain.create_trial(len(chain.runs)))
+            chain.is_delegated = True
