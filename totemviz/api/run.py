@@ -66,7 +66,7 @@ def simulate(  # noqa: PLR0913 - these are the options of `totemviz run`
         totem: Keys of the totem section to override, with the units of corosync.conf, such as `{"token": 10_000}`.
         ha: Whether HA manages the guests. Without HA, no node is ever fenced.
         disks: The disk type of all nodes, such as `"sata-ssd"`, or of some nodes, such as `{3: "usb-stick"}`.
-        host_model: `"measured"` for nodes that behave like real ones, or `"article"` to let fsync delay the token.
+        host_model: `"measured"` for the behavior seen in lab tests, or `"article"` to let fsync delay the token.
         without: The names of quirks and protocol rules to turn off.
         faults: Faults to schedule, each written as for `--fault`, such as `"partition nodes=3 at=1min"`. The default
             for `at` is 20 s.

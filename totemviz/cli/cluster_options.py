@@ -35,7 +35,7 @@ _OPTIONS = (
         "--host-model",
         type=click.Choice(["article", "measured"]),
         metavar="MODEL",
-        help='Select "measured", which behaves like real nodes, or "article", in which every fsync delays the token.',
+        help='Select "measured", which is based on lab tests, or "article", in which every fsync delays the token.',
     ),
     click.option("--seed", type=int, metavar="N", help="Set the random seed."),
     click.option(

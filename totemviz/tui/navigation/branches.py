@@ -21,7 +21,7 @@ from totemviz.views.drawing.text import fit_text, wrap_text
 
 HOST_MODEL_DESCRIPTIONS = {
     HostModel.ARTICLE: "Every write calls fsync in the same event loop as corosync, so a slow disk stops the token.",
-    HostModel.MEASURED: "As on a real node, most writes need no fsync, and the token doesn't wait for a disk.",
+    HostModel.MEASURED: "As in lab tests, most writes need no fsync, and corosync doesn't wait for pmxcfs.",
 }
 HOST_MODEL_REMARK = (
     "In both models, a disk that keeps hanging gets an HA node fenced. On a real node, the cause is that pmxcfs "
@@ -97,7 +97,7 @@ class BranchController:
     def switch_host_model(self) -> None:
         """Rerun the simulation up to the current time in the other host model, and switch to that new branch.
 
-        In the measured model, the token never waits for a disk, and in the article model, it does. If the run has any
+        In the measured model, corosync doesn't wait for pmxcfs, and in the article model, it does. If the run has any
         interventions, a dialog compares the two results.
         """
         workspace = self.workspace

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 MODEL_EXPLANATIONS = {
-    "measured": ("what real nodes do", "like real nodes"),
+    "measured": ("based on lab tests", "from lab tests"),
     "article": ("the common claim that a slow disk stops the token", "claim: fsync stops token"),
 }
 """A long and a short explanation of each host model."""

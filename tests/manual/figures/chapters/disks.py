@@ -34,8 +34,8 @@ def tell_article_model(story: Story) -> None:
     )
     story.run_until("node(A).members == 2", "happened(sync_completed, B)")
     story.step(
-        "The token times out, and after about 7 seconds, A and B continue without C. Real nodes don't behave like "
-        "this.",
+        "The token times out, and after about 7 seconds, A and B continue without C. Real corosync doesn't wait "
+        "for pmxcfs.",
         round(story.elapsed_s) == 7,
     )
 
