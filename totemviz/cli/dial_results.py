@@ -58,7 +58,7 @@ def _print_tables(experiment: Experiment, chains: Sequence[Chain]) -> None:
 def _describe_chain(chain: Chain) -> dict[str, str]:
     """Return a row of the table, by the headings of its columns."""
     run = chain.worst_run
-    row = {"Value": chain.position.label, "Worst consequence": describe_worst_fall(chain, run) if run else "?"}
+    row = {"Value": chain.position.label, "Worst domino": describe_worst_fall(chain, run) if run else "?"}
     if not chain.dial.file.disk_verdicts:
         return row | {"Next domino": describe_next_limit(chain)}
     return row | {

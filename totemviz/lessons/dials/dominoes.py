@@ -39,7 +39,7 @@ class Domino(NamedTuple):
         nodes: The labels of the nodes on which the state occurred, such as `A B`.
         margin_ns: For a standing domino, the least time that was left on the timer that leads to it, if there is one.
         is_close_call: Whether that margin is too small or too variable to rely on.
-        node_count: The number of nodes on which the state occurred.
+        nodeids: The IDs of the nodes on which the state occurred.
     """
 
     state: State
@@ -47,7 +47,7 @@ class Domino(NamedTuple):
     nodes: str = ""
     margin_ns: int | None = None
     is_close_call: bool = False
-    node_count: int = 0
+    nodeids: tuple[int, ...] = ()
 
 
 class DialRun(NamedTuple):
@@ -126,7 +126,7 @@ def _list_consequences(session: Simulation) -> list[Span]:
 def _measure_domino(state: State, periods: Sequence[Span], session: Simulation, outcome: Outcome) -> Domino:
     if spans := [period for period in periods if period.state is state]:
         nodeids = {span.node for span in spans} - {WORLD}
-        return Domino(state, spans[0], session.history.abbreviate_nodes(nodeids), node_count=len(nodeids))
+        return Domino(state, spans[0], session.history.abbreviate_nodes(nodeids), nodeids=tuple(sorted(nodeids)))
     margin_ns = _measure_margin_ns(state, session, outcome)
     if margin_ns <= 0:
         return Domino(state)

@@ -97,11 +97,11 @@ class Chain:
         return next(iter(urgent + standing), None)
 
     def count_falls(self, domino: Domino) -> int:
-        """Return the number of finished runs in which a domino fell, on at least as many nodes as it names."""
+        """Return the number of finished runs in which a domino fell, on all the nodes that it names."""
         is_shared = domino.span is not None and domino.span.status.part is Part.TOKEN  # A ring has only one token.
-        node_count = 0 if is_shared else domino.node_count
+        nodeids = set(() if is_shared else domino.nodeids)
         return sum(
-            any(each.state is domino.state and each.node_count >= node_count for each in run.fallen)
+            any(each.state is domino.state and nodeids.issubset(each.nodeids) for each in run.fallen)
             for run in self.runs
         )
 

@@ -6,10 +6,11 @@ from collections.abc import Iterator
 from functools import partial
 
 from totemviz.events.state_table import get_rank, get_row
+from totemviz.events.status import State
 from totemviz.events.wordings import fill
 from totemviz.formatting import format_duration
 from totemviz.lessons.dials.disks import describe_verdict, iter_assumptions
-from totemviz.lessons.dials.dominoes import DialRun, Domino
+from totemviz.lessons.dials.dominoes import FENCING_STATES, DialRun, Domino
 from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.model.analysis.endings import Ending, classify_ending, describe_ending, format_share
 from totemviz.model.analysis.outcome import Outcome, is_close_call, join_clauses
@@ -71,7 +72,7 @@ def format_margin(domino: Domino) -> str:
 def describe_worst_fall(chain: Chain, run: DialRun) -> str:
     """Return the worst fallen domino, such as `node C removed at +6.9 s` or `node C fenced in 1 of 3 runs`."""
     if not run.fallen:
-        return "none"
+        return "no domino fell"
     domino = min(run.fallen, key=lambda domino: get_rank(domino.state))
     name = format_domino(domino, chain.position.target)
     fall = format_fall(chain, run, domino)
@@ -111,15 +112,24 @@ def iter_warnings(chain: Chain) -> Iterator[str]:
     groups: dict[Ending, list[Outcome]] = {}
     for run in chain.runs:
         groups.setdefault(classify_ending(run.outcome), []).append(run.outcome)
-    exceeds_dominoes = any(len(run.dominoes) > len(chain.states) for run in chain.runs)
-    if len(groups) > 1 or exceeds_dominoes:
+    has_different_victims = len({run.outcome.fenced for run in chain.runs}) > 1
+    if len(groups) > 1 or has_different_victims or any(_exceeds_dominoes(chain, run) for run in chain.runs):
         for _, outcomes in sorted(groups.items(), reverse=True):
             clauses = describe_ending(outcomes, outcomes[0].letters.__getitem__)
             yield format_sentence(f"in {format_share(len(outcomes), len(chain.runs))}, {join_clauses(clauses)}")
     worst = chain.worst_run
-    if worst is not None and is_close_call(worst.outcome):
+    limit = chain.next_limit
+    has_caption = limit is not None and limit.state in FENCING_STATES
+    if worst is not None and is_close_call(worst.outcome) and not has_caption:
         victims = "more nodes" if worst.outcome.fenced else "a node"
         yield f"This was a close call. With other timing, {victims} might be fenced."
+
+
+def _exceeds_dominoes(chain: Chain, run: DialRun) -> bool:
+    """Return whether a run ended worse than the dial's own dominoes can show."""
+    has_lost_node = bool(run.outcome.removed or run.outcome.without_quorum_s)
+    shows_loss = any(get_rank(domino.state) <= get_rank(State.SEPARATED) for domino in run.fallen)
+    return len(run.dominoes) > len(chain.states) or (has_lost_node and not shows_loss)
 
 
 def choose_note(experiment: Experiment) -> str:
@@ -132,6 +142,8 @@ def choose_note(experiment: Experiment) -> str:
         sentences += iter_assumptions(chain)
     elif not all(each.is_complete or each.error for each in experiment.chains):
         sentences.append("More runs will follow, and they might end worse.")
+    elif not sentences and chain.next_limit and chain.next_limit.is_close_call:
+        sentences.append("A close call means that the domino might fall with other timing.")
     if chain.runs and (omissions := chain.runs[0].outcome.not_modeled):
         sentences.append(f"Not modeled: {'; '.join(omissions)}.")
     return " ".join(sentences) or experiment.dial.file.note
