@@ -123,7 +123,7 @@ import os, signal
 signal.signal(signal.SIGINT, signal.default_int_handler)  # A test run in the background inherits SIG_IGN.
 from totemviz.session import trials
 from totemviz.cli import main
-run_trial = trials._run_trial
+run_trial = trials.run_trial
 def interrupt_after_two(trial):
     while trial.repetition > 1:
         signal.pause()
@@ -134,7 +134,7 @@ def create_bar(*arguments, **options):
     return bar
 import click
 progressbar, click.progressbar = click.progressbar, create_bar
-trials._run_trial, trials.count_cpus = interrupt_after_two, lambda: 2
+trials.run_trial, trials.count_cpus = interrupt_after_two, lambda: 2
 main()
 """
 
@@ -177,3 +177,10 @@ def test_median_of_two_writes_lies_between_them() -> None:
     )
     assert outcome.writes is not None
     assert outcome.writes.median_s == pytest.approx(7, abs=0.1)
+
+
+@pytest.mark.parametrize(("disk", "count"), [("48 and 90 MB/s", 1), ("48", 2)])
+def test_disk_load_names_the_omitted_host_stalls_and_a_guessed_speed(disk: str, count: int) -> None:
+    options = "--nodes", 1, "--disk", disk, "--fault", "disk_load node=1 at=2s", "--for", "4s"
+    outcome = json.loads(run_totemviz("run", *options, "--headless", "--json").stdout)["outcome"]
+    assert len(outcome["not_modeled"]) == count
