@@ -68,13 +68,14 @@ def hostile_run(tmp_path_factory):
 def test_no_tab_or_dialog_emits_injected_escapes(hostile_run, tmp_path):
     env = {"TOTEMVIZ_STATE_DIR": str(tmp_path), "TOTEMVIZ_CONFIG": str(tmp_path / "c.toml")}
     with PtyProcess("replay", str(hostile_run), env=env) as terminal:
-        terminal.wait_for_output(r"\u001b[2J")
+        terminal.wait_until_shown("Details")
         terminal.press(f"4{END}")
         terminal.wait_for(lambda: re.search(r"event (\d\D\d{3}) of \1", terminal.screen))
         terminal.press("n")
         for key, expected in PAGE_TEXTS.items():
             terminal.press(key)
             terminal.wait_until_shown(expected)
+        terminal.wait_for_output(r"\u001b[2J")
         terminal.press(f"{CTRL_P}copy the view\r")
         terminal.wait_until_shown("has been copied")
         for keys, expected in DIALOG_TEXTS.items():
