@@ -7,6 +7,7 @@ from textual import events
 
 from tests.model.analysis.histories import DEMOS
 from tests.tui.harness import User, drive
+from tests.tui.sessions import started
 from totemviz.lessons.recordings import find_recording
 from totemviz.session.serialize import restore_session
 from totemviz.session.simulation import Simulation
@@ -217,3 +218,10 @@ async def test_the_notice_about_the_zoom_stays_in_its_view():
         assert user.workspace.notice
         await user.press("1")
         assert not user.workspace.notice
+
+
+async def test_why_pauses_playback_so_that_its_answer_appears():
+    async with drive(TotemvizApp(started())) as user:
+        await user.press("space", "y")
+        assert not user.workspace.clock.playing
+        assert user.simulator.views.timeline.scene.explanation is not None

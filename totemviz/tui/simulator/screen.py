@@ -288,6 +288,7 @@ class SimulatorScreen(WorkspaceScreen):
             (self.comparison.choose if choose else self.comparison.show_next)()
 
     def action_explain(self) -> None:
+        self.workspace.pause()
         if self.page is Page.WHY and self.views.timeline is not None:
             self.views.timeline.fit()
         self.action_show(Page.WHY)

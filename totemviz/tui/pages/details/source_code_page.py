@@ -98,10 +98,12 @@ def _choose_event(context: RenderContext) -> Event | None:
     step = context.step
     if step is None:
         return context.state.last_event
-    if not step.spans:
-        return context.timeline[step.moment.event_id]
-    span = step.spans[0]
-    return context.timeline[span.end_id if step.kind is StepKind.ENDS and span.end_id else span.id]
+    event_id = step.moment.event_id
+    if step.spans:
+        span = step.spans[0]
+        event_id = span.end_id if step.kind is StepKind.ENDS and span.end_id else span.id
+    event: Event = context.timeline[event_id]
+    return event
 
 
 def _describe_origin(event: Event, function: SourceFunction, function_count: int, *, is_recording: bool) -> str:
