@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from totemviz.events.actions import apply_to_nodes, describe_action
 from totemviz.events.events import DatagramReceived, Event
 from totemviz.formatting import format_duration, join_with_and, pluralize
@@ -75,9 +77,10 @@ def _describe_link(step: Step, state: ClusterState, phraser: Phraser) -> list[st
             details = [span.row.meaning for span in step.effects[:1] if not span.has_recovered]
         case StepKind.ENDS:
             clause = phraser.describe_end(spans)
-            details = [phraser.to_sentence(phraser.describe_past(spans))]
+            details = [f"Earlier, {phraser.describe_past(spans)}."]
         case _:
-            clause = phraser.describe_fully(spans)
+            # An instantaneous state has already ended, but a step tells it as news.
+            clause = phraser.describe_fully([replace(span, end_ns=None) for span in spans])
             details = [phraser.describe_timer(spans), spans[0].row.meaning]
     if step.waited_ns >= SECOND and state.has_times:
         clause = f"{format_duration(step.waited_ns)} later, {clause}"

@@ -438,7 +438,9 @@ class Workspace:
         if arrival not in (Arrival.OUTCOME, Arrival.END):
             return self.describe_pause()
         describe = self.keymap.describe
-        end = f"This is the end of the {self._name_demo()}." if arrival is Arrival.END else "The cluster has settled."
+        has_problem = bool(self.state.spans.list_problems(self.session.cursor_time_ns))
+        settled = "The steps end here." if has_problem else "The cluster is healthy now."
+        end = f"This is the end of the {self._name_demo()}." if arrival is Arrival.END else settled
         if self.guiding_lesson is not None:
             return f"{end} Follow the instruction marked ▸."
         why = f"{describe('tab.why')} to see why it happened."
