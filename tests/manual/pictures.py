@@ -209,7 +209,7 @@ PICTURES = {
         (120, 32),
     ),
     "lesson": Picture("A lesson", lambda: find_lesson("the-problem"), show_lesson, (96, 24)),
-    "dominoes": Picture("A longer disk stall topples more dominoes", lambda: None, show_dominoes, (96, 32)),
+    "dominoes": Picture("A longer disk stall topples more dominoes", lambda: None, show_dominoes, (104, 32)),
     "disks": Picture("Compare disks", lambda: None, show_disks, (100, 32)),
 }
 
