@@ -295,6 +295,9 @@ async def test_learner_can_look_back_during_a_question_and_answer_keys_do_nothin
                 assert user.simulator.page is Page.CLUSTER
             await finish_phase(user)
         assert run.session.branch is branch
+        while run.index < 3:
+            await finish_phase(user)
+        assert "lost" not in user.simulator.narration.text, "the write that was lost two steps ago is no longer news"
 
 
 def test_term_has_the_color_of_its_object() -> None:

@@ -164,7 +164,8 @@ class _Narrator:
         end_ns = max((span.end_ns or 0 for span in _list_last_incident(*arguments)), default=0)
         action = self._state.last_intervention
         is_user_action = action is not None and isinstance(action.body, ev.Intervened) and not action.body.is_scripted
-        has_new_write = self._write is not None and end_ns < self._state.last_intervention_ns <= self._write.started_ns
+        write = next(reversed(self._state.writes.values()), None)
+        has_new_write = write is not None and end_ns < self._state.last_intervention_ns <= write.started_ns
         if is_user_action and has_new_write:
             return []
         return list(_summarize_last_incident(*arguments))
