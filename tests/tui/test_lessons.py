@@ -412,7 +412,7 @@ async def test_challenge_hides_the_cause_until_it_is_solved() -> None:
         await user.click_text("As it happened")
         assert (user.workspace.lesson, user.simulator.page) == (None, Page.CLUSTER)
         assert user.workspace.session.cursor_time_ns < end_ns
-        assert user.workspace.session.breakpoints
+        assert user.workspace.session.demo_end_ns == end_ns
 
 
 @pytest.mark.slow
