@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+import totemviz
 from tests.model.analysis.histories import run_demo, simulate
 from tests.sim.runs import seconds
 from totemviz.events.events import WriteFinished
@@ -77,3 +78,13 @@ def test_a_late_symptom_is_explained_by_the_state_of_its_own_part():
     warning = history.timeline[find_last_event(history.timeline, "watchdog_warned")]
     span = find_topic(history, warning).span
     assert (span.node, span.state) == (warning.node, "watchdog_overdue")
+
+
+@pytest.mark.slow
+def test_a_pmxcfs_that_fails_again_after_the_reboot_is_part_of_the_outcome():
+    run = totemviz.simulate(faults=["disk_fault node=1 fault=full at=5s"])
+    run.advance("150s")
+    history = run._session.history
+    history.update(seconds(150))
+    topic = ask(history, 150)
+    assert any(span.state == "pmxcfs_failed" and span.start_ns > topic.time_ns for span in topic.related)

@@ -40,7 +40,7 @@ SAME_LINE_NS = SECOND
 
 UNCOLLAPSED_FINAL_EVENTS = 3
 
-_PARTS_AT_STAKE = (Part.WATCHDOG, Part.GUEST, Part.HA)
+_PARTS_AT_STAKE = (Part.WATCHDOG, Part.GUEST, Part.HA, Part.PMXCFS)
 """The parts whose open problems are explained with an outcome: a pending reset, a guest, and what it waits for."""
 
 _SYMPTOMS: dict[type, Part] = {
