@@ -8,7 +8,7 @@ from itertools import combinations, groupby
 
 import msgspec
 
-from totemviz.events.events import WORLD, Intervened
+from totemviz.events.events import Intervened
 from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, UndoAction, WaitAction
 from totemviz.lessons.pacing_validator import solve_and_validate_pacing
 from totemviz.lessons.quiz import Question
@@ -183,13 +183,15 @@ def _find_dead_end(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: 
 
 def _find_remaining_actions(run: LessonRun, solution: Sequence[LessonAction]) -> list[LessonAction]:
     """Return the actions of a solution that haven't yet completed a subtask."""
-    done = set()
+    done = []
     for event in run.subtask_events:
         for cause in run.session.timeline.trace_direct_causes(event.id):
             if isinstance(cause.body, Intervened):
-                done.add((cause.node, cause.body.action))
+                done.append((cause.body.action, cause.body.arguments))
                 break
-    return [action for action in solution if (getattr(action, "node", WORLD), action.__struct_config__.tag) not in done]
+    return [
+        action for action in solution if (action.__struct_config__.tag, getattr(action, "arguments", {})) not in done
+    ]
 
 
 def _try_actions(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: int) -> None:
