@@ -42,11 +42,6 @@ class CauseGraph:
         ancestors = (self._spans[span_id] for span_id in sorted(self._nx.ancestors(self.graph, span.id)))
         return list(filter(span.shares_root_with, ancestors))
 
-    def list_effects(self, span: Span) -> list[Span]:
-        """Return all spans that `span` has led to, directly or indirectly, oldest first."""
-        effects = (self._spans[span_id] for span_id in sorted(self._nx.descendants(self.graph, span.id)))
-        return list(filter(span.shares_root_with, effects))
-
 
 def trace_wait(spans: SpanLog, span: Span, now_ns: int) -> list[Span]:
     """Return the open spans that keep `span` in its state at `now_ns`, from the nearest to the most remote.

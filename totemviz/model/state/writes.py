@@ -139,12 +139,6 @@ class WriteProgress(msgspec.Struct):
         first = self.changes[0] if len(self.changes) == 1 and self.changes[0].path == self.path else None
         return first.operation if first and first.operation in (*REMOVING_OPERATIONS, "mkdir") else "write"
 
-    @property
-    def latest_change(self) -> FileOperationProgress | None:
-        """The operation that was sent last, or the first operation if none was sent yet, or None if there are none."""
-        sent = (change for change in reversed(self.changes) if change.seq >= 0)
-        return next(sent, self.changes[0] if self.changes else None)
-
 
 class WriteStage(StrEnum):
     """The stages of a change to /etc/pve, in their usual order.

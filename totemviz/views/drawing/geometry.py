@@ -70,12 +70,6 @@ class Region(NamedTuple):
         """Return whether the cell (`x`, `y`) is in the region."""
         return self.x <= x < self.right and self.y <= y < self.bottom
 
-    def contains_region(self, other: Region) -> bool:
-        """Return whether all of `other` is in the region."""
-        has_columns = self.x <= other.x and other.right <= self.right
-        has_rows = self.y <= other.y and other.bottom <= self.bottom
-        return has_columns and has_rows
-
     def overlaps(self, other: Region) -> bool:
         """Return whether two regions that aren't empty have a cell in common."""
         shares_columns = self.x < other.right and other.x < self.right
