@@ -108,5 +108,7 @@ def _choose_label(scene: ClusterScene, span: Span, shown: Label) -> Label:
         label = label_span(scene.state, span, scene.now_ns)
     if span.status.part is not Part.GUEST:
         return label
-    named = label.add_prefix(f"{format_guest(span.status.name)} ")
-    return label._replace(wordings=named.wordings + label.wordings)
+    guest = format_guest(span.status.name)
+    named = label.add_prefix(f"{guest} ")
+    short = (guest,) if span.row.is_moment else label.wordings  # HA recovers one guest after another in this place.
+    return label._replace(wordings=named.wordings + short)
