@@ -133,6 +133,8 @@ class Cascade:
                 return
             if previous.has_recovered:
                 self._add_end(previous, moment)
+        if previous is not None and span.state is State.WRITE_FAILED:  # The end of its wait is no recovery.
+            self._shown.discard(previous.id)
         if span.is_neutral:
             return
         if span.is_notable(moment.time_ns):
@@ -202,9 +204,10 @@ class Cascade:
         if is_follower and not is_in_wave and age_ns < GATHER_NS:
             heappush(self._postponed, _PostponedLink(moment.time_ns - age_ns + GATHER_NS, span.id, kind))
             return
-        self._shown.update((span.id, *span.causes))  # After its effect, a cause would be no news.
+        self._shown.add(span.id)
         self._last_seen_ns[_identify(span)] = moment.time_ns
         if not is_in_wave:
+            self._shown.update(span.causes)  # After its effect, a cause would be no news.
             self._first_link_ns[span.state, kind] = moment.time_ns
             self._append(span, kind, moment)
 

@@ -46,6 +46,11 @@ class Focus:
         """Whether anything other than the links of a cascade can be a step."""
         return self.has_visits or self.has_phases or Layer.FILE in self.layers
 
+    @property
+    def has_token_resends(self) -> bool:
+        """Whether each attempt to resend a lost token is a step. The picture of a write can't tell them apart."""
+        return self.has_visits and Layer.FILE not in self.layers
+
     def draws(self, link: Step) -> bool:
         """Return whether the picture has a place for a link of a cascade."""
         return link.spans[0].status.part in self.parts
@@ -59,7 +64,7 @@ class Focus:
             case State.FILE_WRITTEN:
                 return Layer.FILE in self.layers and not self.has_visits
             case State.TOKEN_RESENT:
-                return not self.has_visits
+                return not self.has_token_resends
             case State.MESSAGE_RESENT:
                 return not (self.has_visits and Layer.MESSAGES in self.layers)
             case State.TOKEN_TIMEOUT:

@@ -39,7 +39,7 @@ def find_stage(state: ClusterState, focus: Focus) -> Step | None:
         return None
     if isinstance(event.body, VISIT_STAGE_TYPES):
         return _find_visit_stage(state, event, focus.layers)
-    if _is_token_resend(state, event):
+    if focus.has_token_resends and _is_token_resend(state, event):
         return _create_step(event, StepKind.VISIT)
     return _find_message_stage(state, event, focus.layers) if Layer.MESSAGES in focus.layers else None
 

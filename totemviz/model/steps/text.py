@@ -36,21 +36,10 @@ def describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
         if state.write_step and state.write_step.stage is WriteStage.SENT:
             return [f"{format_node(state, event.node)} sends its change to all nodes."]
         return describe_watched_values(state)
-    match step.kind:
-        case StepKind.WRITE:
-            return write_text.describe_write_step(state)
-        case StepKind.MEMBERSHIP:
-            return membership_text.describe_membership_step(state, event.node)
-        case StepKind.SYNC:
-            return [phraser.to_sentence(describe_event(event, state))]
-        case StepKind.PACKET:
-            return _describe_packet(state, event)
-        case StepKind.QUEUED:
-            return [f"{format_node(state, event.node)} queues a message, which has to wait for the token."]
-        case StepKind.ARRIVAL:
-            return _describe_arrival(state, event)
-    names_stage = Layer.STAGES in focus.layers or not step.is_routine
-    return token_text.describe_visit(state, names_stage=names_stage, explains_copies=Layer.COPIES in focus.layers)
+    if step.kind is StepKind.WRITE:
+        return write_text.describe_write_step(state)
+    sentences = _describe_stage(step, state, event, focus)
+    return [*map(phraser.to_sentence, sentences[:1]), *sentences[1:]]  # A node without a name is `node 2`.
 
 
 def describe_situation(state: ClusterState, now_ns: int, focus: Focus, *, is_moving: bool = False) -> list[str]:
@@ -67,6 +56,22 @@ def describe_situation(state: ClusterState, now_ns: int, focus: Focus, *, is_mov
         parts=focus.parts,
     )
     return list_sentences(state, now_ns, topics)
+
+
+def _describe_stage(step: Step, state: ClusterState, event: Event, focus: Focus) -> list[str]:
+    match step.kind:
+        case StepKind.MEMBERSHIP:
+            return membership_text.describe_membership_step(state, event.node)
+        case StepKind.SYNC:
+            return [describe_event(event, state)]
+        case StepKind.PACKET:
+            return _describe_packet(state, event)
+        case StepKind.QUEUED:
+            return [f"{format_node(state, event.node)} queues a message, which has to wait for the token."]
+        case StepKind.ARRIVAL:
+            return _describe_arrival(state, event)
+    names_stage = Layer.STAGES in focus.layers or not step.is_routine
+    return token_text.describe_visit(state, names_stage=names_stage, explains_copies=Layer.COPIES in focus.layers)
 
 
 def _describe_link(step: Step, state: ClusterState, phraser: Phraser) -> list[str]:
