@@ -8,7 +8,8 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.views.cluster.situations import CUT, DROP, HANG, at, simulate, start_write
+from tests.views.cluster.situations import CUT, DROP, HANG, at, open_capture, simulate, start_write
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.status import State
 from totemviz.lessons.catalog import list_demo_paths
 from totemviz.lessons.recordings import ExampleRecording, list_recordings
@@ -19,6 +20,7 @@ from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.jobs import run_job
 from totemviz.session.pacer import FRAME_S, ROUTINE_HOLD_S, Pacer
+from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import NO_LIMIT_NS, Arrival, Stepper
 from totemviz.session.subjects import choose_opening_subject
@@ -182,6 +184,40 @@ def test_save_takes_at_most_16_steps_and_its_content_is_followed_in_detail(optio
 def test_stages_during_a_fault(fault, layers) -> None:
     steps = check_steps(Stepper(start_write(fault), layers, skips_idle_ring=True), at(20))
     assert any(step.kind is StepKind.WRITE for step in steps) == (layers == WRITE)
+
+
+@pytest.mark.slow
+def test_every_node_that_loses_quorum_has_a_step() -> None:
+    session = Simulation(*build_scenario(ClusterOptions(nodes=4, fault=("partition nodes=1,2 at=5s",))))
+    spans = [span for step in Stepper(session, FAULT).iter_steps(at(15)) for span in step.spans]
+    assert sorted(span.node for span in spans if span.state is State.NO_QUORUM) == [1, 2, 3, 4]
+
+
+@pytest.mark.slow
+def test_write_that_waits_and_then_fails_has_no_recovery_and_no_resends() -> None:
+    session = simulate(3, do.CutLinks(at=at(3), nodes=(1,)), do.WriteFile(at=at(4), node=1))
+    steps = check_steps(Stepper(session, WRITE), at(12))
+    assert {State.WRITE_SLOW, State.WRITE_FAILED} <= {span.state for step in steps for span in step.spans}
+    assert {StepKind.ENDS, StepKind.VISIT}.isdisjoint(step.kind for step in steps)
+
+
+def test_fault_just_before_the_events_of_the_latest_instant_needs_no_branch() -> None:
+    """A state that becomes notable by lasting has its step there."""
+    session = start_write()
+    session.seek(session.timeline.position_at(at(4) - 1), at(4))
+    session.intervene(do.CutPower(node=3))
+    assert len(session.branches) == 1
+
+
+def test_saved_run_opens_with_the_subject_of_its_actions() -> None:
+    assert choose_opening_subject(Session(start_write().timeline)) is Subject.WRITE
+
+
+@pytest.mark.slow
+def test_headline_about_a_node_without_a_name_is_capitalized() -> None:
+    stepper = Stepper(open_capture(0))
+    stepper.session.seek(0, 0)
+    assert all(look(stepper).headline[0][0].isupper() for _ in islice(stepper.iter_steps(), 16))
 
 
 def send_and_lose() -> Simulation:

@@ -241,7 +241,7 @@ class Simulation(Session):
         if problem := self.find_intervention_error(intervention):
             raise ValueError(problem)
         # A packet that is in flight at the cursor can arrive later in the same instant.
-        has_moved_on = world.now_ns > self.cursor.state.time_ns or intervention.explain_no_effect(world)
+        has_moved_on = world.now_ns > self.cursor_time_ns or intervention.explain_no_effect(world)
         if not self.cursor.at_end and has_moved_on:
             branch = yield from self.fork_job(self._describe(intervention))
             branch.created_by_intervention = True

@@ -26,13 +26,10 @@ def choose_opening_subject(session: Session) -> Subject:
     state = session.cursor.state
     if _has_damaged_files(state):
         return Subject.WRITE
-    if not isinstance(session, Simulation):
-        session.cascade.read_until(session.now_ns)
-        return Subject.FAULT if state.is_from_logs else _choose_for_links(session.cascade.links)
-    subjects = [_choose_for_action(each.to_event_body()) for each in session.to_scenario().interventions]
-    if Subject.FAULT in subjects:
-        return Subject.FAULT
-    return subjects[-1] if subjects else Subject.TOKEN
+    if isinstance(session, Simulation):
+        return _choose_for_actions(each.to_event_body() for each in session.to_scenario().interventions)
+    session.cascade.read_until(session.now_ns)
+    return Subject.FAULT if state.is_from_logs else _choose_for_links(session.cascade.links)
 
 
 def choose_subject_after_action(state: ClusterState, current: Subject, *, keeps_subject: bool = False) -> Subject:
@@ -61,8 +58,15 @@ def _choose_for_action(action: Intervened) -> Subject:
     return Subject.WRITE if is_single_write else Subject.FAULT
 
 
+def _choose_for_actions(actions: Iterable[Intervened]) -> Subject:
+    subjects = [Subject.TOKEN, *map(_choose_for_action, actions)]
+    return Subject.FAULT if Subject.FAULT in subjects else subjects[-1]
+
+
 def _choose_for_links(links: Iterable[Step]) -> Subject:
     spans = [span for link in links for span in (*link.spans, *link.effects)]
+    if actions := [span.intervention for span in spans if span.intervention]:  # This is a saved or exported run.
+        return _choose_for_actions(actions)
     if any(span.row.severity is Severity.FAULT for span in spans):
         return Subject.FAULT
     states = {span.state for span in spans}
