@@ -9,12 +9,14 @@ from tests.tui.sessions import started
 from totemviz.events.status import State
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.steps.layers import Subject
+from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import StepKind
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import make_default_scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.workspace import state
 from totemviz.tui.workspace.playback_clock import Motion
+from totemviz.units import MS
 
 pytestmark = pytest.mark.slow
 
@@ -66,14 +68,44 @@ async def test_subject_changes_only_when_the_user_acts_or_asks() -> None:
         assert workspace.subject is Subject.WRITE
 
 
-async def test_one_notice_offers_the_step_that_the_ring_has_passed() -> None:
+@pytest.mark.parametrize("view", ["1", "3"])
+async def test_one_notice_offers_the_step_that_the_ring_has_passed(view: str) -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         await act(user, do.CutPower(node=3), keeps_subject=True)
-        await user.press("right")
+        await user.press(view, "right")
         assert user.workspace.subject is Subject.TOKEN and user.workspace.notice
+        user.workspace.session.advance(MS)  # Playback moves on while the user reads the notice.
         await user.press("v")
         assert user.workspace.subject is Subject.FAULT
         assert user.workspace.step.spans[0].state is State.GUEST_DOWN
+
+
+async def test_down_key_of_the_timeline_simulates_the_next_step() -> None:
+    async with drive(open_sandbox(), (80, 24)) as user:
+        await act(user, HANG)
+        await user.press("2")
+        assert await list_states(user, "down", 2) == [State.PMXCFS_BLOCKED, State.WATCHDOG_OVERDUE]
+
+
+async def test_lap_that_includes_a_wait_ends_where_it_began(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(state, "MAX_UNPLAYED_WAIT_NS", MS)
+    async with drive(open_sandbox(), (80, 24)) as user:
+        user.workspace.step_size = StepSize.LAP
+        node = user.workspace.state.visit.node
+        await user.press("right")
+        assert user.workspace.state.visit.node == node
+
+
+async def test_end_of_a_demo_offers_the_comparison_although_a_hidden_step_was_passed() -> None:
+    async with drive(open_sandbox(), (80, 24)) as user:
+        workspace = user.workspace
+        await act(user, HANG)
+        workspace.subject = Subject.WRITE
+        workspace.session.demo_end_ns = 20_000 * MS
+        await user.press("right")
+        await user.press("right")
+        assert workspace.session.cursor_time_ns == workspace.session.demo_end_ns
+        assert workspace.suggested_model in workspace.notice
 
 
 async def test_second_press_skips_a_wait_and_no_press_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:

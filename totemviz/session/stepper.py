@@ -54,6 +54,7 @@ class Stepper:
         size: How far one move goes.
         skips_idle_ring: Whether a move passes over the token visits of an idle ring, as playback does.
         stops_at_outcome: Whether a move ends when a simulation has settled.
+        lap_node: The node at which a lap forward ends if it takes several jobs, or 0 for `visited_node`.
     """
 
     session: Session
@@ -61,6 +62,7 @@ class Stepper:
     size: StepSize = StepSize.STEP
     skips_idle_ring: bool = False
     stops_at_outcome: bool = True
+    lap_node: int = 0
 
     @property
     def focus(self) -> Focus:
@@ -76,6 +78,12 @@ class Stepper:
             return replace(link, waited_ns=self._measure_wait_ns(link))
         stage = find_stage(self.session.cursor.state, self.focus)
         return stage if stage is not None and stage.moment == moment else None
+
+    @property
+    def visited_node(self) -> int:
+        """The node of the latest token visit, or 0."""
+        visit = self.session.cursor.state.visit
+        return visit.node if visit is not None else 0
 
     @property
     def is_idle(self) -> bool:
@@ -121,7 +129,7 @@ class Stepper:
         """
         session = self.session
         start = session.moment
-        lap_node = self._get_lap_node()
+        lap_node = self.lap_node or self.visited_node
         end_ns = self._get_end_ns()
         session.pause_reason = None
 
@@ -211,7 +219,7 @@ class Stepper:
     def _find_previous_stage_job(self, after_id: int) -> Job[Moment | None]:
         """Find the last stage between an event and the cursor. The state can only be rebuilt forward, in sections."""
         start = self.session.moment
-        lap_node = self._get_lap_node()
+        lap_node = self.visited_node
         scout = replace(self, session=self.session.create_viewer())
         cursor = scout.session.cursor
         end = start.event_id + 1
@@ -238,10 +246,6 @@ class Stepper:
         if previous is None or self.focus.has_stages or link.kind is StepKind.ACTION:
             return 0
         return link.moment.time_ns - previous.moment.time_ns
-
-    def _get_lap_node(self) -> int:
-        visit = self.session.cursor.state.visit
-        return visit.node if visit is not None else 0
 
     def _ends_stage(self, event: Event, lap_node: int) -> bool:
         """Return whether a move ends at `event`, which the cursor is on, for any other reason than a link."""

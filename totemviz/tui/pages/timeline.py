@@ -201,7 +201,7 @@ class TimelineView(CanvasWidget, Navigable):
         """Ask the screen to move the cursor to the next step of an incident, or to the previous one if `rows` < 0.
 
         Only the sign of `rows` matters. While the view explains an event, the cursor moves along its chain of causes.
-        If there is no further step, nothing happens.
+        After the last known step, the simulation runs to the next one.
         """
         if self.picture is None or (scene := self._scene) is None or (context := self.render_context) is None:
             return
@@ -214,6 +214,8 @@ class TimelineView(CanvasWidget, Navigable):
         else:
             target = max((stop for stop in stops if stop < here), default=None)
         if target is None:
+            if rows > 0 and not self._explains:
+                self.post_message(CommandRequested("step.next"))
             return
         self._scrolled_rows = 0
         if target in links:

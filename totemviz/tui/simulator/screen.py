@@ -228,8 +228,7 @@ class SimulatorScreen(WorkspaceScreen):
 
     def action_change_subject(self) -> None:
         if self._can_leave_lesson_path() and self._can_inspect():
-            if self.page is Page.CLUSTER:
-                self.workspace.change_subject()
+            self.workspace.change_subject(is_visible=self.page is Page.CLUSTER)
             self.action_show(Page.CLUSTER)
             names = (f"[{subject}]" if subject is self.workspace.subject else subject for subject in Subject)
             self.workspace.show_notice(f"Subject: {' · '.join(names)}")

@@ -14,29 +14,26 @@ class OmissionNotices:
 
     Attributes:
         start: Where the current move began.
+        offered_link: The hidden link that the notice on the screen offers, or None.
     """
 
     def __init__(self, keymap: Keymap) -> None:
         self.start = Moment(0, -1)
+        self.offered_link: Step | None = None
         self._keymap = keymap
-        self._offer: dict[Moment, Step] = {}
-        """The link that was passed, by the place at which the notice offered it."""
+        self._has_offered = False
         self._has_explained_capture = False
 
     def allow_offer(self) -> None:
         """Let another notice offer a hidden step, because the user has acted or changed the subject."""
-        self._offer.clear()
-
-    def get_offered_link(self, moment: Moment) -> Step | None:
-        """Return the link that the notice has offered at a place, or None."""
-        return self._offer.get(moment)
+        self._has_offered = False
 
     def describe(self, stepper: Stepper) -> str:
         """Return the notice for a move that has arrived at the cursor, or "". The next move begins there."""
-        link = None if self._offer else stepper.find_hidden_link(self.start)
+        self.offered_link = None if self._has_offered else stepper.find_hidden_link(self.start)
         self.start = stepper.session.moment
-        if link is not None:
-            self._offer[self.start] = link
+        if self.offered_link is not None:
+            self._has_offered = True
             return f"Something else happened outside this picture. Press {self._keymap.describe('subject')} to see it."
         if self._has_explained_capture or not stepper.focus.has_visits:
             return ""

@@ -125,6 +125,7 @@ class Workspace:
         self.step_size = StepSize.STEP
         self._omissions = OmissionNotices(self.keymap)
         self._queued_presses = 0
+        self._lap_node = 0
         self._outcome_at: object = None
         self._boot_job: Iterator[int] | None = None
         self._frame_timer: Timer | None = None
@@ -378,6 +379,7 @@ class Workspace:
 
     def show_notice(self, text: str, *, is_optional: bool = False) -> None:
         """Replace the one-line message to the user, or clear it if `text` is empty, and redraw the screen."""
+        self._omissions.offered_link = None
         self.notice = text
         self.is_notice_optional = is_optional
         self.refresh()
@@ -517,13 +519,13 @@ class Workspace:
         else:
             self.pause()
 
-    def change_subject(self) -> None:
-        """Show the step that the notice offers, or else switch to the next subject."""
-        if link := self._omissions.get_offered_link(self.session.moment):
+    def change_subject(self, *, is_visible: bool) -> None:
+        """Show the step that the notice offers, or else switch to the next subject if the current one `is_visible`."""
+        if link := self._omissions.offered_link:
             self.pause()
             self.subject = Subject.FAULT
             self.session.show(link)
-        else:
+        elif is_visible:
             subjects = list(Subject)
             self.subject = subjects[(subjects.index(self.subject) + 1) % len(subjects)]
         self._omissions.allow_offer()
@@ -543,13 +545,14 @@ class Workspace:
         else:
             self.pause()
             self._start(Motion.WAITING)
+            self._lap_node = self.stepper.visited_node
             limit_ns = self.session.cursor_time_ns + MAX_UNPLAYED_WAIT_NS
         self._finish_frame(self.clock.run_within(self.sized_stepper.forward_job(limit_ns), PRESS_BUDGET_S))
 
     @property
     def sized_stepper(self) -> Stepper:
         """The stepper of the arrow keys."""
-        return Stepper(self.session, self.layers, self.step_size)
+        return Stepper(self.session, self.layers, self.step_size, lap_node=self._lap_node)
 
     def play(self, *, backward: bool = False) -> None:
         """Start playback, forward or backward."""
@@ -572,6 +575,8 @@ class Workspace:
         self.clock.start(motion, None if motion is Motion.REWINDING else self._create_pacer())
         self._event_count_at_start = len(self.session.timeline)
         self._omissions.start = self.session.moment
+        self._omissions.offered_link = None
+        self._outcome_at = None
         self.is_notice_optional = True
         self.notice = ""
 
@@ -611,17 +616,18 @@ class Workspace:
             self.clock.pacer = self._create_pacer()
         elif arrival is not Arrival.LIMIT:
             self.pause()
-            self.notice = self._describe_omission() or self._describe_arrival(arrival)
+            self.notice = self._describe_omission(arrival) or self._describe_arrival(arrival)
             self.is_notice_optional = arrival is not Arrival.PAUSE
         elif self.session.can_intervene and new_events > MAX_EVENTS_PER_PLAY:
             self.pause()
             self.show_notice(self.describe_event_limit())
         elif self.step is not None and self.session.moment != self._omissions.start:
-            self.notice = self._describe_omission()
+            self.notice = self._describe_omission(arrival)
         if self.clock.playing and self._frame_timer is None:
             self._frame_timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, self._play_frame)
         self.refresh()
 
-    def _describe_omission(self) -> str:
-        is_free = self.guiding_lesson is None and self.session.pause_reason is None
+    def _describe_omission(self, arrival: Arrival) -> str:
+        self._omissions.offered_link = None
+        is_free = self.guiding_lesson is None and arrival not in (Arrival.PAUSE, Arrival.END)
         return self._omissions.describe(self.stepper) if is_free else ""
