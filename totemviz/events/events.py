@@ -445,11 +445,6 @@ class LinkChanged(Observation, frozen=True, tag="link_changed", omit_defaults=Tr
     duplicate_percent: float = 0.0
     jitter_ns: int = 0
 
-    @property
-    def max_delay_ns(self) -> int:
-        """The longest time that a packet can take to arrive."""
-        return self.delay_ns + self.jitter_ns
-
 
 class QnetdConnectionsChanged(Observation, frozen=True, gc=False, tag="device_hears"):
     """The power state of the QNetd host, or the set of nodes connected to it, changed.

@@ -87,9 +87,18 @@ def _describe_link(step: Step, state: ClusterState, phraser: Phraser) -> list[st
             # An instantaneous state has already ended, but a step tells it as news.
             clause = phraser.describe_fully([replace(span, end_ns=None) for span in spans])
             details = [phraser.describe_timer(spans), spans[0].row.meaning]
+            if _follows_other_nodes(step, state):
+                clause += ", too"
     if step.waited_ns >= SECOND and state.has_times:
         clause = f"{format_duration(step.waited_ns)} later, {clause}"
     return [phraser.to_sentence(clause), *filter(None, details)]
+
+
+def _follows_other_nodes(step: Step, state: ClusterState) -> bool:
+    """Return whether other nodes or guests were already in the state that begins in a step."""
+    problems = state.spans.list_problems(step.moment.time_ns)
+    first = min(step.spans, key=lambda span: span.id)
+    return any(span.state is first.state and span.id < first.id for span in problems)
 
 
 def _describe_actions(spans: Sequence[Span], phraser: Phraser) -> str:

@@ -552,7 +552,10 @@ class Workspace:
     @property
     def sized_stepper(self) -> Stepper:
         """The stepper of the arrow keys."""
-        return Stepper(self.session, self.layers, self.step_size, lap_node=self._lap_node)
+        lacks_size = self.state.is_from_logs and self.step_size in (StepSize.HOP, StepSize.LAP)  # Logs have no token.
+        return Stepper(
+            self.session, self.layers, StepSize.STEP if lacks_size else self.step_size, lap_node=self._lap_node
+        )
 
     def play(self, *, backward: bool = False) -> None:
         """Start playback, forward or backward."""
