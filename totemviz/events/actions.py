@@ -1,4 +1,4 @@
-"""The words for each intervention, which are rendered from its fields with the Jinja2 templates in `actions.toml`."""
+"""Descriptions of interventions, rendered from the Jinja2 templates in `actions.toml`."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     Attributes:
         text: A command, such as "isolate C".
         past: A clause that can follow "because", such as "C was isolated".
-        card: The two short lines of its card. Ordinary use of the cluster, such as a write, has none.
+        card: The two short lines of the card, or None for a normal operation such as a write.
         is_lasting: Whether `past` can be followed by the duration of the fault.
     """
 
@@ -35,17 +35,17 @@ class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 @cache
 def load_actions() -> dict[str, ActionRow]:
-    """Return the rows of `actions.toml` by the name of the action."""
+    """Return the rows of `actions.toml`, keyed by action name."""
     return msgspec.toml.decode(Path(__file__).with_name("actions.toml").read_bytes(), type=dict[str, ActionRow])
 
 
 def get_action_row(action: Intervened) -> ActionRow:
-    """Return the templates for an intervention. They are empty if a file names an unknown action."""
+    """Return the templates for an intervention, or empty templates if the action is unknown."""
     return load_actions().get(action.action, ActionRow())
 
 
 def format_node_ids(nodeids: Collection[int]) -> str:
-    """Name nodes whose labels aren't known, as in `node 1 and node 2`."""
+    """Format nodes by ID, as in `node 1 and node 2`. Use this function when the node labels are unknown."""
     return join_with_and(f"node {nodeid}" for nodeid in nodeids)
 
 
@@ -60,18 +60,24 @@ def describe_past_action(action: Intervened, format_nodes: NodeFormatter) -> str
 
 
 def describe_action_card(action: Intervened, format_nodes: NodeFormatter) -> list[str]:
-    """Return the two lines of an intervention's card. Ordinary use needs one only if it has caused a problem."""
+    """Return the two lines of an intervention's card.
+
+    A normal operation, such as a write, needs a card only if it has caused a problem.
+    """
     lines = get_action_row(action).card or ("", "on {{ node|nodes }}")
     return [_render(line, action, format_nodes) for line in lines]
 
 
 def apply_to_nodes(action: Intervened, nodeids: Sequence[int]) -> Intervened:
-    """Return a copy of an intervention whose descriptions name all of `nodeids` instead of its own node."""
+    """Return a copy of an intervention with its node replaced by `nodeids`, for use in descriptions."""
     return msgspec.structs.replace(action, arguments=action.arguments | {"node": [*filter(None, nodeids)]})
 
 
 def _render(source: str, action: Intervened, format_nodes: NodeFormatter) -> str:
-    """Render a template. Fall back to the action's name, because a file of events can have any arguments."""
+    """Render a template, or return the action's name if rendering fails.
+
+    Rendering can fail because an event file can contain arbitrary arguments.
+    """
     from jinja2 import TemplateError  # noqa: PLC0415 - The import is slow.
 
     try:
@@ -82,7 +88,7 @@ def _render(source: str, action: Intervened, format_nodes: NodeFormatter) -> str
 
 
 def _format_endpoints(fields: Any, endpoints: int | str | Sequence[int | str], qnetd: str = "the QNetd host") -> str:
-    """Name one or more nodes, which can include the QNetd host."""
+    """Format the names of one or more endpoints, each of which is a node or the QNetd host."""
     if isinstance(endpoints, int | str):
         endpoints = [endpoints]
     nodeids = [endpoint for endpoint in endpoints if isinstance(endpoint, int)]

@@ -39,7 +39,7 @@ class MembershipStatuses:
 
         statuses = {}
         for nodeid in absent:
-            # After all nodes have stopped, the last one to start again is late, but it hasn't been removed.
+            # After all nodes have stopped, the last node to restart counts as late rather than removed.
             is_late = nodeid not in left and self._states[nodeid] is State.INACTIVE
             if not is_late and (is_larger_side or nodeid in stopped):
                 statuses[nodeid] = Status(Part.MEMBERSHIP, State.REMOVED, peers=tuple(members))

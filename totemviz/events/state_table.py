@@ -30,10 +30,10 @@ class Severity(StrEnum):
 
 
 class StateSubject(StrEnum):
-    """What a state's card is about. Two spans with the same subject repeat each other.
+    """The kind of entity that a state describes. Spans with the same state and subject count as repeats.
 
     A program is a daemon or a command on one node. For a state of the cluster, such as a token timeout, it doesn't
-    matter which node has reported it.
+    matter which node reported the state.
     """
 
     NODE = auto()

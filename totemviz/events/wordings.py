@@ -1,4 +1,4 @@
-"""The syntax of the wordings in `states.toml`. No other module looks inside a wording."""
+"""The template syntax of the wordings in `states.toml`. No other module parses wordings."""
 
 from __future__ import annotations
 

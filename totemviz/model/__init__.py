@@ -5,6 +5,6 @@ Each package imports only the previous ones:
 - `state` applies the events in order, which yields the state at a moment, the spans, and their causes.
 - `narration` describes events and states in English.
 - `debugger` moves a cursor through the timeline, with conditions and breakpoints.
-- `steps` decides where the arrow keys stop in a picture, and what the headline says there.
+- `steps` determines where the arrow keys stop, and provides the headline for each stop.
 - `analysis` looks at a whole run: its cards, its outcome, and why an event happened.
 """

@@ -95,11 +95,11 @@ class LogEvent(StrEnum):
 
 
 class StatedStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A status that a message reports for its own node, or for the `{host}`, `{peer}`, or `{guest}` in it.
+    """A status that a message reports for the node that logged it, or for its `{host}`, `{peer}`, or `{guest}`.
 
     Attributes:
         detail: The `detail` of the status. If it contains `{peer}`, the status is about the message's own node.
-        ends: If this isn't empty, the message counts only while the part is in one of these states.
+        ends: If this isn't empty, the status applies only while the part is in one of these states.
     """
 
     part: Part
@@ -120,7 +120,7 @@ class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False)
         is_routine: Whether reports leave the message out, because it is part of normal operation or only accompanies
             another message.
         is_routine_at_startup: Whether the message is routine while the daemons on its host are starting.
-        is_serious: Whether the message names a failure or its reason, so that a report can open with it.
+        is_serious: Whether the message describes a failure or its cause. A report can begin with such a message.
         event: What the message states, if anything.
         statuses: The statuses that the message states.
     """

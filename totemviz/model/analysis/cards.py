@@ -101,7 +101,7 @@ class Card:
 
     @property
     def spread_ns(self) -> int:
-        """How long after `time_ns` the step had happened to all its subjects, or 0 if that was at the same time."""
+        """The time from `time_ns` until the last subject was affected, or 0 if all were affected together."""
         firsts = {span.subject: span for span in reversed(self.spans)}
         return measure_spread_ns(firsts.values(), self.edge)
 
@@ -253,7 +253,7 @@ def locate(span: Span, edge: Edge) -> tuple[int, EventId]:
 
 
 def measure_spread_ns(spans: Iterable[Span], edge: Edge) -> int:
-    """Return the time between the first and the last start or end of some spans, or 0 if it is too short to show."""
+    """Return the time from the earliest to the latest `edge` of `spans`, or 0 if it is too short to show."""
     times_ns = [locate(span, edge)[0] for span in spans]
     spread_ns = max(times_ns) - min(times_ns)
     return spread_ns if spread_ns >= SAME_TIME_NS else 0
@@ -393,10 +393,10 @@ def _merge(earlier: Card, card: Card) -> None:
 
 
 def _get_owner(span: Span) -> int | str:
-    """Return the node or the guest that has reported a span."""
+    """Return the node or guest that a span belongs to."""
     return span.node or span.status.name
 
 
 def _is_injected(span: Span) -> bool:
-    """Return whether a span is an intervention other than ordinary use of the cluster."""
+    """Return whether a span is an intervention, excluding normal operations such as writes."""
     return span.intervention is not None and get_action_row(span.intervention).card is not None

@@ -1,4 +1,4 @@
-"""Ranks and describes the ways in which runs end, for both repeated runs and dials."""
+"""Ranks and describes the outcomes of repeated runs and dial runs."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def format_share(count: int, total: int) -> str:
 def describe_ending(outcomes: Sequence[Outcome], label: Callable[[str], str] = str) -> list[str]:
     """Return the clauses that are true of all `outcomes`, which must have the same ending.
 
-    Nodes are named if they are always the same. `label` returns the text for a host name.
+    Nodes are listed by name if they are the same in every outcome. `label` converts a host name to display text.
     """
     first = outcomes[0]
 

@@ -41,7 +41,7 @@ SAME_LINE_NS = SECOND
 UNCOLLAPSED_FINAL_EVENTS = 3
 
 _PARTS_AT_STAKE = (Part.WATCHDOG, Part.GUEST, Part.HA, Part.PMXCFS)
-"""The parts whose open problems are explained with an outcome: a pending reset, a guest, and what it waits for."""
+"""The parts whose ongoing problems, such as a pending reset, are included in the explanation of an outcome."""
 
 _SYMPTOMS: dict[type, Part] = {
     ev.WatchdogWarned: Part.WATCHDOG,
@@ -52,7 +52,10 @@ _SYMPTOMS: dict[type, Part] = {
 
 
 class Change(NamedTuple):
-    """The start or the end of a span. `related` has the spans to explain with it, such as those of other nodes."""
+    """The start or end of a span.
+
+    `related` lists other spans to include in the explanation, such as those of other nodes.
+    """
 
     span: Span
     edge: Edge = Edge.START
@@ -80,7 +83,7 @@ class Reason(NamedTuple):
         event: The event at which it happened, or None for a remark about the previous line.
         meaning: A sentence that teaches why this matters, or "".
         card: The card that shows it, or None.
-        spread_ns: How much later it had happened to all the nodes that it names, or 0.
+        spread_ns: The delay until the last node was affected, or 0.
     """
 
     text: str
@@ -96,10 +99,10 @@ class Reason(NamedTuple):
 def choose_topic(
     history: History, cursor_id: ev.EventId, now_ns: int, picked_id: ev.EventId = -1, step: Step | None = None
 ) -> Topic:
-    """Return what a user who asks "why?" at the event `cursor_id` and the time `now_ns` most likely means.
+    """Return the topic to explain when the user asks "why?" at the event `cursor_id` and the time `now_ns`.
 
-    This is the current `step` or the event that the user has picked, or else the worst outcome of the latest incident,
-    or else the result of the latest action. `history` must be up to date.
+    The current `step` or the selected event has priority, followed by the worst outcome of the latest incident, and
+    then by the result of the latest action. `history` must be up to date.
     """
     if step is not None and step.spans:
         first, *others = (history.spans[span.id] for span in step.spans)
@@ -212,7 +215,7 @@ def explain(
         cursor: Any cursor on the run's timeline. It doesn't move.
         topic: The result of `choose_topic` or `find_topic`.
         effects: The results of reruns, by the ID of the omitted action. An action that matters becomes a cause.
-        now_ns: The time that decides the tenses and the timers, or 0 for the end of the history.
+        now_ns: The reference time for verb tenses and timers, or 0 for the end of the history.
     """
     if not isinstance(topic, Change):
         return list(_explain_event(cursor, topic))
@@ -252,7 +255,7 @@ def _list_causes(history: History, topic: Change) -> list[Span]:
 
 
 def _group_spans(spans: list[Span]) -> list[list[Span]]:
-    """Group the spans that state one fact, for the same reasons, at about one time. The groups are in time order."""
+    """Group spans that have the same fact, the same root causes, and similar times. The groups are in time order."""
     groups: defaultdict[object, list[list[Span]]] = defaultdict(list)
     by_id = {span.id: span for span in spans}
     for _, span in sorted(by_id.items()):

@@ -47,7 +47,7 @@ class Cursor:
         return forked
 
     def copy(self) -> Cursor:
-        """Return a cursor at the same position that moves independently."""
+        """Return an independent cursor at the same position."""
         clone = Cursor(self.timeline)
         clone.state = self.state.copy()
         clone._checkpoints = self._checkpoints.copy()
@@ -83,7 +83,10 @@ class Cursor:
         self._apply_pending_reports()
 
     def stop_at(self, position: int) -> None:
-        """Move to an event, but leave out the later status reports of its instant, so that they can follow singly."""
+        """Move to an event without applying later status reports that have the same timestamp.
+
+        Those reports can then be shown one at a time.
+        """
         self._replay_from_checkpoint(position)
 
     def _replay_from_checkpoint(self, position: int) -> None:
@@ -162,5 +165,8 @@ class Cursor:
 
 
 def _ends_by(state: ClusterState, position: int) -> bool:
-    """Return whether a state includes no event after `position`. Its status reports can be ahead of the rest."""
+    """Return whether a state includes no events after `position`.
+
+    The spans are checked separately because they can be ahead of the rest of the state.
+    """
     return max(state.event_id, state.spans.event_id) <= position

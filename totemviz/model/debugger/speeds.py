@@ -1,4 +1,4 @@
-"""The playback speeds that a user or a lesson chooses from. At 1, an idle ring runs in real time."""
+"""The available playback speeds. At speed 1, an idle ring runs in real time."""
 
 from __future__ import annotations
 

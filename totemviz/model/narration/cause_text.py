@@ -1,4 +1,4 @@
-"""The words that follow "because". They name every root cause of an effect, or none."""
+"""Builds the clauses that follow "because". They list either all root causes of an effect or none of them."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ from totemviz.model.state.periods import collect_roots, is_part_of
 from totemviz.model.state.spans import Span, SpanLog
 
 MAX_CAUSES = 2
-"""The most clauses that can follow "because". One clause covers the same fault on any number of nodes."""
+"""The maximum number of clauses after "because". One clause covers the same fault on any number of nodes."""
 
 SYMPTOMS = frozenset({State.TOKEN_TIMEOUT, State.HA_MISSING, State.AWAITING_LOCK, State.LOCK_EXPIRED})
-"""The states in which a cluster only notices a failure. They explain nothing, even if a recording begins with them."""
+"""The states that are only symptoms of a failure. They aren't reported as causes, even at the start of a recording."""
 
 
 def list_causes(log: SpanLog, effects: Sequence[Span], phraser: Phraser, periods: Sequence[Span] = ()) -> list[str]:
-    """Return clauses for all roots of `effects`, oldest first.
+    """Return clauses for all root causes of `effects`, oldest first.
 
-    The list is empty if there are too many roots, or if one of the effects has no cause that is worth naming. If the
-    roots' `periods` from `list_periods` are given, the clauses also say how long the faults lasted.
+    The list is empty if there are too many root causes, or if an effect has no meaningful cause. To include the
+    duration of each fault, pass the result of `list_periods` as `periods`.
     """
     groups: dict[object, list[Span]] = {}
     for root_id in sorted(collect_roots(effects)):
@@ -34,7 +34,7 @@ def list_causes(log: SpanLog, effects: Sequence[Span], phraser: Phraser, periods
 
 
 def _classify(root: Span) -> object:
-    """Return a key that is equal for roots that differ only in their nodes."""
+    """Return a key for grouping root causes that differ only in their nodes."""
     if root.intervention is None:
         return root.state
     return repr(apply_to_nodes(root.intervention, ())), bool(root.node)
@@ -51,7 +51,10 @@ def _describe_roots(roots: list[Span], phraser: Phraser, periods: Sequence[Span]
 
 
 def _describe_duration(actions: list[Span], periods: Sequence[Span]) -> str:
-    """Return words such as ` for 20.0 s` if the states that `actions` set began and ended together, or else ""."""
+    """Return the duration of the faults caused by `actions`, such as ` for 20.0 s`.
+
+    Return "" unless all the faults began together and ended together.
+    """
     action_ids = collect_roots(actions)
     faults = [period for period in periods if action_ids.intersection(period.causes) and not period.row.card]
     match [*{(fault.start_ns, fault.end_ns, fault.next_state) for fault in faults}]:

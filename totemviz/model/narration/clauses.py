@@ -23,7 +23,7 @@ class Phraser:
         names: The name of each node in the text, by node ID.
         now_ns: The time of which the text speaks.
         is_recorded: Whether the nodes come from a recording, which can miss some of them or their IDs.
-        is_retrospective: Whether even the states that haven't ended are in the past tense, as in a report on old logs.
+        is_retrospective: Whether to use the past tense even for ongoing states, as in a report on old logs.
     """
 
     names: Mapping[int, str]

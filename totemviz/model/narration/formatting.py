@@ -42,7 +42,7 @@ RULE_NAMES: dict[str, str] = {
     ProtocolRule.QUORUM: "quorum",
     ProtocolRule.FENCING: "fencing",
 }
-"""The name of each rule, in the form that follows the word "without"."""
+"""The display name of each rule, phrased to follow the word "without"."""
 
 
 def format_wall_time(state: ClusterState, time_ns: int) -> str:

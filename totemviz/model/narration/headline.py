@@ -1,6 +1,7 @@
 """The headline for a position between two steps. For the headline of a step, see `totemviz.model.steps.text`.
 
-It describes the event at the cursor, or else the worst open states, the last incident's outcome, or a healthy ring.
+The headline describes the first of these that applies: the event at the cursor, the worst ongoing states, the last
+incident's outcome, or a healthy ring.
 """
 
 from __future__ import annotations
@@ -80,7 +81,7 @@ def list_sentences(state: ClusterState, now_ns: int = 0, topics: Topics = ALL_TO
 
 
 def describe_result(state: ClusterState, now_ns: int) -> str:
-    """Return one sentence about the worst effects of the last incident, whether or not they are over, or else ""."""
+    """Return a sentence about the last incident's worst effects, past or ongoing, or "" if there are none."""
     ended = _list_last_incident(state, state.spans.event_id, ALL_TOPICS.parts)
     ongoing = [period for period in list_periods(state.spans, now_ns) if period.end_ns is None]
     return next(iter(summarize(state.spans, ended + ongoing, Phraser.with_labels(state, now_ns))), "")

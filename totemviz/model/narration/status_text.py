@@ -14,7 +14,7 @@ from totemviz.model.state.spans import Span
 from totemviz.units import MS
 
 SAME_TIME_NS = 100 * MS
-"""Times that differ by less than this are shown as one, because the screen has tenths of a second."""
+"""Times that differ by less than this are treated as equal, because the display resolution is 0.1 s."""
 
 
 def fill_wording(
@@ -22,8 +22,8 @@ def fill_wording(
 ) -> str:
     """Return a wording for one or more spans of the same state, or "" if a required placeholder has no value.
 
-    For several spans, `{left}` refers to the earliest deadline, and `{detail}` has a value only if they agree on it.
-    `overrides` replaces the values of placeholders.
+    For several spans, `{left}` refers to the earliest deadline, and `{detail}` has a value only if all spans have the
+    same detail. `overrides` replaces the values of placeholders.
     """
     nodes = sorted({span.node for span in spans} - {WORLD})
     peers = sorted({peer for span in spans for peer in span.status.peers})
@@ -63,7 +63,7 @@ def format_time_left(spans: Sequence[Span], now_ns: int) -> str:
 
 
 def _format_links(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
-    """Name the links between the nodes and their peers, as in `between A and B` or `from C to A and B`."""
+    """Describe the network links between the nodes and their peers, as in `between A and B` or `from C to A and B`."""
     links = [{span.node, peer} for span in spans for peer in span.status.peers]
     if not links:
         return ""
@@ -82,7 +82,7 @@ def _format_name(span: Span) -> str:
 
 
 def _format_range(durations_ns: Sequence[int]) -> str:
-    """Return a duration that holds for all of `durations_ns`, such as `6 s` or `6 s to 11.0 s`, or "" if one is 0."""
+    """Format the range of `durations_ns`, such as `6 s` or `6 s to 11.0 s`. Return "" if any duration is 0."""
     shortest_ns = min(durations_ns)
     longest_ns = max(durations_ns)
     if shortest_ns <= 0:

@@ -18,7 +18,7 @@ from totemviz.model.state.spans import Span, SpanLog
 from totemviz.units import SECOND
 
 _OBVIOUS_STEPS = (State.WATCHDOG_EXPIRED, State.SEPARATED, State.KNET_DOWN, State.JOIN_STORM)
-"""The intermediate states that explanations omit because they restate another state, or are named anyway."""
+"""The intermediate states that explanations omit because they restate another state or appear elsewhere."""
 
 _INTERNAL_PARTS = (Part.FSYNC, Part.TOKEN, Part.LOCK, Part.WATCHDOG)
 """The parts whose states can explain an effect, but aren't worth naming as a second effect."""
@@ -61,7 +61,10 @@ def _find_steps(log: SpanLog, effects: Sequence[Span], periods: Sequence[Span]) 
 
 
 def _is_same_step(span: Span, period: Span) -> bool:
-    """Return whether a period has `span`, or its twin on another node, which would otherwise seem to be unaffected."""
+    """Return whether a period contains `span` or an equivalent span on another node.
+
+    Without the equivalent spans, the other nodes would appear to be unaffected.
+    """
     is_twin = (span.state, span.roots) == (period.state, period.roots) and abs(span.start_ns - period.start_ns) < SECOND
     return is_twin or is_part_of(span, period)
 
@@ -78,7 +81,7 @@ def _list_other_effects(periods: Sequence[Span], worst: Sequence[Span], causes: 
 
 
 def _select_related(periods: Sequence[Span], worst: Sequence[Span]) -> list[Span]:
-    """Return the faults in `periods` that the roots of `worst` explain completely."""
+    """Return the faults in `periods` whose root causes are all shared with `worst`."""
     roots = collect_roots(worst)
     effects = (period for period in periods if period.row.card and period.row.severity is Severity.FAULT)
     return [effect for effect in effects if roots.issuperset(effect.roots)]
@@ -101,7 +104,7 @@ def _choose_addition(
 
 
 def _explain(log: SpanLog, causes: Sequence[str], steps: Sequence[Span], phraser: Phraser) -> str:
-    """Join the clauses for the root causes. After a single cause, add the worst step that followed from it."""
+    """Join the clauses for the root causes. If there is only one cause, append its worst intermediate effect."""
     groups = group_by_state(step for step in filterfalse(log.is_origin, steps) if step.state not in _OBVIOUS_STEPS)
     if not groups or len(causes) > 1:
         return " and ".join(causes)

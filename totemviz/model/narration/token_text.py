@@ -23,8 +23,8 @@ def describe_visit(state: ClusterState, *, names_stage: bool, explains_copies: b
 
     Args:
         state: The cluster state.
-        names_stage: Whether to say what the stage did, and not only where the token is.
-        explains_copies: Whether to say why the node keeps or discards its copy of a lost message.
+        names_stage: Whether to describe the stage's result rather than just the token's position.
+        explains_copies: Whether to explain why the node keeps or discards its copy of a lost message.
     """
     visit = state.visit
     if explains_copies and visit and visit.checked is None and (decision := describe_copy_decision(state, visit.node)):
@@ -104,7 +104,7 @@ def describe_full_window(state: ClusterState, queued: int) -> list[str]:
 
 
 def describe_contents(state: ClusterState, nodeid: int, seqs: Sequence[int]) -> list[str]:
-    """Say what some messages of a node's ring carry. The list is empty if that is unknown."""
+    """Describe the contents of the given messages in a node's ring. Return [] if the contents are unknown."""
     ring_id = state.nodes[nodeid].ring_id
     messages = (state.deliveries.find_message(ring_id, seq) for seq in seqs)
     contents = [content for message in filter(None, messages) for content in message.contents]

@@ -35,7 +35,7 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
 
 
 def on_datagram_received(state: ClusterData, event: ev.Event, body: ev.DatagramReceived) -> None:
-    """In a capture, let the event's node deliver a multicast that it has received in order."""
+    """In a capture, infer the delivery of a multicast that the event's node received in order."""
     if state.has_uninferred_deliveries and body.kind == "mcast":
         _infer_deliveries(state)
 

@@ -96,7 +96,7 @@ class NodeSnapshot(msgspec.Struct):
     queue: int = UNKNOWN
     """The number of messages that are waiting for the token."""
     has_test_message: bool = False
-    """Whether the user has asked the node to send a test message since it last emptied its queue."""
+    """Whether the user has requested a test message since the node last emptied its send queue."""
     sent_last_visit: int = 0
     """The number of messages that the node sent or resent in its last complete token visit. It is part of the fcc."""
 
@@ -154,7 +154,7 @@ class NodeSnapshot(msgspec.Struct):
 
     @property
     def unanswered(self) -> frozenset[int]:
-        """In the gather state, the nodes that have neither agreed nor been counted as failed."""
+        """The nodes that have neither agreed nor been marked as failed during the gather state."""
         return frozenset(self.proc).difference(self.failed, self.answered)
 
     @property

@@ -53,7 +53,10 @@ def on_retransmit_checked(state: ClusterData, event: ev.Event, body: totem.Retra
 
 
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
-    """Record that a node is to send a test message. A message's content is known only once it is on the network."""
+    """Record that a node has a test message to send.
+
+    This flag is needed because a message's content is unknown until the message is sent.
+    """
     if body.action == "send" and not body.has_no_effect:
         state.get_or_add_node(event).has_test_message = True
 

@@ -61,7 +61,7 @@ def group_rings(state: ClusterState) -> list[RingGroup]:
         if nodeid not in unassigned:
             continue
         members = _find_members(state, witness)
-        # A corosync that resumes changes its view an instant before it reports that it runs again.
+        # When corosync resumes, its view of the membership changes just before it is reported as running.
         if nodeid in stalled and not (members | set(witness.members)).isdisjoint(state.nodes.keys() - unassigned):
             continue
         groups.append(_create_group(state, witness, members & unassigned))

@@ -1,4 +1,4 @@
-"""A node's latest messages: those that it has delivered, followed by those that it has yet to deliver."""
+"""The list of a node's latest messages, with delivered messages first and pending messages last."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from totemviz.protocols.totem.effects import RingId
 
 
 class SlotStatus(Enum):
-    """What a node has of one message.
+    """The status of one message on a node.
 
     Attributes:
         DELIVERED: Totem has delivered the message on the node.
         HELD: The node has the message, but hasn't delivered it.
-        MISSING: The node's copy was lost, or the node has requested another.
-        AWAITED: The node's copy is in flight, or waits in its socket.
+        MISSING: The node's copy was lost, or the node has requested a retransmission.
+        AWAITED: The node's copy is in flight or is waiting in the node's socket.
         UNKNOWN: A recording doesn't show what became of the node's copy.
         NEW_RING: The slot has no message. It marks a new membership, in which the sequence numbers start again.
     """
@@ -33,7 +33,7 @@ class SlotStatus(Enum):
 
 
 class Slot(NamedTuple):
-    """One place in a node's sequence of messages. `message` is None if its sender and contents aren't known."""
+    """One position in a node's message sequence. `message` is None if the sender and contents are unknown."""
 
     status: SlotStatus
     seq: int = 0
@@ -41,7 +41,7 @@ class Slot(NamedTuple):
 
 
 def list_slots(state: ClusterData, nodeid: int, count: int) -> list[Slot]:
-    """Return a node's latest `count` slots, oldest first, or none if it has no membership.
+    """Return a node's latest `count` slots, oldest first, or [] if the node has no membership.
 
     If more than `count` messages are undelivered, return the oldest of them, because they hold up the rest.
     """
@@ -80,7 +80,10 @@ def _iter_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator[
 
 
 def _infer_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator[Slot]:
-    """Yield the slots that follow a node's delivery log in a capture. That log catches up only at a token pass."""
+    """Yield the slots for captured messages that aren't in a node's delivery log yet.
+
+    The delivery log is updated only when the token is passed.
+    """
     messages = state.multicasts.messages
     aru = state.multicasts.get_aru(nodeid, ring_id)
     logged_seq = state.deliveries.get_highest_seq(nodeid)
@@ -89,7 +92,8 @@ def _infer_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator
     token = node.last_token if node.ring_id == ring_id else None
     missing = {seq for seq in seqs if nodeid in messages[ring_id, seq].requested_by}
     if token and token.aru_addr == nodeid and aru <= token.aru < token.seq:
-        missing |= {token.aru + 1} - seqs  # The node has lowered the aru for a message that the capture lacks too.
+        # The node lowered the aru for a message that is also missing from the capture.
+        missing |= {token.aru + 1} - seqs
     for seq in sorted(seqs | missing):
         progress = messages.get((ring_id, seq))
         if seq <= aru:

@@ -25,7 +25,10 @@ IMMEDIATE_NS = MS
 """How soon a change must follow an intervention to count as its direct effect."""
 
 NEAR_MISS_NS = 20 * SECOND
-"""A recovery this close to a deadline was luck, because an outage can cost one HA round of 10 s at each end."""
+"""A recovery this close to a deadline counts as a near miss.
+
+The start and the end of an outage can each add a delay of one HA round (10 s).
+"""
 
 
 class Span(msgspec.Struct, frozen=True, gc=False):
@@ -91,7 +94,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def subject(self) -> tuple[int, str]:
-        """The node ID and the name of what the state is about, according to the table."""
+        """The node ID and name of the state's subject, as defined in the state table."""
         match self.row.subject:
             case StateSubject.CLUSTER:
                 return WORLD, ""
@@ -101,7 +104,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def fact(self) -> tuple[object, ...]:
-        """What the span says about its subject. Spans can share a card or a line only if this is equal."""
+        """A key for the fact that the span records. Only spans with equal keys can share a card or a line."""
         if self.intervention is not None:
             return self.intervention.action, repr(self.intervention.arguments)
         program = self.status.name if self.row.subject is StateSubject.PROGRAM else ""
@@ -109,7 +112,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def margin_ns(self) -> int:
-        """How long before its deadline the part recovered, or 0 if it didn't."""
+        """The time left until the deadline when the part recovered, or 0 if it didn't recover in time."""
         match self.status.deadline_ns, self.end_ns, self.next_state:
             case int(deadline_ns), int(end_ns), State.OK:
                 return max(0, deadline_ns - end_ns)
@@ -122,7 +125,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def is_outcome(self) -> bool:
-        """Whether the span can be named as the result of an incident."""
+        """Whether the span can be reported as the result of an incident."""
         return self.row.is_outcome or self.is_near_miss
 
     def has_ended(self, now_ns: int) -> bool:
@@ -299,7 +302,10 @@ class SpanLog:
         return replace(span, causes=_list_ids([*causes, *steps]))
 
     def _find_reported_action(self, span: Span) -> list[Span]:
-        """Return the intervention that set a state. If it only widened a fault, include the earlier interventions."""
+        """Return the interventions that caused a state.
+
+        If the latest intervention only extended a fault to more peers, the earlier interventions are included.
+        """
         if span.status.action not in self._spans:
             return []
         action_ids = [span.status.action]

@@ -38,7 +38,10 @@ class RunningTimer(NamedTuple):
 
 
 def find_timeout(node: NodeSnapshot, state: ClusterState) -> RunningTimer | None:
-    """Return a gathering node's consensus timer, or else its token timer. Return None if it isn't known to run."""
+    """Return a node's consensus timer in the gather state, or its token timer in any other state.
+
+    Return None if the timer isn't known to be running.
+    """
     if node.state == GATHER:
         name = totem.TotemTimer.CONSENSUS
         since_ns = node.state_since_ns

@@ -56,7 +56,7 @@ class TokenVisit(msgspec.Struct):
         return (len(self.checked.resent) if self.checked else 0) + (self.multicast.count if self.multicast else 0)
 
     def apply_stages(self, token: totem.TokenReceived) -> totem.TokenReceived:
-        """Return the received token with the changes that stages 2 and 3 have made to its rtr and its seq so far."""
+        """Return the received token, with its rtr and seq updated by stages 2 and 3 if they have run."""
         if self.checked:
             unanswered = (seq for seq in token.rtr if seq not in self.checked.resent)
             token = msgspec.structs.replace(token, rtr=(*unanswered, *self.checked.requested))
