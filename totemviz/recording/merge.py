@@ -116,7 +116,7 @@ def _order_event(event: LoggedEvent) -> tuple[int, bool]:
 
 
 def _date_pause(event: LoggedEvent, captured: Timeline, begin_ns: int) -> LoggedEvent:
-    """Return an event unchanged, unless it starts a pause before the node's last packet (rule L4)."""
+    """Correct the start of a pause if it precedes the node's last packet (rule L4). Other events are unchanged."""
     if event.state is not State.COROSYNC_PAUSED or event.line is None:
         return event
     first = captured.position_at(event.time_ns - begin_ns) + 1
@@ -187,7 +187,10 @@ class _Merger:
         """The log's version of each captured event that a log shows too."""
         self._new_ids = array("q")
         self._departures: dict[int, LogLine] = {}
-        """The line that says that a node has left. Only a later membership might show that it is the smaller side."""
+        """The line that reported each node's departure.
+
+        It might take a later membership to show that the node is in the smaller partition.
+        """
         self.writer.append(0, ev.WORLD, ev.NO_CAUSE, replace(started, epoch_ns=epoch_ns), not are_timeouts_known)
 
     def add_capture(self, capture: Recording, begin_ns: int) -> None:
@@ -282,7 +285,7 @@ class _Merger:
         self._new_ids.append(new_id)
 
     def _adapt(self, body: ev.Body, lead_ns: int) -> ev.Body:
-        """Return a body with the event IDs and the times of the merged timeline."""
+        """Return an event body with its event IDs and times converted to the merged timeline."""
         if isinstance(body, ev.DatagramReceived) and body.sent != ev.UNKNOWN:
             return replace(body, sent=self._new_ids[body.sent])
         if isinstance(body, Status) and body.since_ns is not None:

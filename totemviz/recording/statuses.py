@@ -148,9 +148,9 @@ class StatusWriter:
         self._unreachable: defaultdict[int, set[int]] = defaultdict(set)
         """The hosts to which each node has lost its last link."""
         self._missed_by: defaultdict[int, set[tuple[int, _Source]]] = defaultdict(set)
-        """The (witness, source) of each report that a node has left, since it was last seen."""
+        """For each node, the (witness, source) pairs that have reported its departure since it was last seen."""
         self._stalls: dict[int, Status] = {}
-        """The status of the token on each node whose stall outlasts new memberships."""
+        """The token status of each node whose stall persists across membership changes."""
         self._handlers: dict[type, Callable[[int, Any], object]] = {
             ev.RunStarted: lambda _, body: self._nodes.extend(info.nodeid for info in body.nodes),
             ev.NodeAdded: lambda node, _: self._nodes.append(node),
@@ -308,10 +308,10 @@ class StatusWriter:
         if body.members:
             stopped = [peer for peer in self._nodes if board.get_state(peer, Part.COROSYNC) in _COROSYNC_STOPPED]
             self._report_all(self._memberships.install(body.members, body.left, stopped))
-        elif gone or len(body.joined) > 1 or not is_first:  # Otherwise, the node has only joined itself.
+        elif gone or len(body.joined) > 1 or not is_first:  # Skip a first membership in which only this node joined.
             lacks_peers = any((node, board.source) in witnesses for witnesses in self._missed_by.values())
             if lacks_peers and body.joined:
-                self._forget_membership(node)  # Without a list, it is unknown whether its side is now the larger one.
+                self._forget_membership(node)  # Without a member list, the size of the node's partition is unknown.
             self._report_all(self._memberships.change(node, body.joined, gone))
         for peer in gone:
             if peer not in self._witnesses[board.source]:
@@ -333,7 +333,7 @@ class StatusWriter:
             board.withdraw(node, {Part.KNET})
 
     def _note_departures(self, node: int, gone: list[int]) -> None:
-        """Note the peers that have left. One that leaves twice must have returned at an unknown time."""
+        """Record the peers that have left. A peer that leaves twice must have rejoined at an unknown time."""
         witness = node, self._board.source
         for peer in gone:
             if witness in self._missed_by[peer]:
@@ -342,7 +342,7 @@ class StatusWriter:
             self._missed_by[peer].add(witness)
 
     def _note_return(self, peer: int) -> None:
-        """Handle a sign of life from a peer. If its corosync had stopped, the time of the start is unknown."""
+        """Record that a peer is active. If corosync had stopped on the peer, it restarted at an unknown time."""
         if self._board.get_state(peer, Part.COROSYNC) in (State.COROSYNC_DOWN, State.COROSYNC_EXITED):
             self._board.report(peer, Status(Part.COROSYNC, State.UNKNOWN))
 
@@ -371,7 +371,7 @@ class StatusWriter:
             links[body.host, body.link] = body.change == "up"
         else:  # knet also names a best link when all links are down.
             links.setdefault((body.host, body.link), True)
-        # A capture shows all links, but a log has a line of its own for the loss of the last one.
+        # A capture shows all links, whereas a log reports the loss of the last link in a separate line.
         has_link = any(is_up for (host, _), is_up in links.items() if host == body.host)
         if not has_link and self._board.source is _Source.CAPTURE:
             self._unreachable[node].add(body.host)

@@ -38,7 +38,7 @@ def apply_if_valid(change: Callable[[CorosyncConf], CorosyncConf], conf: Corosyn
 
 
 def find_totem_key_error(key: str) -> str:
-    """Return an error message unless `key` is an integer key of the totem section, in which case return ""."""
+    """Return "" if `key` is an integer setting in the totem section, or an error message otherwise."""
     return "" if key in TOTEM_KEYS else f"unknown key {key[:40]!r}; {suggest_names(TOTEM_KEYS, key)}"
 
 

@@ -1,4 +1,4 @@
-"""Keeps the meaning of the runs that earlier versions saved."""
+"""Upgrades runs saved by earlier versions so that their behavior stays the same."""
 
 from __future__ import annotations
 

@@ -213,8 +213,8 @@ class Dfsm:
         if call is not None:
             self._waiting[count] = call
             self._process.emit(ChangeQueued(call.call_id, count, call.operation, call.path))
-        # The sender also waits for the delivery. If it applied the change now,
-        # its order could differ from that of the other nodes.
+        # The sender also waits for delivery. If it applied the change now,
+        # it could apply changes in a different order than the other nodes.
         message = NormalMessage(subtype, self._protocol_version, self._process.wall_s, count, payload)
         error = yield from self.connection.mcast(encode_message(message))
         if error is not CpgError.OK:
@@ -315,7 +315,7 @@ class Dfsm:
         if isinstance(message, NormalMessage):
             yield from self._on_normal(self.sync, QueuedMessage(sender, message))
             return
-        # Without epochs, a state from an interrupted exchange could decide this one.
+        # Without epochs, state from an interrupted exchange could affect this one.
         if message.type != DfsmMessageType.SYNC_START and message.epoch != self._epoch:
             return
         if self.mode is DfsmMode.START:
@@ -367,7 +367,7 @@ class Dfsm:
                 self._callbacks.commit()
                 sync.mark_all_synced()
                 self._set_mode(DfsmMode.SYNCED)
-                # The synced members applied these first, so any other order would diverge.
+                # The synced members applied these messages first, so use the same order.
                 yield from self._deliver_sync_queue()
                 yield from self._deliver_queue()
             case DfsmMessageType.UPDATE_COMPLETE, DfsmMode.SYNCED:

@@ -169,7 +169,7 @@ def handle_merge_detect_timeout(node: TotemInstance) -> None:
     The timer runs only while the ring is idle (`timer_function_merge_detect_timeout`).
     """
     node.merge_detect_running = False
-    # Two idle rings multicast nothing else, so they wouldn't find each other.
+    # Idle rings multicast nothing else, so they need this to find each other.
     if node.state is OPERATIONAL and node.is_rep and node.config.quirks.sends_merge_detect:
         node.multicast(MergeDetect(node.nodeid, 0, node.nodeid, node.ring_id))
 
@@ -280,7 +280,7 @@ def process_join(node: TotemInstance, join: Join) -> None:
     else:
         merge_node_ids(join.proc, node.proc)
         if node.nodeid in failed:
-            # The sender won't accept this node, so the two could never agree.
+            # The sender rejects this node, so the two nodes could never agree.
             mark_failed(node, [sender])
         elif sender in node.members:
             mark_failed(node, join.failed)

@@ -64,8 +64,8 @@ def deliver_ready_messages(node: TotemInstance) -> None:
 
     If the `only_agreed_delivery` quirk is off, deliver only the messages that all members are known to have.
     """
-    # Corosync doesn't wait until the other nodes have a message, so a write
-    # can get its OK and still be lost with its node (puzzle `break-lost-ok`).
+    # Corosync doesn't wait for other nodes to receive a message, so a confirmed
+    # write can still be lost if its node fails (puzzle `break-lost-ok`).
     if node.config.quirks.only_agreed_delivery:
         deliver_messages(node, node.high_seq_received)
     elif seq_lt(node.high_delivered, node.safe_seq):
@@ -137,7 +137,7 @@ def free_messages(node: TotemInstance, token_aru: int) -> int:
     """
     release_to = token_aru
     # A node later in the lap might still lower the aru. Without the second reading,
-    # the last copy of a message that it needs could be lost (puzzle `break-two-laps`).
+    # a message could be freed while that node needs it (puzzle `break-two-laps`).
     if seq_lt(node.last_aru, release_to) and node.config.rules.second_aru_reading:
         release_to = node.last_aru
     if seq_lt(node.high_delivered, release_to):

@@ -125,8 +125,8 @@ def advance_recovery(node: TotemInstance, token: Token) -> None:
     if node.retrans_flg_count >= 2 and not node.received_flg and seq_lte(node.install_seq, node.aru):
         node.received_flg = True
         node.deliver_members = node.trans_members
-    # Wait until the aru covers all resent messages twice. A node that
-    # installed the ring earlier could discard what another one still needs.
+    # Wait until the aru covers all resent messages twice. Installing the ring
+    # sooner could discard messages that another node still needs.
     if node.retrans_flg_count >= 3 and seq_lte(node.install_seq, token.aru):
         node.rotation_counter += 1
     else:
@@ -167,7 +167,7 @@ def enter_operational(node: TotemInstance) -> None:
     node.members = node.new_members
     node.set_retrans_flg = False
     node.out.append(ConfigurationChange(True, node.ring_id, node.trans_members, left, ()))
-    # Client messages wait, or they would arrive before CPG knows its new members.
+    # Hold client messages so that they don't arrive before CPG has its new members.
     node.waiting_trans_ack = True
     node.log(LogLevel.DEBUG, "waiting_trans_ack changed to 1")
     if not agreed_only:  # The messages before the first gap weren't safe in the old ring, but they are now.
@@ -179,7 +179,7 @@ def enter_operational(node: TotemInstance) -> None:
     node.regular.copy_from(node.recovery)
     node.last_aru = node.config.seqno_start_msg
     node.proc = list(node.new_members)
-    # Forget the failures, or a repaired node could never rejoin.
+    # Clear the failed list so that repaired nodes can rejoin.
     node.failed = []
     _release_recovery_messages(node)
     unannounced = tuple(nodeid for nodeid in left if nodeid not in node.announced_leave)
@@ -220,7 +220,7 @@ def _unwrap_recovered(node: TotemInstance) -> None:
         if not isinstance(inner, Mcast):
             continue
         node.log(LogLevel.DEBUG, f"comparing if ring id is for this processors old ring seqno {inner.seq:x}")
-        # Another partition's numbers belong to a different order, so they don't fill gaps.
+        # Another partition has its own sequence numbers, so its messages can't fill gaps.
         if inner.ring_id != node.old_ring_id:
             node.log(LogLevel.DEBUG, f"-not adding msg with seq no {inner.seq:x}")
         elif inner.seq not in node.regular and node.regular.in_range(inner.seq):

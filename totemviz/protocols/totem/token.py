@@ -1,9 +1,9 @@
 """Token handling, in the same order as `totemsrp.c: message_handler_orf_token`.
 
-Only the node that has the token can send, and the token numbers the messages. This gives all messages one order. Start
-with `handle_token`, which is followed by the four stages of a token visit. Each stage emits one observation.
+Only the token holder can send, and the token supplies the sequence numbers, so all messages have a single order. Start
+reading at `handle_token`, which calls the four stages of a token visit. Each stage emits one observation.
 
-Where a comment names a puzzle, you can switch its rule off and attack the cluster: `totemviz lesson break-order`.
+Some comments refer to a puzzle that disables the rule. To try one, run a command such as `totemviz lesson break-order`.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ def _check_retransmits(node: TotemInstance, token: Token) -> tuple[int, int]:
 
 
 def _multicast(node: TotemInstance, token: Token, allowance: int) -> int:
-    """Send the queued messages with new numbers, and count them (stage 3).
+    """Send and number the queued messages, and return the count (stage 3).
 
     Source: `totemsrp.c: orf_token_mcast`.
     """
@@ -109,14 +109,14 @@ def _multicast(node: TotemInstance, token: Token, allowance: int) -> int:
 
 
 def _update_and_pass(node: TotemInstance, token: Token, sent: int, previous_aru: int) -> None:
-    """Write this node's state into the token, and pass it on (stage 4).
+    """Update the token with this node's state, and pass the token on (stage 4).
 
     Source: `totemsrp.c: token_send`.
     """
     hold = node.token_held and node.is_rep
     _update_flow_control(node, token, sent)
 
-    # A node that lacks a message lowers the aru, or the others would discard it.
+    # A node that lacks a message lowers the aru so that others keep their copies.
     if not _update_aru(node, token, previous_aru):
         return
 
@@ -141,7 +141,7 @@ def _update_and_pass(node: TotemInstance, token: Token, sent: int, previous_aru:
 
 
 def _accept_token(node: TotemInstance, token: Token) -> bool:
-    """Return whether a token starts a visit, or else report why it is ignored (`message_handler_orf_token`)."""
+    """Return whether to accept a token. If it is ignored, report the reason (`message_handler_orf_token`)."""
     if node.orf_token_discard:
         node.out.append(totem.TokenIgnored(token.ring_id, token.token_seq, "gathering"))
         return False
@@ -203,7 +203,7 @@ def _calculate_allowance(node: TotemInstance, token: Token) -> int:
 
 
 def _resend_requested(node: TotemInstance, token: Token, allowance: int) -> tuple[int, ...]:
-    """Resend up to `allowance` messages of the rtr list, remove them from it, and return their sequence numbers."""
+    """Resend and remove up to `allowance` entries of the rtr list, and return their sequence numbers."""
     if not token.rtr:
         return ()
     node.log(LogLevel.DEBUG, f"Retransmit List {len(token.rtr)}")
@@ -230,7 +230,7 @@ def _request_missing(node: TotemInstance, token: Token) -> tuple[tuple[int, ...]
     """Add the messages that this node is missing to the rtr list.
 
     Returns:
-        The sequence numbers that were added, and (sequence number, visits without it) for those not requested yet.
+        The added sequence numbers, and a (sequence number, miss count) pair for each message not yet requested.
     """
     if node.aru == token.seq:
         return (), ()
@@ -310,8 +310,8 @@ def _update_aru(node: TotemInstance, token: Token, previous_aru: int) -> bool:
 
 
 def _finish_visit(node: TotemInstance, token: Token, hold: bool) -> None:
-    """Deliver this node's own messages, and restart the timers that watch the token."""
-    # An OK doesn't wait for the other nodes, so its write can still be lost (puzzle `break-lost-ok`).
+    """Deliver this node's own messages, and restart the token timers."""
+    # A write is confirmed before other nodes have it, so it can still be lost (puzzle `break-lost-ok`).
     if not node.config.quirks.only_agreed_delivery:
         ordering.update_safe_seq(node, token.aru)
     if node.state is OPERATIONAL and node.high_delivered != node.high_seq_received:
@@ -387,7 +387,7 @@ def handle_token_warning_timeout(node: TotemInstance) -> None:
 
 
 def _detect_idle(node: TotemInstance, token: Token) -> None:
-    """Count the visits without a new message. Unless an idle token is held, it uses CPU time for nothing."""
+    """Count the visits without a new message. An idle token wastes CPU time unless it is held."""
     if token.seq == node.last_seq:
         if not node.merge_detect_running:
             node.merge_detect_running = True

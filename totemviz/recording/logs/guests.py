@@ -1,4 +1,4 @@
-"""The outages of the guests that HA recovers, or starts again after their node has restarted."""
+"""Finds the outages of guests that HA recovers on another node or restarts after a reboot."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Ite
 
 
 def find_guest_restarts(events: list[LoggedEvent]) -> Iterator[LoggedEvent]:
-    """Yield the start of the outage of each guest that ran on a node before and after it restarted (rule L9)."""
+    """Yield an outage start for each guest that ran on the same node before and after a reboot (rule L9)."""
     failures: dict[int, LoggedEvent] = {}
     starts: dict[str, LoggedEvent] = {}
     for event in events:
@@ -61,7 +61,8 @@ def find_guest_restarts(events: list[LoggedEvent]) -> Iterator[LoggedEvent]:
         if event.line is None or not isinstance(event.body, Log):
             continue
         guest = event.line.values.get("guest", "")
-        earlier = starts.pop(guest, event)  # After any other line about the guest, it might have stopped or moved.
+        # Any other line about the guest might mean that the guest has stopped or moved.
+        earlier = starts.pop(guest, event)
         if event.line.event is not LogEvent.GUEST_STARTED:
             continue
         starts[guest] = event

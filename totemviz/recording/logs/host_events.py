@@ -36,12 +36,12 @@ _LAST_LINE_VALIDITY_NS = 2 * SECOND
 """How long states remain valid after the last line of a log, so that the final state has a nonzero duration."""
 _SAME_PROBLEM_NS = 60 * SECOND
 _DISK_ERROR_VALIDITY_NS = 120 * SECOND
-"""How long a disk error counts as a possible cause. No line shows that a disk has recovered."""
+"""How long a disk error counts as a possible cause. Logs don't show when a disk recovers."""
 _DAEMON_STARTS_NS = 30 * SECOND
-"""The time within which the daemons of one boot start."""
+"""The maximum time between daemon starts that belong to the same boot."""
 _MAX_NEIGHBORS = 400
 _NO_LINKS_LINES_AT_STARTUP = 3
-"""How often knet logs that a node has no active links while it is setting up that node."""
+"""The number of times that knet logs "no active links" while it sets up a peer."""
 
 _DAEMON_DOWN = {COROSYNC: Status(Part.COROSYNC, State.COROSYNC_DOWN), PMXCFS: Status(Part.PMXCFS, State.PMXCFS_DOWN)}
 _get_time_ns = attrgetter("time_ns")
@@ -79,9 +79,9 @@ class _HostReader:
         self._pids: dict[str, int] = {}
         """The process ID of each program that has logged a line since the boot, and hasn't logged a stop."""
         self._stops: dict[str, LogLine] = {}
-        """The line with which each daemon that is down has stopped."""
+        """The log line that reported the stop, for each daemon that is down."""
         self._losses_ns: dict[tuple[str, ...], int] = {}
-        """When each (peer, link) went down, and when each (program,) lost quorum, unless it has recovered."""
+        """The start time of each ongoing loss, keyed by (peer, link) for a link and by (program,) for quorum."""
         self._disk_until_ns: int | None = None
         self._host_state = State.OK
         self._booted_ns = lines[0].time_ns
@@ -196,7 +196,7 @@ class _HostReader:
             if is_same_boot:
                 return
             last = self._lines[self._index - 1]
-            # The log of a single service shows only this much of a shutdown.
+            # In the log of a single service, the service's stop is the only sign of a shutdown.
             has_stopped = any(last.time_ns - stop.time_ns <= _SAME_BOOT_NS for stop in self._stops.values())
             if has_stopped:
                 self._add(Status(Part.HOST, State.OFF))
@@ -252,7 +252,7 @@ class _HostReader:
     # Corosync
 
     def _on_pause_ended(self) -> None:
-        """Report a pause. Up to a third of the token timeout in the logged duration is from before the pause."""
+        """Report a pause. The logged duration can overstate the pause by up to a third of the token timeout."""
         line = self._line
         duration_ns = round(float(line.values["ms"]) * MS)
         early_lines = self._list_neighbors(-duration_ns, -duration_ns // 2)
@@ -263,7 +263,7 @@ class _HostReader:
         self._add(Status(Part.COROSYNC, State.OK))
 
     def _on_link_down(self) -> None:
-        """Report a failed link. knet's next lines about the peer can add that it was the last one."""
+        """Report a failed link, and check knet's next lines to see whether it was the last link to the peer."""
         line = self._line
         self._note_loss(Part.KNET, line.values["peer"], line.values["link"])
         for later in self._list_neighbors(0, SECOND):
@@ -281,14 +281,14 @@ class _HostReader:
         self._add_link_change(self._line, "up")
 
     def _note_loss(self, part: Part, *key: str) -> None:
-        """Note that something was lost. If it was lost before, it must have come back at an unknown time."""
+        """Record the loss of a link or of quorum. A repeated loss implies a recovery at an unknown time."""
         now_ns = self._line.time_ns
         if now_ns - self._losses_ns.get(key, now_ns) > SECOND:
             self._add(Status(part, State.UNKNOWN))
         self._losses_ns[key] = now_ns
 
     def _on_no_links(self) -> None:
-        """Report a lost connection, unless corosync is only starting."""
+        """Report a lost connection, unless corosync is still starting."""
         neighbors = self._list_neighbors(-SECOND, SECOND)
         repeats = Counter(line.text for line in neighbors if line.event is LogEvent.NO_LINKS)
         if not any(map(_suggests_startup, neighbors)) and max(repeats.values()) < _NO_LINKS_LINES_AT_STARTUP:
@@ -349,7 +349,7 @@ class _HostReader:
 
 
 def _suggests_startup(line: LogLine) -> bool:
-    """Return whether a line is from a start of corosync, in which the node is the only member at first."""
+    """Return whether a line suggests that corosync is starting. At startup, the node is the only member."""
     return line.is_at_startup or (line.event is LogEvent.MEMBERS_SYNCING and line.values["count"] == "1")
 
 

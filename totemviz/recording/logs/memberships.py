@@ -46,7 +46,7 @@ def parse_ring_id(line: LogLine) -> RingId:
 
 
 def parse_changes(line: LogLine) -> tuple[tuple[int, ...], tuple[int, ...]]:
-    """Return the IDs of the nodes that (joined, left) according to a line."""
+    """Return the node IDs that a line reports, as a tuple (joined, left)."""
     if line.event is LogEvent.MEMBERS_JOINED:
         return parse_node_ids(line.values["ids"]), ()
     if line.event in (LogEvent.MEMBERS_LEFT, LogEvent.MEMBERS_FAILED):
@@ -62,9 +62,9 @@ def parse_members(line: LogLine) -> tuple[int, ...]:
 
 
 def read_memberships(lines: list[LogLine]) -> dict[int, MembershipInstalled]:
-    """Return the memberships in the lines of one host, by the index of the line that shows each one best.
+    """Return the memberships in one host's log, each keyed by the index of its most representative line.
 
-    The `members` of a membership are () if none of its lines lists them.
+    If no line lists the members, `members` is ().
     """
     memberships = {}
     previous = _NO_MEMBERSHIP
@@ -78,7 +78,7 @@ def read_memberships(lines: list[LogLine]) -> dict[int, MembershipInstalled]:
 
 
 def _iter_changes(lines: list[LogLine]) -> Iterator[dict[LogEvent, int]]:
-    """Yield the index of each kind of line, for one change after the other."""
+    """For each membership change, yield a mapping from log events to line indexes."""
     indexes: dict[LogEvent, int] = {}
     last_position = -1
     last_ns = 0
@@ -96,7 +96,7 @@ def _iter_changes(lines: list[LogLine]) -> Iterator[dict[LogEvent, int]]:
 
 
 def _read_change(change: dict[LogEvent, LogLine], previous: MembershipInstalled) -> MembershipInstalled | None:
-    """Return the membership that the lines of a change state, or None if they only repeat the previous one."""
+    """Return the membership described by the lines of a change, or None if it repeats the previous membership."""
 
     def list_ids(event: LogEvent) -> set[int]:
         return set(parse_node_ids(change[event].values["ids"])) if event in change else set()

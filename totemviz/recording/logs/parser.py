@@ -103,7 +103,7 @@ class LogLine(msgspec.Struct, gc=False):
 
     @property
     def is_serious(self) -> bool:
-        """Whether the catalog knows the line as a failure or its reason."""
+        """Whether the catalog classifies the line as a failure or the cause of a failure."""
         return self.message is not None and self.message.is_serious
 
     @property
@@ -231,7 +231,8 @@ class _LogParser:
         """Return whether a line adds nothing to a recent line with the same message."""
         if not line.is_informative or abs(line.time_ns - earlier.time_ns) >= _FLOOD_INTERVAL_NS:
             return False
-        if line.event is LogEvent.RETRANSMIT:  # One line per second shows how long a message stays in the list.
+        # One line per second is enough to show how long a message stays in the list.
+        if line.event is LogEvent.RETRANSMIT:
             return line.values != earlier.values or line.time_ns - earlier.time_ns < SECOND
         if not _is_statement(line):
             return True

@@ -1,4 +1,4 @@
-"""Rule L9: when a host that restarted went down. The last line of a quiet log can be much older than that."""
+"""Rule L9 infers when a restarted host went down, which can be long after the last line of a quiet log."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ _MAX_CONSENSUS_NS = 15 * SECOND
 
 
 def date_restarts(events: list[LoggedEvent]) -> None:
-    """Move each restart in `events`, which are and stay in time order, to the time when another node noticed it."""
+    """Move each restart to the time when another node detected the outage.
+
+    `events` must be sorted by time. The list is modified in place and remains sorted.
+    """
     for index, event in enumerate(events):
         if event.state is State.RESTARTED and (noticed_ns := _find_notice_ns(events, index)):
             events[index] = event._replace(time_ns=noticed_ns, rule=Rule.RESTART)
@@ -24,7 +27,10 @@ def date_restarts(events: list[LoggedEvent]) -> None:
 
 
 def _find_notice_ns(events: list[LoggedEvent], index: int) -> int | None:
-    """Return when the node of `events[index]` was first missed, or None if that isn't logged before it boots."""
+    """Return when the node of `events[index]` was first reported missing.
+
+    Return None if there is no such report before the node boots.
+    """
     node = events[index].node
     timeouts_ns = []
     for event in islice(events, index, None):

@@ -1,6 +1,7 @@
-"""Rules L7 and L8: a ring that makes no progress, which only a series of lines can show (`totemsrp.c`, `sync.c`).
+"""Rules L7 and L8 detect a stalled ring from a series of log lines (`totemsrp.c`, `sync.c`).
 
-A stall is reported from its first line to its last one. Unless a line shows the recovery, the state is then unknown.
+A stall lasts from the first line of the series to the last. Afterward, the state is unknown unless a line shows a
+recovery.
 """
 
 from __future__ import annotations
@@ -27,7 +28,10 @@ _MIN_STALL_NS = 3 * SECOND
 _MAX_ATTEMPT_NS = 60 * SECOND
 """The longest time between two attempts to form a membership. Each one can take two consensus timeouts."""
 _MAX_SYNC_GAP_NS = 15 * SECOND
-"""After a longer time without a line, the end of the synchronization might only be missing from the excerpt."""
+"""The longest gap between the lines of one synchronization.
+
+After a longer gap, the line that ended the synchronization might be missing from the excerpt.
+"""
 _MAX_TIMEOUTS_TO_REMOVAL = 4
 
 _STARTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
@@ -37,7 +41,7 @@ _SYNC_ENDS = (LogEvent.SYNC_COMPLETED, LogEvent.MEMBERS_LISTED)
 def find_stalls(lines: list[LogLine], node: int) -> list[LoggedEvent]:
     """Return the start and the end of each stall in the lines of the node with the ID `node`.
 
-    The ends come first, because a stall can begin at the line with which another one ends.
+    The end events come first, because the same line can end one stall and begin another.
     """
     return sorted(_iter_stalls(lines, node), key=lambda event: event.state not in NEUTRAL_STATES)
 
@@ -65,7 +69,7 @@ def _select(lines: list[LogLine], *events: LogEvent) -> list[LogLine]:
 
 
 def _split(lines: list[LogLine], continues: Callable[[list[LogLine], LogLine], bool]) -> list[list[LogLine]]:
-    """Return the series of consecutive lines. `continues` decides whether a series goes on with a line."""
+    """Split lines into consecutive series. `continues` returns whether a line belongs to the current series."""
     result: list[list[LogLine]] = []
     for line in lines:
         if result and continues(result[-1], line):
@@ -80,7 +84,7 @@ def _is_persistent(series: list[LogLine]) -> bool:
 
 
 def _list_retransmissions(lines: list[LogLine]) -> list[list[LogLine]]:
-    """Return the series of retransmit lists that have the same message. The numbers restart in each membership."""
+    """Group consecutive retransmit lists that contain the same message. Sequence numbers restart in each membership."""
 
     def continues(series: list[LogLine], line: LogLine) -> bool:
         is_recent = line.time_ns - series[-1].time_ns <= _MAX_ATTEMPT_NS
@@ -90,7 +94,7 @@ def _list_retransmissions(lines: list[LogLine]) -> list[list[LogLine]]:
 
 
 def _list_attempts(lines: list[LogLine], syncing_ns: set[int]) -> list[list[LogLine]]:
-    """Return the series of attempts that don't change the members, except for the times of unfinished syncs."""
+    """Group consecutive membership attempts that leave the members unchanged, excluding unfinished syncs."""
 
     def continues(series: list[LogLine], line: LogLine) -> bool:
         joined, left = parse_changes(line)
@@ -101,7 +105,7 @@ def _list_attempts(lines: list[LogLine], syncing_ns: set[int]) -> list[list[LogL
 
 
 def _iter_unfinished_syncs(lines: list[LogLine]) -> Iterator[list[LogLine]]:
-    """Yield the lines from a new membership on, if a client has to wait or the synchronization keeps starting over."""
+    """Yield the lines of each synchronization that blocks a client or keeps restarting."""
 
     def continues(series: list[LogLine], line: LogLine) -> bool:
         is_open = series[0].event is LogEvent.NEW_MEMBERSHIP and series[-1].event not in _SYNC_ENDS

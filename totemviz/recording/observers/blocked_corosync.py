@@ -1,4 +1,4 @@
-"""Rule C7: a corosync that blocks during a membership change.
+"""Rule C7 detects when corosync blocks during a membership change.
 
 knet answers pings in its own threads, but Totem runs in the main thread, which also writes the ring ID file
 (corosync's `main.c: corosync_ring_id_store`). A running node would resend its commit token, and then send joins.

@@ -19,7 +19,7 @@ from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
 REPORT_INTERVAL_NS = SECOND
-"""How often a node's repeated requests for one message are reported."""
+"""The interval between reports of a node's repeated requests for the same message."""
 
 MAX_SINGLE_REPORTS = 100
 """After this many reports for a node, `REPORT_INTERVAL_NS` applies to new messages too, to limit the cost."""
@@ -32,7 +32,7 @@ MAX_LOSS_INTERVAL_NS = 10 * SECOND
 
 
 class _Loss(NamedTuple):
-    """The message `seq`, which `node` requested (`State.MESSAGE_LOST`) or resent in a ring at a Unix time."""
+    """A request (`State.MESSAGE_LOST`) or retransmission of message `seq` by `node`. The time is a Unix time."""
 
     time_ns: int
     node: int

@@ -88,7 +88,7 @@ class StatusBoard:
         return State.INACTIVE if status is None else status.state
 
     def get_peers(self, node: int, part: Part, name: str = "") -> tuple[int, ...]:
-        """Return the peers that a part has last reported, such as the node of a guest."""
+        """Return the peers in a part's latest status. For a guest, the peer is the node that hosts it."""
         status = self._statuses.get((node, part, name))
         return () if status is None else status.peers
 

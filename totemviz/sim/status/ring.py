@@ -18,7 +18,7 @@ from totemviz.sim.status.hosts import LIFECYCLE_EVENTS, PROCESS_EVENTS
 from totemviz.units import MS
 
 DEADLINE_STEP_NS = 100 * MS
-"""How far the consensus deadline must move to be reported again. Each join can restart that timer."""
+"""The smallest change in the consensus deadline that triggers a new report. Each join can restart the timer."""
 
 
 @dataclass
@@ -32,7 +32,7 @@ class _Corosync:
         consensus_deadline_ns: The deadline that was last reported.
         quorum: The latest announcement of the quorum status.
         has_had_quorum: Whether the process has ever been quorate.
-        has_exited: Whether the process has exited by itself. No node misses the token that was on its way to it.
+        has_exited: Whether the process exited on its own. If so, a token sent to it isn't reported as missing.
     """
 
     timeout_peers: tuple[int, ...] = ()

@@ -42,7 +42,7 @@ class DiskProfile(msgspec.Struct, frozen=True):
             `stall_max_ns`.
         transfer_mb_per_second: The sustained rate of large writes, such as those of a backup.
         power_loss_protection: Whether the drive's cache survives a power loss.
-        is_speed_guessed: Whether the user gave only an fsync rate, which says little about the transfer rate.
+        is_speed_guessed: Whether the user gave only an fsync rate, which is a poor predictor of the transfer rate.
     """
 
     name: str
@@ -103,7 +103,7 @@ MAX_FSYNCS_PER_SECOND = 100_000
 LOW_FSYNCS_PER_SECOND = 100
 """A lower rate is typical of a hard disk or a USB stick, and is a warning sign for a system disk."""
 HIGH_FSYNCS_PER_SECOND = 1_000
-"""A higher rate takes a fast NVMe SSD or a protected cache. On any other disk, it suggests that flushes are skipped."""
+"""Higher rates require a fast NVMe SSD or a protected cache. On other disks, they suggest that flushes are skipped."""
 
 _FSYNC_RATE = re.compile(r"(?:(\S+) at )?([0-9]{1,9}(?:\.[0-9]{1,9})?)(?: fsyncs/s)?(?: and ([1-9][0-9]{0,4}) MB/s)?")
 
@@ -111,8 +111,8 @@ _FSYNC_RATE = re.compile(r"(?:(\S+) at )?([0-9]{1,9}(?:\.[0-9]{1,9})?)(?: fsyncs
 def get_profile(name: str) -> DiskProfile:
     """Return the profile with this name. The name can also be the FSYNCS/SECOND figure that `pveperf` reports.
 
-    A name such as `hdd-2.5 at 33 fsyncs/s` also says which type of disk has that figure, and one such as
-    `33 fsyncs/s and 90 MB/s` also gives the write speed.
+    The name can include the disk type, as in `hdd-2.5 at 33 fsyncs/s`, or the write speed, as in `33 fsyncs/s and 90
+    MB/s`.
 
     Raises:
         ValueError: The name is unknown, or the figure is out of range.
@@ -153,9 +153,10 @@ def find_similar_profile(fsync_per_second: int) -> DiskProfile:
 
 
 def _create_profile(fsync_per_second: int, disk_type: str, mb_per_second: int) -> DiskProfile:
-    """Scale the latencies of a type of disk, or of the most similar one, to an fsync rate.
+    """Create a profile by scaling the latencies of a base profile to match an fsync rate.
 
-    If `mb_per_second` is 0, that disk also supplies the transfer rate.
+    The base profile is `disk_type` if given, or the most similar profile otherwise. If `mb_per_second` is 0, the base
+    profile also supplies the transfer rate.
     """
     prefix = f"{disk_type} at " if disk_type else ""
     suffix = f" and {mb_per_second} MB/s" if mb_per_second else ""
