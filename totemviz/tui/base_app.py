@@ -68,7 +68,7 @@ class BaseApp(App[None]):
     # Appearance
 
     async def run_async(self, **options: Any) -> None:
-        """Run the app with the colors that its terminal has. Exports and tests don't call this, and keep all colors."""
+        """Run the app at the terminal's color depth. Exports and tests bypass this method and use full color."""
         self.color_depth = _COLOR_DEPTHS.get(str(self.console.color_system), ColorDepth.TRUECOLOR)
         await super().run_async(**options)
 
@@ -117,7 +117,7 @@ class BaseApp(App[None]):
     # Input and output
 
     def get_driver_class(self) -> type[Driver]:
-        """Return a subclass of Textual's driver that stores itself in `terminal`, because Textual keeps it private."""
+        """Return a driver subclass that stores its instance in `terminal`, because Textual's reference is private."""
         app = self
 
         class TerminalDriver(super().get_driver_class()):  # type: ignore[misc]

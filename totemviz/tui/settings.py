@@ -114,7 +114,7 @@ def _read_custom_keys(file: dict[str, Any], path: Path, ignored: list[str]) -> d
 
 
 def _parse_keys(value: object) -> str:
-    """Return a comma-separated list of keys with Textual's names, or raise `ValueError`."""
+    """Convert a comma-separated list of keys to Textual's key names. Raise `ValueError` if the list is invalid."""
     if not isinstance(value, str):
         raise ValueError('Write them as in "right,l", or remove the line.')
     return ",".join(parse_key(name.strip()) for name in value.split(","))

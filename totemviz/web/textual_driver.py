@@ -16,7 +16,7 @@ from threading import Thread
 from typing import TYPE_CHECKING, Any, cast
 
 from textual import events
-from textual._xterm_parser import XTermParser  # This is private, but `packages.txt` pins the website's version.
+from textual._xterm_parser import XTermParser  # This API is private, but `packages.txt` pins its version.
 from textual.app import App
 from textual.css.query import NoMatches
 from textual.driver import Driver

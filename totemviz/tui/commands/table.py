@@ -99,7 +99,7 @@ def format_key(name: str) -> str:
 
 
 def parse_key(text: str) -> str:
-    """Return Textual's name for a key, which can also be spelled as in the manual, such as `Ctrl+W`, `PgUp`, or `→`.
+    """Return Textual's name for a key. The manual's spellings, such as `Ctrl+W`, `PgUp`, and `→`, are also accepted.
 
     Raises:
         ValueError: There is no such key.

@@ -31,7 +31,7 @@ from totemviz.views.drawing.theme import DARK
 
 SLICE_S = 0.015
 SLICE_GAP_S = 0.005 if sys.platform == "emscripten" else 0.001
-"""The pause between two slices. Pyodide skips a delay of up to 2 ms, which would leave no time for input."""
+"""The pause between time slices. Pyodide ignores delays of 2 ms or less, so they leave no time to handle input."""
 
 POLL_INTERVAL_S = 0.05
 INPUT_PAUSE_S = 0.06
@@ -156,7 +156,7 @@ class DialScreen(Screen[Chain | None]):
 
     def _run_slice(self) -> None:
         self._is_slice_scheduled = False
-        if not self.is_active:  # Behind a dialog, the work would slow down typing.
+        if not self.is_active:  # Computing while a dialog is open would slow down typing.
             return
         if self._background.update():
             self._view.request_redraw()

@@ -193,7 +193,7 @@ class FaultMenuEntry(NamedTuple):
 
 
 def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
-    """Return up to four common actions that fit the state of a node. They need no input besides their `default`."""
+    """Return up to four common actions for a node's current state. Each action can run with its `default` input."""
     node = state.nodes[nodeid]
     links = (state.links.get((nodeid, peer)) for peer in state.nodes if peer != nodeid)
     is_isolated = all(link is not None and link.cut for link in links)

@@ -63,7 +63,7 @@ class InterventionController:
         """Apply one or more faults or writes at the cursor, as one change that can be undone, and show a notice.
 
         If the cursor is in the past, this creates a new branch. If the first intervention is impossible, the notice
-        says why, and nothing is applied. Any other impossible intervention is skipped. With `keeps_subject`, the
+        explains why, and nothing is applied. Any other impossible intervention is skipped. With `keeps_subject`, the
         Cluster view keeps its subject, except after a disk fault or a write.
         """
         workspace = self.workspace
@@ -87,7 +87,7 @@ class InterventionController:
         workspace.run_job(session.intervene_job(interventions[0]), on_applied)
 
     def _announce(self, applied: list[AnyIntervention], *, is_new_branch: bool) -> None:
-        """Say what was applied, unless the headline does, and how to continue."""
+        """Show a notice that explains how to continue. Include the applied actions unless the headline shows them."""
         workspace = self.workspace
         session = workspace.session
         is_write = isinstance(applied[0], WriteFile)
@@ -116,7 +116,7 @@ class InterventionController:
         return describe_action(action, partial(format_nodes, self.workspace.state))
 
     def apply_requested(self, command_id: str) -> bool:
-        """Apply the write or fault for which a lesson's task names a command's key. Return whether there is one."""
+        """Apply the write or fault that the lesson's task assigns to a command. Return whether there was one."""
         run = self.workspace.guiding_lesson
         requested = run.find_requested_interventions(command_id) if run is not None else []
         if requested:
@@ -124,7 +124,7 @@ class InterventionController:
         return bool(requested)
 
     def _identify_packet(self, action: AnyIntervention) -> AnyIntervention:
-        """If a lesson's action names only a type of packet, return it for the latest such packet in flight."""
+        """If a lesson's action specifies only a packet type, target the latest packet of that type in flight."""
         if not isinstance(action, PacketIntervention):
             return action
         deliveries = self.workspace.simulation.world.find_packets_in_flight(0, action.target, action.kind)
@@ -134,14 +134,14 @@ class InterventionController:
         return msgspec.structs.replace(action, sent_event=sent_event)
 
     def send_message(self, nodeid: int) -> None:
-        """Send a test message from a node, or for 0, from the first node that is running."""
+        """Send a test message from a node. If `nodeid` is 0, use the first running node."""
         running = max(self.workspace.nodes, key=lambda node: node.corosync_alive)
         self.apply([SendMessage(node=nodeid or running.info.nodeid)])
 
     def prompt_for_write(self, nodeid: int) -> None:
         """Open a dialog in which the user describes a write to /etc/pve, and then apply that write.
 
-        `nodeid` is the node to suggest. For 0, it is the first online node.
+        `nodeid` is the node to suggest. If it is 0, the first online node is suggested.
         """
         nodes = self.workspace.nodes
         nodeid = nodeid or next((node.info.nodeid for node in nodes if not node.is_powered_off), 0)
@@ -174,7 +174,7 @@ class InterventionController:
         return f"qemu-server/{name}", f"cores: 2\n{self._suggest_memory_line()}\n"
 
     def _suggest_memory_line(self, current: str = "") -> str:
-        """Return a line with more memory than the content `current` and the recent writes, even unfinished ones."""
+        """Return a `memory:` line whose value exceeds those in `current` and in recent or pending writes."""
         written = (write.content.decode(errors="replace") for write in self.workspace.state.writes.values())
         sizes_mib = map(int, _MEMORY_LINE.findall("\n".join((current, *written))))
         return f"memory: {max(sizes_mib, default=0) + MEMORY_STEP_MIB}"

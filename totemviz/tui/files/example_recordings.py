@@ -38,7 +38,7 @@ def _load_recording(workspace: Workspace, recording: ExampleRecording, open_sess
 
 
 def introduce_recording(workspace: Workspace) -> None:
-    """Show a notice that says what to look for in the example recording that the workspace has just opened.
+    """Show a notice that explains what to look for in the newly opened example recording.
 
     If the cursor is at the start, it moves to the time of the recording's fault. The session must be a bundled
     example recording.

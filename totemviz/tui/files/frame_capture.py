@@ -22,9 +22,9 @@ from totemviz.views.svg.renderer import Frame
 
 MAX_FRAMES = 48
 WAIT_FRAMES = 2
-"""The frames that show the timers running during a wait of more than a second."""
+"""The number of frames that show the running timers during a wait of more than one second."""
 
-# How long an animation shows a frame by default, a frame of a wait, and its last frame.
+# The durations of a normal frame, a frame during a wait, and the last frame of an animation.
 STEP_DURATION_S = 1.2
 TIME_LAPSE_DURATION_S = 0.4
 FINAL_DURATION_S = 4.0
@@ -36,7 +36,7 @@ class Keyframe(NamedTuple):
     Attributes:
         moment: The position of the cursor.
         duration_s: How long the animation shows the frame, in real seconds.
-        is_wait: Whether the frame lies between two steps, so that it keeps the previous headline.
+        is_wait: Whether the frame lies between two steps and therefore keeps the previous headline.
     """
 
     moment: Moment
@@ -60,7 +60,7 @@ def remove_footer(frames: list[Frame]) -> list[Frame]:
 
 
 def choose_keyframes(stepper: Stepper, events: range, max_frames: int = MAX_FRAMES) -> list[Keyframe]:
-    """Return the points in a timeline that become the frames of an animation, which are its steps.
+    """Return the keyframes of an animation, based on the steps in a timeline.
 
     If there are too many steps, those of an idle ring are left out first, and then the rest are sampled evenly.
 

@@ -176,7 +176,7 @@ class LessonController:
         return step is None or any(isinstance(action, WhatIfAction) for action in step.solution)
 
     def get_freeze_reason(self, direction: int | None = None) -> str:
-        """Return a message that says why the lesson currently blocks an action, or "" if the action is allowed.
+        """Return a message that explains why the lesson currently blocks an action, or "" if the action is allowed.
 
         `direction` is 1 for a move forward in time, -1 for a move backward, and None for a change to the cluster. A
         lesson blocks actions while it waits for an answer or for the user to continue. The user can always move
@@ -241,7 +241,7 @@ class LessonController:
                 return
             workspace.save_progress()
             workspace.show_notice("")
-            if run.offers_dial:  # The step has nothing to do but turn its dial.
+            if run.offers_dial:  # The only activity in this step is turning the dial.
                 workspace.show_dial(run)
 
     def _close_challenge(self, run: LessonRun) -> None:

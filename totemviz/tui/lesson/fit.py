@@ -1,4 +1,4 @@
-"""The check that every text of a lesson fits into the lesson panel of an 80×24 terminal."""
+"""Checks that all lesson text fits in the lesson panel of an 80×24 terminal."""
 
 from __future__ import annotations
 
@@ -33,9 +33,10 @@ _TIME_INPUT = Paragraph("5 s")
 
 
 def find_overflows(lesson: Lesson) -> Iterator[str]:
-    """Yield a message for each text that the learner would have to scroll, whichever answers the learner gives.
+    """Yield a message for each text that would require scrolling, considering every possible answer.
 
-    Nothing is simulated. Hints aren't checked. Neither is a lesson with variants, which has a taller panel.
+    This check doesn't run the simulation. It skips hints, and it skips lessons with variants because they use a taller
+    panel.
     """
     if lesson.variants:
         return
@@ -62,7 +63,7 @@ def _indent(text: str) -> Paragraph:
 
 
 def _iter_screens(step: LessonStep) -> Iterator[tuple[str, list[Paragraph]]]:
-    """Yield a description and the paragraphs of everything that the panel can show during a step."""
+    """Yield a description and paragraphs for each possible state of the panel during a step."""
     text = Paragraph(step.text)
     tasks = [_indent(each) for each in (*(check.task for check in step.check), step.task) if each]
     verdicts = [""]

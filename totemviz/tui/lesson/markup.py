@@ -1,4 +1,4 @@
-"""The inline markup of lessons and levels: bold, italic, code, and terms in the color of their objects."""
+"""The inline markup of lessons and levels: bold, italic, code, and terms that are colored to match the picture."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ _GLOSSARY_TERMS = {term.lower(): term for term in GLOSSARY}
 def render_inline_markup(text: str) -> Content:
     """Convert the markup in a line to styled content.
 
-    The span of a bold glossary term has the name of its entry in the metadata `term`. The span of a colored term has
-    the value of its `Tone` in the metadata `tone`.
+    For a bold glossary term, the span's `term` metadata holds the name of the glossary entry. For a colored term, the
+    `tone` metadata holds the `Tone` value.
     """
     parts: list[str | Content] = []
     end = 0

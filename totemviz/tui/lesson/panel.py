@@ -29,7 +29,7 @@ _TEXT_STYLES = {"done": "$frame-title", "later": "$frame-title", "question": "bo
 
 
 def wrap_paragraph(paragraph: Paragraph, width: int, palette: Palette = _DEFAULT_PALETTE) -> list[Content]:
-    """Return the styled lines of a paragraph, which are at most `width` cells wide, including its mark."""
+    """Wrap a paragraph into styled lines of at most `width` cells, including the paragraph's mark."""
     mark = Content.styled(paragraph.mark and f"{paragraph.mark} ", _MARK_STYLES.get(paragraph.kind, CODE_STYLE))
     text = render_inline_markup(paragraph.text).stylize_before(_TEXT_STYLES.get(paragraph.kind, ""))
     for start, end, tone in list_colored_spans(text):
@@ -54,7 +54,7 @@ class ParagraphList(Widget):
     palette: reactive[Palette] = reactive(_DEFAULT_PALETTE)
 
     def _wrap(self, width: int, height: int) -> list[tuple[Content, Paragraph | None]]:
-        """Return each line with its paragraph. The gaps are left out unless everything fits into `height` rows."""
+        """Return (line, paragraph) pairs. Blank lines are omitted unless everything fits in `height` rows."""
         lines: list[tuple[Content, Paragraph | None]] = []
         for paragraph in self.paragraphs:
             if paragraph.has_gap and lines:
@@ -109,8 +109,8 @@ class LessonPanel(Container):
 
     Assign a `LessonText` to `text` to update it. The panel posts `QuestionAnswered` when the user answers with it.
 
-    The style sheet sets the height, so that the picture holds still. A long text scrolls, and the panel grows only if
-    the tasks or the choices would otherwise be cut off.
+    The style sheet sets the height so that the picture doesn't move. Long text scrolls, and the panel grows only if the
+    tasks or the choices would otherwise be cut off.
     """
 
     palette: var[Palette] = var(_DEFAULT_PALETTE, init=False)

@@ -124,7 +124,7 @@ def _mark_feedback(text: str, *, is_wrong: bool) -> Paragraph:
 
 
 def iter_conclusion(lesson: Lesson) -> Iterator[Paragraph]:
-    """Yield the answer to the lesson's question, and what to try on a real cluster."""
+    """Yield the answer to the lesson's question and a suggestion to try on a real cluster."""
     if is_challenge(lesson):
         yield Paragraph(f"You solved {lesson.title.lower()}.", GLYPH_FINISHED, "right")
     else:

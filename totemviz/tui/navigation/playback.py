@@ -48,7 +48,7 @@ class PlaybackController:
         self.workspace.refresh()
 
     def step_back(self) -> None:
-        """Pause playback, and move the cursor to the previous step. If there is none, a notice says so."""
+        """Pause playback, and move the cursor to the previous step. If there is none, show a notice."""
         workspace = self.workspace
 
         def on_done(has_moved: bool) -> None:

@@ -45,7 +45,7 @@ class ClusterView(CanvasWidget):
 
     @dataclass
     class Selected(Message):
-        """A message that the user clicked a node, a token, or a copy of a packet."""
+        """A message that is posted when the user clicks a node, a token, or a copy of a packet."""
 
         selection: Selection
 
@@ -100,7 +100,7 @@ class ClusterView(CanvasWidget):
         return canvas
 
     def find_hotspots(self, event: events.MouseEvent) -> list[Hotspot]:
-        """Return the hotspots under the pointer, followed by the selectable ones that a finger has just missed."""
+        """Return the hotspots under the pointer, followed by adjacent selectable ones to allow for imprecise taps."""
         selectable = filter(read_selection, reversed(self._canvas.hotspots))
         nearby = [hotspot for hotspot in selectable if hotspot.region.grow((1, 1, 1, 1)).contains(*event.offset)]
         return super().find_hotspots(event) + nearby

@@ -224,7 +224,7 @@ class TimelineView(CanvasWidget, Navigable):
             self._seek(*target)
 
     def _index_links(self, context: RenderContext) -> dict[Stop, Step]:
-        """Return the steps of the whole run by their places. An explanation has none, because it has its causes."""
+        """Return all steps of the run, keyed by position. Return {} while the view shows an explanation."""
         if self._explains:
             return {}
         cascade = context.session.cascade
@@ -234,7 +234,7 @@ class TimelineView(CanvasWidget, Navigable):
         return {Stop(*link.moment): link for link in links}
 
     def _seek_to_card(self, context: RenderContext, time_ns: int, event_id: int) -> None:
-        """Ask to move the cursor to the step that shows an event, or to the event itself if no step does."""
+        """Request a move to the step that shows an event, or to the event itself if there is no such step."""
         links = (link for link in self._index_links(context).values() if link.is_about(event_id))
         if link := next(links, None):
             self.post_message(SeekToStep(link))

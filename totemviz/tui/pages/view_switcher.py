@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from totemviz.tui.pages.timeline import TimelineView
 
 SOURCE_WIDTH = 90
-"""The columns of the source code beside the ring."""
+"""The width, in columns, of the source code panel beside the ring."""
 
 MIN_RING_WIDTH = 80
 RING_WIDTH_PER_NODE = 15
@@ -114,7 +114,7 @@ class ViewSwitcher(ContentSwitcher):
             view.render_context = context
 
     def show_source(self, context: RenderContext, palette: Palette, *, is_wanted: bool) -> None:
-        """Show the code of the current step beside the Cluster view if it is wanted and fits, or else hide it."""
+        """Show the source code panel beside the Cluster view if the panel is enabled and fits. Otherwise, hide it."""
         ring_width = max(MIN_RING_WIDTH, RING_WIDTH_PER_NODE * len(context.state.nodes))
         has_room = self.is_mounted and self.app.size.width >= ring_width + SOURCE_WIDTH
         if not (is_wanted and has_room and self.page is Page.CLUSTER):

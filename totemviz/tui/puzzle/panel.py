@@ -83,7 +83,7 @@ class PuzzleRows(_PuzzleWidget):
     def draw_lines(self, width: int) -> Iterator[Content]:
         rows = self.text.rows
         if self.text.has_hint and self.screen.has_class("-short"):
-            rows = rows[-2:]  # The hint takes its space from the first rows, and not from the picture.
+            rows = rows[-2:]  # Drop the first rows to make room for the hint without shrinking the picture.
         for label, text, mood in rows:
             margin = Content.styled(label.ljust(LABEL_WIDTH), _MOOD_STYLES["dim"])
             for line in _wrap(render_inline_markup(text).stylize_before(_MOOD_STYLES[mood]), width - LABEL_WIDTH):

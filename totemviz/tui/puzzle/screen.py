@@ -280,7 +280,7 @@ class PuzzleScreen(Screen[None]):
 
     @on(ClusterView.Selected)
     def choose_target(self, message: ClusterView.Selected) -> None:
-        """Select a packet or a node. A click on a node can also select the first packet that is on its way to it."""
+        """Select a packet or a node. Clicking a node can also select the first packet in flight to that node."""
         self._finish_playback()
         for index, target in enumerate(self.game.targets):
             nodeid = NODE_IDS[target.node]

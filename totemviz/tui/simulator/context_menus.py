@@ -33,9 +33,9 @@ if TYPE_CHECKING:
     from totemviz.tui.simulator.workspace_screen import WorkspaceScreen
 
 MESSAGE_DELAY = Duration(500 * US)
-"""On a LAN, this is enough for the next messages to overtake a message."""
+"""On a LAN, this delay lets later messages overtake the delayed message."""
 TOKEN_DELAY = Duration(500 * MS)
-"""This is enough to see the token timers run down, and well below the default token timeout."""
+"""This delay is long enough to show the token timers counting down, but well below the default token timeout."""
 
 _TOKEN_KINDS = ("orf_token", "memb_commit_token")
 _MAX_SEARCHED_EVENTS = 5000
@@ -180,7 +180,7 @@ class ContextMenuController:
 
 
 def _fulfills(intervention: Intervention, awaited: Intervention) -> bool:
-    """Return whether an intervention has the type of a lesson's action, and every value that the lesson has set."""
+    """Return whether an intervention matches the type and all specified arguments of a lesson's action."""
     required = {name: value for name, value in awaited.arguments.items() if value}
     return type(intervention) is type(awaited) and required.items() <= intervention.arguments.items()
 
@@ -188,7 +188,7 @@ def _fulfills(intervention: Intervention, awaited: Intervention) -> bool:
 def _find_token_packet(session: Session, nodeid: int) -> int | None:
     """Return the ID of the latest event that sent a token from or to a node, or None if there is no recent one.
 
-    A visit takes no virtual time, so during its stages, this is already the packet with which the visit ends.
+    A token visit takes no virtual time, so at any stage of a visit, the result refers to the outgoing token.
     """
     last = session.timeline.position_at(session.cursor_time_ns)
     for event_id in range(last, max(-1, last - _MAX_SEARCHED_EVENTS), -1):

@@ -60,8 +60,8 @@ class SimulatorScreen(WorkspaceScreen):
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
         """Return whether Textual can run an action for a key.
 
-        All actions are enabled except `answer`. A letter that answers a question has no other meaning throughout that
-        step of the lesson, unless a text field has the focus.
+        All actions are enabled except `answer`. The answer letters are reserved for the entire lesson step, unless a
+        text field has the focus.
         """
         if action != "answer":
             return True
@@ -338,7 +338,7 @@ class SimulatorScreen(WorkspaceScreen):
     # Changing the cluster
 
     def _follow_timed_task(self, command_id: str) -> bool:
-        """If a lesson's step names a command's key, perform its action when it is due, and return True."""
+        """Return whether the lesson step mentions a command's key. If so, perform the action if it is due."""
         run = self.workspace.guiding_lesson
         if run is None or run.step is None or not run.step.names_key(command_id):
             return False

@@ -201,7 +201,7 @@ class WorkspaceScreen(Screen[None]):
         if self._lesson_step != (run, run.index, run.session):
             self._lesson_step = run, run.index, run.session
             if self.workspace.clock.motion is Motion.PLAYING:
-                self.workspace.play()  # The new step can have another speed.
+                self.workspace.play()  # The new step might have a different speed.
             if run.step is not None and any(step.compare for step in run.lesson.steps):
                 self.comparison.set_visible(run.step.compare)
             pages = (PAGES_BY_NAME[name] for name in self.lessons.shown_names if name in PAGES_BY_NAME)

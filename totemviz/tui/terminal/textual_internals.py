@@ -1,6 +1,6 @@
-"""The private names of Textual that screenshots and animations need.
+"""Wrappers for the private Textual APIs that screenshots and animations need.
 
-Textual can change them in any release, so nothing else in the terminal app depends on this module.
+Textual can change these APIs in any release, so nothing else in the terminal app depends on this module.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ TESTED_VERSION = "8.2.8"
 
 @contextmanager
 def report_incompatible_textual() -> Iterator[None]:
-    """Return a context for using this module, which raises `UserError` if an untested Textual version breaks it."""
+    """Return a context manager that raises `UserError` if an untested Textual version breaks this module."""
     try:
         yield
     except (AttributeError, TypeError) as error:

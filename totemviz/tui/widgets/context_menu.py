@@ -1,4 +1,4 @@
-"""A short menu that opens beside the thing that it acts on."""
+"""A context menu that opens beside its target."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ Action: TypeAlias = Callable[[], object]
 
 
 class ContextMenu(Dialog[Action | None]):
-    """A menu that leaves the screen behind it visible. Its result is the chosen action, or None if it is canceled.
+    """A menu that leaves the underlying screen visible. The result is the chosen action, or None on cancellation.
 
     Args:
-        heading: The name of the thing that the menu acts on.
-        entries: The actions by their labels, in order.
-        shortcuts: More actions, by the Textual name of the key that chooses them.
+        heading: The name of the menu's target.
+        entries: The actions in display order, keyed by label.
+        shortcuts: A mapping from Textual key names to additional actions.
         anchor: The region of the screen beside which the menu opens.
         obstacles: The regions that the menu should cover as little as possible.
     """

@@ -68,7 +68,7 @@ def _wrap(text: str, width: int, max_lines: int | None = None) -> list[str]:
 
 
 class NarrationBar(CanvasWidget):
-    """The widget above the views that says in two lines of text what is happening at the cursor.
+    """The two-line widget above the views that describes what is happening at the cursor.
 
     Attributes:
         revealed: The layers that the narration can mention.
@@ -115,7 +115,7 @@ class NarrationBar(CanvasWidget):
         sentences = self.sentences
         lines = fit_sentences(sentences, room, height)
         if self.notice and not " ".join(line for line, _ in lines).endswith(self.notice):
-            # A notice that the user is waiting for takes the place of a first sentence that leaves no space for it.
+            # If there isn't room for both, a required notice replaces the first sentence.
             alone = [(line, 0) for line, _ in fit_sentences(sentences[-1:], room, height)]
             lines = fit_sentences(sentences[:1], room, height) if self.is_notice_optional else alone
         canvas = Canvas(width, height)

@@ -2,11 +2,11 @@
 
 A picture is made in three steps:
 
-1. The table in `totemviz.model.steps.layers` says which rows and which panel the subject has.
+1. The table in `totemviz.model.steps.layers` defines which rows and which panel the subject has.
 2. `scene_builder` reads the cluster state and returns an immutable `ClusterScene`, with the help of the `*_labels`
-   modules. Everything that is said about a fault comes from the open spans, through `status_labels`.
+   modules. All text about a fault comes from the open spans, through `status_labels`.
 3. `scene_renderer` draws the scene on a `Canvas`, as a `round_ring`, as cards, or as `compact_node_rows`. The `layout`
-   depends on the subject and the size of the screen, but not on the time, so the picture holds still.
+   depends on the subject and the size of the screen, but not on time, so the picture doesn't move.
 
 `totemviz.tui.pages.cluster` has the widget.
 """

@@ -106,7 +106,7 @@ def _trace_bend(start: Point, control: Point, end: Point) -> Curve:
 
 @lru_cache(maxsize=256)
 def clip(curve: Curve, *boxes: Region) -> Curve:
-    """Return the part of a curve that is outside the boxes, or the whole curve if they cover it."""
+    """Return the part of a curve that is outside the boxes, or the whole curve if it is completely covered."""
     return tuple(point for point in curve if not any(box.contains(*point.cell) for box in boxes)) or curve
 
 

@@ -24,13 +24,13 @@ from totemviz.views.drawing.palette import Tone
 STAGE_NAMES = ("receive", "retransmit", "multicast", "pass")
 MAX_VOTE_DOTS = 7
 MAX_LATENESS_NS = 1 * MS
-"""How long an empty bar stays, because a timer can fire slightly after its deadline."""
+"""How long an empty bar remains visible. A timer can fire slightly after its deadline."""
 MIN_STOP_NS = 250 * MS
 """How long the token must have stopped for the nodes to show their token timers."""
 
 
 class CorosyncLabels:
-    """The labels that say what corosync is doing on one node.
+    """The labels that describe what corosync is doing on one node.
 
     Args:
         state: The cluster state.
@@ -83,7 +83,7 @@ class CorosyncLabels:
         return self._label_operational(queue)
 
     def label_timeout(self, statuses: StatusLabels) -> Label:
-        """Return the countdown to the node's timeout, which is faint while the token moves, or else `NO_LABEL`."""
+        """Return the countdown to the node's timeout, or `NO_LABEL`. The label is faint while the token is moving."""
         timer = find_timeout(self._node, self._state)
         if timer is None or timer.deadline_ns + MAX_LATENESS_NS < self._now_ns or statuses.find(Part.COROSYNC):
             return NO_LABEL
@@ -94,7 +94,7 @@ class CorosyncLabels:
         else:
             term = "token timeout"
             tone = Tone.TOKEN if self._has_token_stopped(statuses) else Tone.FAINT
-        # The headline shows the reported deadline, which ignores the smallest changes.
+        # Match the headline, which uses the reported deadline and so ignores very small changes.
         left = statuses.format_time_left(Part.TOKEN) or format_countdown(left_ns)
         wordings = f"{term} in {left}", f"timeout in {left}", f"timeout {left}", left
         return Label("timeout", tone, wordings, term=term, share=1 - left_ns / timer.length_ns)

@@ -27,7 +27,7 @@ def label_master(state: ClusterState, node: NodeSnapshot) -> Label:
 
 
 def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span], now_ns: int) -> Label:
-    """Return the label for the guests of a node that are in the worst state, and for those that are running."""
+    """Return a label that covers a node's worst-affected guests and its running guests."""
     spans = [span for span in problems if span.status.part is Part.GUEST and nodeid in span.status.peers]
     running = [guest.name for guest in state.guests.values() if nodeid in _list_hosts(state, guest)]
     if spans:
@@ -43,7 +43,10 @@ def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span], now
 
 
 def _list_hosts(state: ClusterState, guest: GuestSnapshot) -> Collection[int]:
-    """Return where a guest runs. It stays on a node that has just gone down until its own step reports that."""
+    """Return the nodes on which to show a guest.
+
+    After a node fails, its guest is still shown there until a later step reports the guest's outage.
+    """
     span = state.spans.get_current(WORLD, Part.GUEST, guest.name)
     return guest.runs_on or (span.status.peers if span and span.state is State.OK else ())
 

@@ -1,4 +1,4 @@
-"""Highlights the part that a link of a cascade is about. The stages of the protocols mark their parts themselves."""
+"""Highlights the part affected by a cascade link. Protocol stages are highlighted by the code that draws them."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from totemviz.views.cluster.status_labels import label_span, name_part
 from totemviz.views.drawing.palette import Tone
 
 MARKER = "» "
-"""The prefix of a highlighted label, which sets it apart without color."""
+"""The prefix that identifies a highlighted label even without color."""
 
 
 class _Place(NamedTuple):
@@ -61,7 +61,10 @@ _RECOVERY_LABELS = {State.WRITE_SLOW: "write returns"}
 
 
 def highlight_link(scene: ClusterScene, link: Step) -> ClusterScene:
-    """Return a scene in which only the link's part is solid. Recoveries and instantaneous states get a label too."""
+    """Return a scene that highlights only the part affected by a cascade link.
+
+    Recoveries and instantaneous states also get a label.
+    """
     nodes = {nodeid: _remove_emphasis(node) for nodeid, node in scene.nodes.items()}
     for span in link.effects or link.spans:
         place = _PLACES.get(span.status.part, _TITLE)
@@ -85,14 +88,17 @@ def _remove_emphasis(node: NodeScene) -> NodeScene:
 
 
 def _list_nodes(scene: ClusterScene, span: Span) -> Iterable[int]:
-    """Return the nodes that show a span. A guest appears where it is now, and a state of the cluster everywhere."""
+    """Return the nodes on which to show a span.
+
+    A guest appears on its current node, and a cluster-wide state appears on all nodes.
+    """
     latest = span if span.end_id is None else scene.state.spans[span.end_id]
     nodeids = [span.node] if span.node else latest.status.peers
     return [nodeid for nodeid in nodeids if nodeid in scene.nodes] or scene.nodes
 
 
 def _choose_label(scene: ClusterScene, span: Span, shown: Label) -> Label:
-    """Return the words for a span, in a place that otherwise has the label `shown`."""
+    """Return the label for a span. `shown` is the label that would otherwise appear in the same position."""
     name_nodes = partial(format_nodes, scene.state)
     if span.intervention is not None:
         lines = describe_action_card(span.intervention, name_nodes)
@@ -100,9 +106,9 @@ def _choose_label(scene: ClusterScene, span: Span, shown: Label) -> Label:
     if span.has_recovered:
         wording = span.row.end_card[1] if span.row.end_card else _RECOVERY_LABELS.get(span.state, "OK")
         label = create_label("recovered", Tone.SUCCESS, fill_wording(wording, [span], name_nodes, scene.now_ns), "OK")
-    elif shown.kind == span.state and span.status.part is Part.GUEST:  # That label names all affected guests.
+    elif shown.kind == span.state and span.status.part is Part.GUEST:  # The existing label lists all affected guests.
         return shown
-    elif span.state is State.TOKEN_TIMEOUT:  # Its timer is the consensus timeout, which has its own label.
+    elif span.state is State.TOKEN_TIMEOUT:  # This state's timer is the consensus timeout, which has its own label.
         label = create_label(span.state, Tone.PROBLEM, *list_labels(span, name_nodes, scene.now_ns))
     else:
         label = label_span(scene.state, span, scene.now_ns)
@@ -110,5 +116,6 @@ def _choose_label(scene: ClusterScene, span: Span, shown: Label) -> Label:
         return label
     guest = format_guest(span.status.name)
     named = label.add_prefix(f"{guest} ")
-    short = (guest,) if span.row.is_moment else label.wordings  # HA recovers one guest after another in this place.
+    # This position shows each guest in turn as HA recovers it.
+    short = (guest,) if span.row.is_moment else label.wordings
     return label._replace(wordings=named.wordings + short)

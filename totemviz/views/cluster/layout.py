@@ -257,7 +257,7 @@ def lay_out_cards(scene: ClusterScene, width: int, height: int) -> CardLayout | 
     left = (width - count * card_width - (count - 1) * gap) // 2
     columns = {nodeid: left + index * (card_width + gap) for index, nodeid in enumerate(scene.nodes)}
     top = spare_rows // 3
-    if scene.marked_packets is not None:  # In a puzzle, lanes and panels come and go under the cards.
+    if scene.marked_packets is not None:  # In a puzzle, lanes and panels can appear and disappear below the cards.
         top = min(spare_rows, max(0, height - _MAX_PUZZLE_HEIGHT) // 3)
     return CardLayout(_create_plan(selected, card_width, top), columns)
 

@@ -92,7 +92,7 @@ def draw_timeout_bar(canvas: Canvas, timeout: Label, line: Region) -> None:
 
 
 class Card:
-    """One node's card while it is drawn, with the methods that give all rows the same look.
+    """A node card that is being drawn, with methods that give all rows a consistent look.
 
     Only the layer that acts or causes a problem has a solid color. Layers that a problem affects are tinted, and the
     rest are gray. A red arrow means "waits for", so following the arrows leads to the cause.

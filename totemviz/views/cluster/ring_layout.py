@@ -1,4 +1,4 @@
-"""Places the circle, the nodes, and the stage panel of the round ring. Nothing here depends on the time."""
+"""Lays out the circle, the nodes, and the stage panel of the round ring. The layout doesn't change over time."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from totemviz.views.cluster.circle import CELL_ASPECT, Circle, Point
 from totemviz.views.drawing.geometry import Region
 
 PANEL_HEIGHTS = (19, 14, 10, 6)
-"""The heights of the stage panel at which a stage gets four, three, two, or one line."""
+"""The stage panel heights that allow four, three, two, and one line per stage, respectively."""
 
 _PANEL_LAYERS = frozenset({Layer.STAGES, Layer.PHASES})
 _MIN_PANEL_WIDTH = 29
@@ -22,7 +22,7 @@ _GOOD_RADIUS = 24
 """In a low area, the circle becomes an ellipse with this horizontal radius, so that labels still fit inside it."""
 _DETAILED_NODE_SIZES = ((21, 3), (17, 3), (17, 2), (12, 2), (12, 1), (7, 1))
 _PLAIN_NODE_SIZES = ((12, 3), (12, 1), (7, 1))
-"""The (width, height) that a node can have, from the best to the smallest."""
+"""The possible (width, height) sizes of a node, in order of preference."""
 _NODE_MARGIN = (1, 3, 1, 3)
 _MAX_WIDTH_SHARE = 0.4
 _MAX_HEIGHT_SHARE = 0.3
@@ -51,7 +51,7 @@ def measure_panel_below(layers: frozenset[Layer], width: int) -> int:
 
 @lru_cache(maxsize=32)
 def lay_out_ring(region: Region, node_count: int, layers: frozenset[Layer]) -> RingLayout:
-    """Return the layout with the largest nodes that keep their distance from each other in `region`."""
+    """Return the layout with the largest nodes that fit in `region` with enough space between them."""
     area, panel = _split_off_panel(region, layers)
     for width, height in _DETAILED_NODE_SIZES if layers & NODE_DETAIL_LAYERS else _PLAIN_NODE_SIZES:
         circle = _fit_circle(area, node_count, width, height)

@@ -1,4 +1,4 @@
-"""Draws one node of the round ring: its name, its latest messages, and the bar of its timeout."""
+"""Draws one node of the round ring: its name, its latest messages, and its timeout bar."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from totemviz.views.drawing.text import choose_fitting_wording, choose_label
 
 MAX_SLOTS = 4
 _GOOD_SLOT_COUNT = 3
-"""A gap needs this many slots: a delivered message, the missing one, and one that is held back."""
+"""The number of slots needed to show a gap: one delivered, one missing, and one held-back message."""
 _BACKGROUND = Blend(Tone.BLOCK, Tone.TEXT, 0.04)
 _ROUTINE_SLOT_BACKGROUND = Blend(Tone.BLOCK, Tone.TEXT, 0.16)
 _SLOT_TEXTS = {
@@ -37,17 +37,17 @@ _SLOT_TONES = {
     SlotStatus.UNKNOWN: Tone.FAINT,
     SlotStatus.NEW_RING: Tone.MEMBERSHIP,
 }
-"""The other slots have the color of their message."""
+"""The colors for special slot statuses. Any other slot uses the color of its message."""
 
 
 def find_title(scene: ClusterScene, box: Region) -> Region:
-    """Return the line of a node's box that has its name."""
+    """Return the region of the title line in a node's box."""
     y = box.y if scene.layers & NODE_DETAIL_LAYERS else box.y + box.height // 2
     return Region(box.x, y, box.width, 1)
 
 
 def draw_ring_node(canvas: Canvas, scene: ClusterScene, node: NodeScene, box: Region, *, is_selected: bool) -> None:
-    """Draw a node in a box of one to three lines. With fewer than three, the bar shares the line of the name."""
+    """Draw a node in a box of one to three lines. With fewer than three lines, the bar is drawn beside the name."""
     canvas.fill(box, _choose_background(node))
     canvas.hotspots.append(Hotspot(box, nodeid=node.nodeid))
     for y in box.line_range if canvas.flat else ():
@@ -97,7 +97,7 @@ def _draw_title(canvas: Canvas, scene: ClusterScene, node: NodeScene, box: Regio
 
 
 def _draw_agreement(canvas: Canvas, scene: ClusterScene, node: NodeSnapshot, line: Region) -> None:
-    """Draw a mark for each other node that a gathering node knows: it agrees, hasn't answered, or counts as failed."""
+    """For a node in the gather state, mark each known peer as having agreed, not answered, or failed."""
     marks = dict.fromkeys(sorted(node.proc), ("✓", Tone.SUCCESS))
     marks |= dict.fromkeys(node.unanswered, ("?", Tone.TEXT))
     marks |= dict.fromkeys(node.failed, ("✕", Tone.PROBLEM))

@@ -1,4 +1,4 @@
-"""Draws the nodes around a loop, with the token on the loop, the messages inside it, and the stage panel beside it."""
+"""Draws the nodes and the token on a loop, with the messages inside the loop and the stage panel next to it."""
 
 from __future__ import annotations
 
@@ -34,14 +34,15 @@ _MAX_TAG_WIDTH = 15
 
 
 def _measure_tags(tags: Sequence[Label]) -> int:
-    """Return the number of cells that a token's labels take as chips."""
+    """Return the total width of a token's labels in cells, including padding."""
     return sum(len(tag.fit(_MAX_TAG_WIDTH)) + 2 for tag in tags)
 
 
 class RoundRing:
     """The picture of a scene in a region of a canvas. Call `draw` once.
 
-    The nodes and the stage panel have fixed places. Everything else takes the best free place, in order of importance.
+    The nodes and the stage panel have fixed positions. Other items are placed in the remaining space, in order of
+    importance.
     """
 
     def __init__(self, canvas: Canvas, scene: ClusterScene, region: Region) -> None:
@@ -79,7 +80,7 @@ class RoundRing:
     # Places
 
     def _trace_hops(self, ring: RingScene) -> dict[int, Curve]:
-        """Return the visible part of the token's path from each member to the next, by the ID of the sender."""
+        """Return the visible part of the token's path from each member to the next, keyed by sender ID."""
         hops = {}
         for source, target in pairwise((*ring.nodeids, ring.nodeids[0])):
             hop = trace_hop(self._circle, self._places[source], self._places[target])
@@ -127,7 +128,7 @@ class RoundRing:
         is_gathering = self._scene.state.nodes[ring.witness].state == GATHER
         color = choose_ring_color(ring)
         for hop in self._trace_hops(ring).values():
-            if is_gathering:  # There is no ring, so a few dots only hint at it.
+            if is_gathering:  # No ring exists yet, so draw only a dotted outline.
                 self._draw_curve(hop[:: 2 * len(hop) // len(plot(hop))], Tone.FAINT)
             else:
                 self._draw_curve(hop, color)
@@ -135,7 +136,7 @@ class RoundRing:
                 self._canvas.put(*find_point(hop, 0.5).cell, "?" if ring.might_have_more_nodes else arrow, color)
 
     def _draw_notes(self, node: NodeScene) -> None:
-        """Write a node's send queue, and what is unusual about the node, next to it."""
+        """Draw labels beside a node for its send queue and any unusual conditions."""
         scene = self._scene
         box = self._boxes[node.nodeid]
         _, activity, queue = node.corosync
@@ -160,7 +161,7 @@ class RoundRing:
             self._draw_note(node.link, box)
 
     def _draw_highlight(self, highlight: Label, box: Region) -> None:
-        """Draw what the current step says about a node next to it or, if there is no room, on top of it."""
+        """Draw the current step's label beside a node, or over the node if there is no room."""
         if not highlight:
             return
         text = highlight.fit(max(box.width + 2, self._area.width // 3, cell_len(highlight.wordings[-1])))
@@ -200,11 +201,11 @@ class RoundRing:
     # The token
 
     def _draw_token(self, ring: RingScene, token: TokenScene) -> None:
-        """Draw the token on the loop or in the title of its node, with the labels that the stage panel lacks."""
+        """Draw the token on the loop or in the title of its node, with the labels that aren't in the stage panel."""
         tags = () if self._panel and token.tags == ring.token_fields else token.tags
         highlights = (self._scene.nodes[nodeid].highlight for nodeid in ring.nodeids)
         if any(highlight.kind == State.TOKEN_LOST for highlight in highlights):
-            tags = ()  # The highlight already says so.
+            tags = ()  # The highlight already shows that the token is lost.
         region = self._draw_token_on_loop(ring, token, tags) or self._draw_token_at_node(token, tags)
         term = "commit token" if token.tone is Tone.MEMBERSHIP else "token"
         self._canvas.hotspots.append(Hotspot(region, term, token_node=token.node))
@@ -218,7 +219,7 @@ class RoundRing:
         return region
 
     def _draw_token_on_loop(self, ring: RingScene, token: TokenScene, tags: Sequence[Label]) -> Region | None:
-        """Draw a token that is between two nodes and return its region. Otherwise, return None."""
+        """If the token is between two nodes, draw it and return its region. Otherwise, return None."""
         source = token.node
         visit = self._scene.state.visit
         is_leaving = visit and visit.node == source and visit.passed and not visit.passed.held
@@ -241,7 +242,10 @@ class RoundRing:
     # Messages
 
     def _choose_share(self, packet: PacketScene) -> float:
-        """Return how far along its route a copy is drawn. Near the sender, many copies would cover each other."""
+        """Return a packet's position as a fraction of its route.
+
+        Packets start at a distance from the sender so that they don't overlap.
+        """
         start = min(0.75, 0.25 + 0.09 * len(self._places))
         return start + (0.9 - start) * packet.progress
 

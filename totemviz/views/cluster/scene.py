@@ -75,7 +75,7 @@ def create_label(kind: str, tone: Tone, *wordings: str, solid: bool = False, ter
 
 
 def join_labels(labels: Sequence[Label]) -> Label:
-    """Return one label that says what all the labels say if there is room, and otherwise what the first one says."""
+    """Combine labels into one label, which falls back to the first label's text if space is limited."""
     if not labels:
         return NO_LABEL
     joined = (", ".join(label.wordings[index] for label in labels) for index in (0, -1) if labels[1:])
@@ -117,7 +117,7 @@ class NodeScene:
             is outdated, differs, or was lost.
         link: A problem with the packets that this node sends or receives.
         qdevice: The node's connection to the QDevice.
-        highlight: What the current link of a cascade says about the node, in words that can stand anywhere.
+        highlight: A self-contained label that describes how the current cascade link affects the node.
     """
 
     nodeid: int

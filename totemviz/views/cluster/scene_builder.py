@@ -198,7 +198,7 @@ class _SceneBuilder:
             return ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.PROBLEM)
         if self._is_lesson or self._context.selected_node == node.info.nodeid:
             return ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.FAINT)
-        # Where the watchdog is known, a lock that has never been reported isn't in use.
+        # If the watchdog's state is known, a lock that has never been reported isn't in use.
         return statuses.label_if_unknown(Part.WATCHDOG) and statuses.label_if_unknown(Part.LOCK)
 
     def _label_waiting_writes(self, statuses: StatusLabels) -> Label:
@@ -219,7 +219,10 @@ class _SceneBuilder:
         return ring.position.status in ("at", "held", "flying") and self._context.is_time_lapse
 
     def _rank_ring(self, ring: RingScene) -> tuple[int, ...]:
-        """Rank the ring that acted last highest. During fast playback, that would flicker, so it doesn't count."""
+        """Return a sort key that favors the most recently active ring.
+
+        Recent activity is ignored during fast playback to prevent flicker.
+        """
         event = self._state.last_event
         is_forming = ring.status is RingStatus.FORMING
         actor = event.node if event and is_forming else self._state.token.node

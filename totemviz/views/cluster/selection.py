@@ -1,6 +1,6 @@
 """The nodes and packets that the user can select in the Cluster view, in the simulator and in puzzles.
 
-They are read from the hotspots of the finished picture, so whatever is drawn can be selected, in any layout.
+Selections come from the hotspots of the rendered picture, so any visible node or packet can be selected in any layout.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class Selection(NamedTuple):
 
     @property
     def is_packet(self) -> bool:
-        """Whether this is a token or a copy of a packet, and not a node."""
+        """Whether this is a token or a copy of a packet rather than a node."""
         return self.is_token or self.event_id >= 0
 
 
@@ -42,7 +42,7 @@ def read_selection(hotspot: Hotspot) -> Selection | None:
 
 
 def locate_selections(canvas: Canvas) -> dict[Selection, Region]:
-    """Return the region in which each selectable thing was first drawn."""
+    """Return the region in which each selectable item was first drawn."""
     regions: dict[Selection, Region] = {}
     for hotspot in canvas.hotspots:
         if selection := read_selection(hotspot):
@@ -51,13 +51,13 @@ def locate_selections(canvas: Canvas) -> dict[Selection, Region]:
 
 
 def list_visible_packets(canvas: Canvas) -> list[Selection]:
-    """Return the packets in the order of their numbers: the copies from the oldest to the latest, and then tokens."""
+    """Return the visible packets in numbering order: message copies from oldest to newest, followed by tokens."""
     packets = (selection for selection in locate_selections(canvas) if selection.is_packet)
     return sorted(packets, key=lambda packet: (packet.is_token, packet.event_id, packet.nodeid))
 
 
 def draw_packet_number(canvas: Canvas, x: int, y: int, key: str, *, is_selected: bool) -> int:
-    """Draw the key that selects a packet in `NUMBER_WIDTH` cells from (`x`, `y`), and return the next column."""
+    """Draw a packet's shortcut key at (`x`, `y`), `NUMBER_WIDTH` cells wide, and return the next column."""
     if is_selected:
         return canvas.put(x, y, f"▸{key:1} ", Tone.INK, Tone.HEAD, bold=True)
     return canvas.put(x, y, f" {key:1} ", Tone.HEAD, Tone.LINE, bold=True)

@@ -1,4 +1,4 @@
-"""The labels that say what each stage of a token visit and each phase of a membership change did.
+"""Labels for the result of each stage of a token visit and each phase of a membership change.
 
 The labels of a stage or phase are in order of importance, and the first one makes sense alone.
 """
@@ -75,7 +75,8 @@ def _label_multicast(state: ClusterState, nodeid: int, multicast: totem.Messages
         yield create_label("raises_seq", Tone.TEXT, f"seq {seqs[0] - 1} → {seqs[-1]}")
     elif multicast.queued > 0:
         yield create_label("window_full", Tone.TEXT, "can't send: the window is full", "window is full")
-    elif state.nodes[nodeid].queue > 0 and state.token.status in ("at", "held"):  # The message came too late.
+    # The message was queued too late for this visit.
+    elif state.nodes[nodeid].queue > 0 and state.token.status in ("at", "held"):
         yield TURN_IS_OVER
     else:
         yield create_label("sends", Tone.DIM, "nothing to send", "nothing")

@@ -39,11 +39,15 @@ _TIMEOUTS = {
     GatherReason.TOKEN_LOST_OPERATIONAL.text: "token timeout",
     GatherReason.CONSENSUS_TIMEOUT.text: "consensus timeout",
 }
-"""The timeout that has made a node gather, by the reason that corosync logs."""
+"""Maps the gather reasons that corosync logs to the names of the corresponding timeouts."""
 
 
 class _Contents(NamedTuple):
-    """What the panel says. `results` has the labels of each stage, and `current` counts from 1, or is 0 for none."""
+    """The contents of the panel.
+
+    `results` holds the labels of each stage. `current` is the 1-based number of the current stage, or 0 if there is
+    none.
+    """
 
     title: Label
     fields: Sequence[Label] = ()
@@ -104,7 +108,7 @@ def _draw_header(canvas: Canvas, contents: _Contents, region: Region) -> None:
 
 
 def _draw_stage(canvas: Canvas, contents: _Contents, index: int, region: Region) -> None:
-    """Draw a stage's title, with its results below it or, if the region has only one line, beside it."""
+    """Draw a stage's title and results. The results go below the title, or beside it in a one-line region."""
     stage = contents.stages[index]
     results = contents.results[index]
     is_current = index + 1 == contents.current

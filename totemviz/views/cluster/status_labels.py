@@ -24,7 +24,10 @@ LINK_PARTS = (Part.NETWORK, Part.KNET)
 _NAMED_PARTS = (Part.DISK, Part.PMXCFS, Part.COROSYNC, Part.WATCHDOG)
 """The parts whose labels, such as "blocked", need the part's name if they stand alone."""
 _SUMMARIZED_PARTS = [part for part in Part if part not in (Part.KNET, Part.TOKEN)]
-"""A healthy node also has a link that is down, or a token that is late, if another node fails."""
+"""The parts in a node's summary.
+
+Links and the token are excluded, because even a healthy node reports problems with them when a peer fails.
+"""
 
 
 def label_span(state: ClusterState, span: Span, now_ns: int) -> Label:

@@ -36,7 +36,7 @@ def choose_sender_tones(state: ClusterState) -> dict[int, Tone]:
 
 
 def choose_message_tone(state: ClusterState, message: Message | None) -> Tone:
-    """Return the color of a message's sender, or gray for the cluster's own traffic and for an unknown message."""
+    """Return the color of a message's sender, or gray for background traffic and unknown messages."""
     purposes = Purpose.FILE_CHANGE, Purpose.TEST_MESSAGE, Purpose.OTHER_PROGRAM
     if message is None or not any(content.purpose in purposes for content in message.contents):
         return Tone.DIM

@@ -47,7 +47,7 @@ _MIN_WIDTH_WITH_RATES = 72
 _SHORTEST_BAR_NS = 10 * MS
 
 _Column: TypeAlias = tuple[str, int, Callable[[DiskProfile], str]]
-"""The heading of a column, its right edge as counted from the end of the names, and the source of its text."""
+"""A column's heading, the offset of its right edge from the end of the names, and a function that returns its text."""
 
 _WIDE_COLUMNS: tuple[_Column, ...] = (
     ("fsyncs/s", 8, lambda disk: f"{disk.fsync_per_second:,}"),

@@ -26,7 +26,7 @@ class RenderContext(msgspec.Struct, frozen=True):
         step: The step that the cursor has stopped at, or None.
         is_time_lapse: Whether time passes too fast to follow the token.
         is_lagging: Whether this computer is too slow for the playback speed.
-        hides_cause: Whether a lesson asks the user to diagnose an outage, so that only logs and status output can be
+        hides_cause: Whether a lesson asks the user to diagnose an outage. If so, only logs and status output can be
             shown.
         in_lesson: Whether a lesson is guiding the user, which hides branches and takes over Enter.
         event_filter: The predicate for the user's event filter, or None.

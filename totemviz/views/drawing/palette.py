@@ -23,8 +23,8 @@ class Tone(StrEnum):
     `PAGE`, `CARD`, and `BLOCK` are the backgrounds of the screen, of a box on it, and of a part of that box. `HEAD`,
     `TEXT`, `DIM`, and `FAINT` are text colors, from the strongest to the weakest. `LINE` is for lines and is too faint
     for text, and `INK` is for text on a colored background. By default, `TOKEN` is amber, `DATA` (writes and messages)
-    is blue, `PROBLEM` is red, `SUCCESS` is green, and `MEMBERSHIP` (a membership change) is violet. The `SENDER`
-    tones tell the data of the second to the fifth node apart.
+    is blue, `PROBLEM` is red, `SUCCESS` is green, and `MEMBERSHIP` (a membership change) is violet. The `SENDER` tones
+    identify data from the second through fifth nodes.
     """
 
     PAGE = "page"
@@ -59,7 +59,7 @@ TINT = 0.15
 _MIN_TINT_SHARE = 0.11
 _MIN_BAR_SHARE = 0.3
 _MIN_SOLID_SHARE = 0.55
-"""The shares from which a blend becomes its hue's named tint, its named bar color, and the hue itself."""
+"""The blend ratios at which a color switches to the hue's tint, the hue's bar color, and the full hue."""
 
 
 class Blend(NamedTuple):

@@ -19,7 +19,7 @@ _COLORS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="
 
 
 class ColorDepth(StrEnum):
-    """The number of colors that a terminal has. Each value is the name of a table in `theme.toml`."""
+    """The number of colors that a terminal supports. Each value is the name of a table in `theme.toml`."""
 
     TRUECOLOR = "truecolor"
     EIGHT_BIT = "256"
@@ -35,7 +35,7 @@ class Theme(NamedTuple):
 
 
 def build_themes(depth: ColorDepth) -> tuple[Theme, ...]:
-    """Return the built-in themes, with only such colors as a terminal of this depth has."""
+    """Return the built-in themes, using only the colors available at the given color depth."""
     return tuple(_build_theme(name, depth) for name in _COLORS[ColorDepth.TRUECOLOR]["hues"])
 
 

@@ -52,7 +52,7 @@ def choose_card_tone(card: Card) -> Tone:
 
 
 def format_card_time(surface: RunCanvas, card: Card, preposition: str = "") -> str:
-    """Return the time of the fault, such as `5.0 s`, or of any other card relative to it, such as `+60.0 s`.
+    """Return a card's time, which is absolute for the fault (`5.0 s`) and relative for other cards (`+60.0 s`).
 
     If the times of the card's nodes differ, the result is a range. `preposition` precedes the exact time of a fault.
     """

@@ -124,7 +124,7 @@ def _label_from_right(surface: RunCanvas, y: int, lane: Lane, segment: Segment) 
     rooms = surface.list_rooms(y, range(start, min(following, default=surface.axis.width)))
     if not rooms or rooms[0].start - start > _MAX_POINTER_GAP:
         return False
-    # After the end of a span, its label lies over the state that followed.
+    # If the span has ended, its label is drawn over the next state.
     pointer = " ◂ {} " if segment.span.next_state is None else " ◂ was: {} ─"
     text = choose_label(map(pointer.format, _list_labels(surface, lane, segment.span)), len(rooms[0]))
     surface.put(rooms[0].start, y, text, Tone.DIM)

@@ -44,7 +44,8 @@ class Segment(NamedTuple):
 class Lane:
     """A row that shows the states of a part or a guest. Several nodes or guests can share a row.
 
-    `segments` belong to the first of the `keys`. `latest` has the last problem of each one, whose timers can differ.
+    `segments` describes the first entry in `keys`. `latest` holds the last problem for each key, because the timers can
+    differ between keys.
     """
 
     keys: list[LaneKey]
@@ -163,5 +164,5 @@ def _match_segments(log: SpanLog, one: Segment, other: Segment) -> bool:
 
 
 def _identify(log: SpanLog, span: Span) -> object:
-    """Return what two spans must have in common to share a bar."""
+    """Return a grouping key. Only spans with equal keys can share a bar."""
     return span.fact, span.status.detail, span.next_state, {log[root].fact for root in span.roots}

@@ -122,7 +122,10 @@ class TimelineScene:
         return sorted(explained, key=lambda card: card.event_id not in (event_ids[0], event_ids[-1]))
 
     def list_stops(self) -> list[Stop]:
-        """Return where the arrow keys stop apart from the steps: at the causes, or else at the second run's cards."""
+        """Return additional stops for the arrow keys.
+
+        These are the causes if an explanation is shown, and the second run's cards otherwise.
+        """
         if self.explanation is not None:
             events = (reason.event for reason in self.explanation.reasons)
             return sorted(Stop(event.time_ns, event.id) for event in events if event is not None)

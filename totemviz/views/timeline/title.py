@@ -96,7 +96,7 @@ def _summarize(surface: RunCanvas, outcomes: list[Card]) -> str:
     phrases = []
     for card in sorted(outcomes, key=lambda card: card.number):
         phrase = surface.history.describe(card)
-        if card.span.state is not State.WRITE_SLOW:  # That card has its duration instead.
+        if card.span.state is not State.WRITE_SLOW:  # The card for a slow write shows the duration instead.
             phrase += f" at {format_card_time(surface, card)}"
         phrases.append(phrase)
     return " · ".join(phrases)

@@ -158,7 +158,7 @@ function copyFromTerminal(payload) {
     return true;
 }
 
-/** Send vertical swipes as turns of the mouse wheel, and horizontal ones as mouse drags. The terminal does neither. */
+/** Convert vertical swipes to wheel events and horizontal swipes to mouse drags, because the terminal doesn't. */
 function forwardSwipes(element) {
     let start, lastY;
     const report = (button, x, y) => {

@@ -63,7 +63,7 @@ async function openInSimulator(files) {
     (await loadApp("#play")).show(location.hash, { files });
 }
 
-/** Add files to the list, and return all of its files. A file replaces an earlier one with the same name. */
+/** Add files to the list, and return the full list. A file replaces an earlier one with the same name. */
 function chooseFiles(files) {
     if (!chosen) return files;
     for (const file of files) chosenFiles.set(file.name, file);

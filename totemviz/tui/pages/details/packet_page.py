@@ -124,7 +124,7 @@ class PacketPage(TextPage):
 
 
 def list_packet_lines(context: RenderContext, event: Event, width: int) -> list[Line]:
-    """Return the fields and bytes of the packet that a `DatagramSent` event sent, for a page of `width` columns."""
+    """Return the fields and bytes of the packet in a `DatagramSent` event, formatted for `width` columns."""
     assert isinstance(event.body, ev.DatagramSent)
     body = event.body
     route = f"{format_node(context.state, body.source)} → {format_node(context.state, body.target)}"

@@ -55,7 +55,7 @@ def highlight_syntax(function: SourceFunction) -> tuple[Line, ...]:
 
 
 class SourceCodePage(ScrollingPage):
-    """Shows the function that caused the current step. Its name stays at the top while the code scrolls.
+    """Shows the function that caused the current step. The function name stays at the top while the code scrolls.
 
     Assign to `render_context` to draw the page.
     """
@@ -66,7 +66,8 @@ class SourceCodePage(ScrollingPage):
         canvas = Canvas(width, height)
         end = width - SCROLLBAR_WIDTH
         event = _choose_event(context)
-        if context.is_time_lapse and context.step is None:  # The stages pass too quickly to read their code.
+        # The stages change too quickly for the user to read the code.
+        if context.is_time_lapse and context.step is None:
             functions = locate(handle_token)
         else:
             functions = find_sources(context.timeline, event)[:MAX_FUNCTIONS] if event else ()
@@ -94,7 +95,7 @@ class SourceCodePage(ScrollingPage):
 
 
 def _choose_event(context: RenderContext) -> Event | None:
-    """Return the event that the current step is about, or else the event at the cursor."""
+    """Return the current step's event, or the event at the cursor if there is no current step."""
     step = context.step
     if step is None:
         return context.state.last_event
@@ -119,7 +120,7 @@ def _describe_origin(event: Event, function: SourceFunction, function_count: int
 
 @lru_cache(maxsize=64)
 def _list_rows(function: SourceFunction, width: int) -> list[Line]:
-    """Return the numbered lines of a function, wrapped to `width` cells, and an empty line."""
+    """Return the numbered lines of a function, wrapped to `width` cells and followed by an empty line."""
     rows: list[Line] = []
     for number, source in enumerate(highlight_syntax(function), start=function.first):
         first, *others = _wrap(source, max(MIN_CODE_WIDTH, width - GUTTER_WIDTH))
@@ -130,7 +131,7 @@ def _list_rows(function: SourceFunction, width: int) -> list[Line]:
 
 
 def _wrap(line: Line, width: int) -> Iterator[Line]:
-    """Break a line of code between words, and indent the continuations further than its start."""
+    """Wrap a line of code at word boundaries, with a hanging indent."""
     code = "".join(text for text, _ in line)
     indent = " " * min(len(code) - len(code.lstrip()) + 4, width // 2)
     row: Line = []

@@ -1,7 +1,7 @@
 """Finds the function in totemviz that caused an event, and its upstream equivalent.
 
-Nothing is recorded for this during a run. The function is found by searching the source code for the place that
-constructs the event's class or, for a log message, for its text.
+No source locations are recorded during a run. Instead, this module searches the source code for a call to the event's
+constructor or for the text of a log message.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ DECIDING_FUNCTIONS: dict[State, Callable[..., Any]] = {
     State.WATCHDOG_OVERDUE: WatchdogMux.run,
     State.WATCHDOG_EXPIRED: WatchdogMux.run,
 }
-"""The code behind the states whose report follows a timer or some unrelated event."""
+"""The functions responsible for states that are reported after a timer or an unrelated event."""
 
 
 class SourceFunction(NamedTuple):
@@ -215,7 +215,7 @@ def find_log_source(text: str) -> tuple[SourceFunction, ...]:
 
 
 def locate(function: Callable[..., Any]) -> tuple[SourceFunction, ...]:
-    """Return the place of one of totemviz's functions, as a tuple with one item."""
+    """Return the source location of a totemviz function as a one-item tuple."""
     path = Path(inspect.getfile(function)).relative_to(PACKAGE_ROOT).as_posix()
     return tuple(found for found in _list_functions(path) if found.name == function.__qualname__)
 
@@ -223,7 +223,7 @@ def locate(function: Callable[..., Any]) -> tuple[SourceFunction, ...]:
 def find_sources(timeline: Timeline, event: Event) -> tuple[SourceFunction, ...]:
     """Return the functions that could have caused an event. There is usually one, but there can be none.
 
-    If the event only reports what other code has decided, as a status does, the result is that code.
+    For an event that only reports a decision, such as a status, return the function that made the decision.
     """
     cause = timeline[event.cause] if 0 <= event.cause < event.id else None
     match event.body:
