@@ -1,4 +1,4 @@
-"""What identifies this build: its version and Git commit for bug reports, and a digest of its code for caches."""
+"""Build identifiers: the version and Git commit for bug reports, and a code digest for caches."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ COMMIT_FILE = "commit.txt"
 """The file that records the commit in an installed package or a web build. `.ci/stamp.py` writes it."""
 
 DIGEST_FILE = "digest.txt"
-"""The file that records the digest of the code in a web build, which starts without its source files."""
+"""The file that stores the code digest in a web build, where the source files aren't available at startup."""
 
 
 def format_version() -> str:

@@ -174,7 +174,7 @@ def _check_output_paths(request: ExportOptions, images: SvgOptions, inputs: list
 
 
 def _protect_inputs(output: str, inputs: list[str]) -> None:
-    """Raise `UserError` if `output` is one of the `inputs` under any name, or an existing file in one of them."""
+    """Raise `UserError` if writing `output` would overwrite an input file or a file in an input directory."""
     if not os.path.isfile(output):
         return
     path = Path(output).resolve()

@@ -133,7 +133,7 @@ def _print_colored(lines: Iterable[tuple[ReportLineType, str]], host_names: Iter
 
     from totemviz.report.renderers import ReportLineType
 
-    # The terminal's background is unknown, and no ANSI color is readable on all of them.
+    # The terminal's background is unknown, and no ANSI color is readable on every background.
     line_styles = {
         ReportLineType.HEADLINE: "bold",
         ReportLineType.TITLE: "bold underline",

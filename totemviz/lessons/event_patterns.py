@@ -21,7 +21,7 @@ from totemviz.units import SignedDuration
 
 
 def _contains(whole: Any, part: Any) -> bool:
-    """Return whether a text or a list contains a value, or a table has all entries of another table."""
+    """Return whether `whole` contains `part`. If `part` is a dict, `whole` must contain all of its items."""
     if isinstance(part, dict):
         return isinstance(whole, dict) and part.items() <= whole.items()
     return part in whole

@@ -64,18 +64,20 @@ NavigationAction: TypeAlias = WaitAction | StepForwardAction | StepBackAction | 
 LessonAction: TypeAlias = AnyIntervention | NavigationAction
 
 TIMED_COMMANDS = ("send", "packets")
-"""The commands whose effect depends on the exact moment. The simulation waits while a task names one of their keys."""
+"""The commands whose effect depends on exact timing. The simulation pauses while a task asks for one of them."""
 
 _COMMAND_IDS = {WriteFile: "write", SendMessage: "send", PacketIntervention: "packets", Intervention: "fault"}
 
 
 def get_command_id(action: LessonAction) -> str:
-    """Return the ID of the command with which the learner performs an intervention, or "" for any other action."""
+    """Return the ID of the command that performs an intervention, or "" if the action has no such command."""
     return next((command_id for kind, command_id in _COMMAND_IDS.items() if isinstance(action, kind)), "")
 
 
 def perform_action(session: Session, action: LessonAction, layers: frozenset[Layer]) -> None:
-    """Perform a learner action at the cursor. A step action moves by one step of `layers`, regardless of `times`.
+    """Perform a learner action at the cursor.
+
+    A step action ignores `times` and moves by one step. `layers` determines which steps are available.
 
     Raises:
         ValueError: The action isn't possible in the current state of the cluster, or it would change a recording.

@@ -27,9 +27,9 @@ from totemviz.units import MS, SECOND
 MIN_WAIT_S = 1.0
 IDEAL_WAIT_S = 5.0
 MAX_WAIT_S = 11.0
-"""The limit for the time between the steps."""
+"""The maximum total time that playback can spend between steps."""
 MAX_PLAYBACK_S = 45.0
-"""The limit that includes the time for reading the steps."""
+"""The maximum total playback time, including the time for reading the steps."""
 
 MAX_OVERSHOOT_NS = 100 * MS
 """How long after the predicted event a task can stop, for example to let a new membership form."""
@@ -129,7 +129,7 @@ def _is_still_shown(event: Event, timeline: Timeline, stop: int) -> bool:
 
 
 def _report_wrong_pace(step: LessonStep, stepper: Stepper, start: Moment) -> Iterator[str]:
-    """Yield a message if a task needs playback from `start` to the cursor, which is tedious or is over too soon."""
+    """Yield a message if a task's playback from `start` to the cursor is too long or too short."""
     duration_ns = stepper.session.cursor_time_ns - start.time_ns
     if duration_ns <= 0 or STEP_KEY.search(step.task):
         return

@@ -186,7 +186,7 @@ class LessonRun:
 
     @property
     def layers(self) -> frozenset[Layer]:
-        """The layers that decide where the arrow keys and playback stop in the current step."""
+        """The layers that determine where the arrow keys and playback stop in the current lesson step."""
         return resolve_step_layers(self.lesson.get_shown_names(min(self.index, len(self.lesson.steps) - 1)))
 
     def create_pacer(self) -> Pacer:
@@ -368,7 +368,10 @@ class LessonRun:
         return done
 
     def _pause_on_link(self) -> None:
-        """If a link of a cascade has completed the task, show that link. It can include a few later reports."""
+        """If a cascade link completed the task, pause on that cascade link.
+
+        A cascade link can include a few status reports that follow the completing event.
+        """
         event = self._timeline[self._pause_event_id]
         link = next(self.session.cascade.iter_after(Moment(event.time_ns, event.id - 1)), None)
         if link and link.moment.time_ns == event.time_ns and event.id in (span.id for span in link.spans):
@@ -449,7 +452,7 @@ class LessonRun:
         self._enter_next_phase()
 
     def _return_from_looking_back(self) -> None:
-        """Move to where the lesson paused, so that the next task's interventions don't start a branch in the past."""
+        """Return to where the lesson paused, so that the next task's interventions don't create a branch."""
         if self._asked_at is not None:
             self.session.seek(*self._asked_at)
         self._seek_forward_to(self._pause_event_id)
@@ -472,10 +475,10 @@ class LessonRun:
         return () if self.step is None else list_hints(self.step, self._find_performed_actions())
 
     def find_requested_interventions(self, command_id: str) -> list[AnyIntervention]:
-        """Return what the key of a command such as `write` does, or [] unless the current task names that key.
+        """Return the actions for a command such as `write`, or [] if the current task doesn't mention its key.
 
-        Each task that names the key stands for the next writes or faults of the solution. Consecutive actions of one
-        type belong to the same task, except for `TIMED_COMMANDS`.
+        Each task that mentions the key maps to the solution's next writes or faults. Consecutive actions of one type
+        belong to the same task, except for `TIMED_COMMANDS`.
         """
         key = f"{{key:{command_id}}}"
         done = [text for text, _ in takewhile(lambda task: task[1], self.tasks)]
@@ -488,7 +491,7 @@ class LessonRun:
 
     @property
     def awaited_intervention(self) -> AnyIntervention | None:
-        """The message or the change to a packet that the current task asks for, or None."""
+        """The message or packet intervention that the current task requires, or None."""
         if self._tracker is None or not self._tracker.has_timed_task or self.in_free_play:
             return None
         requested = (each for name in TIMED_COMMANDS for each in self.find_requested_interventions(name))
@@ -496,7 +499,7 @@ class LessonRun:
 
     @property
     def is_awaiting_intervention(self) -> bool:
-        """Whether the simulation waits at the cursor, so that the learner can't miss the moment for an action."""
+        """Whether the simulation is paused until the learner performs a time-sensitive action."""
         awaited = self.awaited_intervention
         if awaited is None:
             return False
@@ -509,7 +512,7 @@ class LessonRun:
 
     @property
     def remaining_solution(self) -> tuple[LessonAction, ...]:
-        """The actions of the step's solution that follow those that the learner has performed without a mistake."""
+        """The actions in the step's solution that the learner hasn't yet performed correctly."""
         remaining = self.step.solution if self.step is not None else ()
         if isinstance(self.session, Simulation) and not self.near_miss_text:
             for performed in self._list_task_interventions(self.session):

@@ -109,7 +109,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         compare: Whether the Timeline view also shows the other host model, or a simulation of the recording.
         predict: The question that precedes the task.
         task: The instruction for the learner, or "" if the step has only a prediction.
-        speed: The virtual seconds per real second between the steps of playback, or None to hurry through waits.
+        speed: The playback speed between steps, in virtual seconds per real second, or None to fast-forward.
         meanwhile: Interventions that are applied automatically when the task begins.
         check: The requirements of the task, all of which must be met.
         goal: A breakpoint condition that must also be true to complete the task, or "".
@@ -145,7 +145,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     why: str = ""
 
     def names_key(self, command_id: str) -> bool:
-        """Return whether the task or one of its subtasks names the key of a command."""
+        """Return whether the task or one of its subtasks mentions a command's key."""
         tasks = self.task, *(check.task for check in self.check)
         return any(f"{{key:{command_id}}}" in task for task in tasks)
 

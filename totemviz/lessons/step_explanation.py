@@ -7,7 +7,7 @@ from totemviz.lessons.schema import LessonStep
 
 
 def format_verdict(question: Question, prediction: QuizAnswer, correct: QuizAnswer | None, *, is_right: bool) -> str:
-    """Return the feedback on a prediction. `correct` is the correct answer, or None if the run hasn't decided it."""
+    """Return the feedback on a prediction. `correct` is the correct answer, or None if it isn't known yet."""
     reason = question.get_feedback(prediction).strip()
     if correct is None:
         return reason

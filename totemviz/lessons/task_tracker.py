@@ -83,7 +83,7 @@ class TaskTracker:
 
     Attributes:
         done: Whether the task is complete.
-        has_timed_task: Whether the task or a subtask names the key of one of the `TIMED_COMMANDS`.
+        has_timed_task: Whether the task or a subtask mentions the key of one of the `TIMED_COMMANDS`.
         completed_at: The ID of the event that completed the task. Until then, this is `start_event_id`.
         named_events: The event that met each named check, by check name. Empty until the task is complete.
         near_miss: The anticipated mistake that the learner has made and the event that revealed it, or None.

@@ -74,7 +74,7 @@ def lint_post(source: InputSource) -> Report:
     is_complete = end > text.rfind("{")
     if not is_complete or not _UNCOMMENTED_TEXT.search(f"{text[:start]}\n{text[end:]}"):
         return lint_file(source)
-    blank_lines = "\n" * text.count("\n", 0, start)  # The line numbers still refer to the post.
+    blank_lines = "\n" * text.count("\n", 0, start)  # Keep the line numbers consistent with the post.
     report = build_lint_report(*parse_leniently(f"{blank_lines}{text[start:end]}\n", source.name))
     note = "The text around the configuration was ignored. If it is part of the file, corosync might reject it."
     return msgspec.structs.replace(report, warnings=(*map(str, source.warnings), note))
@@ -160,7 +160,10 @@ def _describe_rejection(warnings: Sequence[LintWarning]) -> str:
 
 
 def _drop_distracting_warnings(warnings: Sequence[LintWarning]) -> list[LintWarning]:
-    """Return the warnings that are worth reading before the errors are fixed. An error can hide a redundant link."""
+    """Return only the warnings that are useful while the file still has errors.
+
+    For example, an error can hide a redundant link and cause a false warning.
+    """
     return [
         warning for warning in warnings if warning.severity is not LintSeverity.NOTE and warning.topic != "one_link"
     ]

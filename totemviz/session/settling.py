@@ -47,7 +47,7 @@ def find_faults_end_ns(interventions: Iterable[Intervention]) -> int:
 
 
 def is_settled(session: Simulation) -> bool:
-    """Return whether a run whose cursor is at the end can stop."""
+    """Return whether a run can stop. The cursor must be at the end of the timeline."""
     world = session.world
     spans = session.cursor.state.spans
     interventions = (*world.script, *(applied.intervention for applied in world.applied))

@@ -151,7 +151,7 @@ class Simulation(Session):
         # Nothing can pause the run, so skip the slower check of each event.
         if self.should_pause is None and not self.breakpoints:
             for progress in run_world_job(self.world, until_ns):
-                # Follow in chunks. Applying all events at the end would freeze the screen.
+                # Move the cursor in chunks, because applying all events at the end would freeze the screen.
                 self.cursor.move_to(len(self.timeline) - 1)
                 yield progress
             self.cursor.move_to(self.timeline.position_at(until_ns))

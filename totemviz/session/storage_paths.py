@@ -27,7 +27,7 @@ def get_state_dir() -> Path:
 
 
 def get_cache_dir() -> Path:
-    """Return the directory for results that can be computed again, which might not exist yet.
+    """Return the cache directory, which might not exist yet.
 
     The environment variable `TOTEMVIZ_CACHE_DIR` overrides the platform's default.
     """

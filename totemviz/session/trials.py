@@ -134,6 +134,6 @@ def run_trials(trials: Sequence[Trial[T]]) -> Generator[T, None, None]:
 
 
 def run_trial(trial: Trial[T]) -> T:
-    """Simulate a trial in this process, and return its result. For the errors, see `run_trial_job`."""
+    """Simulate a trial in this process, and return its result. See `run_trial_job` for the possible exceptions."""
     gc.collect()  # The cluster of a long run has reached the oldest generation.
     return run_job(run_trial_job(trial))

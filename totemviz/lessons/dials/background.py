@@ -1,4 +1,4 @@
-"""Computes the runs of an open dial on the CPUs that the user interface doesn't need."""
+"""Computes a dial's runs in the background, using the CPUs that the user interface doesn't need."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ MAX_PROCESSES = 7
 class BackgroundRuns:
     """Delegates runs to child processes. Call `update` regularly, and `close` at the end.
 
-    The most urgent run is left to the caller, who can start it immediately and show its progress. Without child
-    processes, as in a browser, the caller thus computes all runs.
+    The caller computes the most urgent run itself, so that it can start immediately and show progress. If child
+    processes aren't available, as in a browser, the caller computes all runs.
     """
 
     def __init__(self, experiment: Experiment) -> None:
@@ -35,19 +35,19 @@ class BackgroundRuns:
         return bool(self._futures)
 
     def update(self) -> bool:
-        """Add finished runs to their chains, start more runs, and return whether any had finished."""
+        """Add finished runs to their chains, and start more runs. Return whether any run finished."""
         finished = [chain for chain, future in self._futures.items() if future.done()]
         try:
             for chain in finished:
                 self._collect(chain)
             self._delegate()
-        except (BrokenExecutor, OSError, NotImplementedError):  # A child has died, or the system can't start any.
+        except (BrokenExecutor, OSError, NotImplementedError):  # A child process died or couldn't be started.
             self._size = 0
             self.close()
         return bool(finished)
 
     def close(self) -> None:
-        """End the child processes, and discard their unfinished runs. `update` starts new ones if necessary."""
+        """Stop the child processes, and discard their unfinished runs. `update` restarts the processes as needed."""
         self._resources.close()
         self._pool = None
         for chain in self._futures:

@@ -1,4 +1,4 @@
-"""A cache of the runs of dials. A run is deterministic, so its result depends only on its inputs and on the code."""
+"""A cache of dial results. Runs are deterministic, so each result depends only on the inputs and the code."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ MAX_CACHE_BYTES = 5_000_000
 
 
 class RunCache:
-    """A directory with one file for each run. If it is damaged or read-only, results are merely missing.
+    """A cache directory with one file per run. A damaged or read-only cache causes misses rather than errors.
 
-    The `inputs` of a run are any values that can be encoded as JSON, and must include all that the result depends on.
+    The `inputs` of a run must be JSON-serializable and must include every value that affects the result.
 
     Args:
         root: The directory in which to create the cache. By default, it is the user's cache directory.

@@ -64,7 +64,7 @@ class DialFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         field: The dotted path of the scenario's key that the dial sets, such as `interventions.0.duration`.
         unit: The text that follows each value, such as `%`.
         start: The value that is selected at first, or None for the first one.
-        runs: How often each position runs, with different seeds and timing.
+        runs: The number of runs per position, with different seeds and timing.
         disk_verdicts: Whether the values are disk types that are judged as system disks.
         dominoes: The names of the states to watch, for each host model that runs.
         captions: The text after the name of a host model, if it should differ from the usual explanation.
@@ -263,7 +263,7 @@ def _iter_position_errors(dial: Dial) -> Iterator[tuple[list[str], str]]:
 
 
 def _find_key_error(file: DialFile) -> str | None:
-    """Check the last part of the field if it is the key of a table for which the parser accepts any key."""
+    """Validate the last component of `field` if it is a table key that the scenario parser doesn't check."""
     match file.field.split("."):
         case ["cluster", "totem", key]:
             return find_totem_key_error(key)

@@ -33,7 +33,7 @@ _SPEED = re.compile(r"([1-9][0-9]{0,4})(?:\.[0-9]+)?(?: ?MB/s)?")
 
 
 class Verdict(StrEnum):
-    """Whether a disk is good enough as a system disk, judging by the writes to /etc/pve during a backup.
+    """A disk's suitability as a system disk, based on how writes to /etc/pve perform during a backup.
 
     With a `GOOD` disk, no write is slow. A disk is `UNFIT` if the cluster is affected, or if a write fails or takes as
     long as an HA round. Any other disk is `USABLE`, or `WEAK` if it has a low fsync rate. Without a write speed, no
@@ -104,7 +104,7 @@ def format_fsync_time(disk: DiskProfile) -> str:
 
 
 def format_write_speed(disk: DiskProfile) -> str:
-    """Return the assumed write speed in MB/s without its unit, or `?` if there is no basis for it."""
+    """Return the assumed write speed in MB/s without the unit, or `?` if the speed is unknown."""
     return "?" if disk.is_speed_guessed else f"{disk.transfer_mb_per_second:,}"
 
 
@@ -117,7 +117,7 @@ def format_slowest_write(chain: Chain) -> str:
 
 
 def iter_assumptions(chain: Chain) -> Iterator[str]:
-    """Yield sentences about what the verdict on a disk rests on."""
+    """Yield sentences that describe the assumptions behind a disk's verdict."""
     disk = get_disk(chain)
     if disk.is_speed_guessed:
         yield "The effect of a backup depends on the write speed, which is unknown."
@@ -135,7 +135,7 @@ def iter_assumptions(chain: Chain) -> Iterator[str]:
 def parse_pveperf(text: str, write_speed: str = "") -> str:
     """Return the name of a disk profile, given the output of `pveperf` or only its FSYNCS/SECOND figure.
 
-    `write_speed` is in MB/s. If it is empty, the read rate stands in for it, provided that `text` has one.
+    `write_speed` is in MB/s. If it is empty and `text` contains a read rate, the read rate is used instead.
 
     Raises:
         ValueError: The text doesn't have exactly one valid figure, or the speed is invalid.

@@ -25,19 +25,19 @@ AFTERMATH_NS = 3 * SECOND
 """The minimum time that a run continues after the last fault ends and the last domino falls."""
 
 FENCING_STATES = (State.WATCHDOG_EXPIRED, State.FENCED)
-"""The states that the watchdog's timer leads to. Nothing prevents the reset once the watchdog has expired."""
+"""The states that follow a watchdog timeout. Once the watchdog has expired, nothing can prevent the reset."""
 
 _AFTERMATH_STATES = frozenset({State.FENCED, State.REMOVED, State.KNET_DOWN, State.GUEST_DOWN})
-"""The states that remain while a fenced node boots, and that don't endanger the other nodes."""
+"""The states that persist while a fenced node boots but pose no risk to the other nodes."""
 
 
 class Domino(NamedTuple):
-    """What became of one watched state in a run.
+    """The result for one watched state in a run.
 
     Attributes:
         span: The first occurrence of the state, or None if the domino still stands.
         nodes: The labels of the nodes on which the state occurred, such as `A B`.
-        margin_ns: For a standing domino, the least time that was left on the timer that leads to it, if there is one.
+        margin_ns: For a standing domino, the minimum time left on its timer, if it has a timer.
         is_close_call: Whether that margin is too small or too variable to rely on.
         nodeids: The IDs of the nodes on which the state occurred.
     """
@@ -51,7 +51,7 @@ class Domino(NamedTuple):
 
 
 class DialRun(NamedTuple):
-    """What a dial keeps of one run.
+    """The data that a dial stores for one run.
 
     Attributes:
         dominoes: One domino for each of the dial's states, and one more if something even worse occurred.
@@ -84,7 +84,7 @@ class DialRun(NamedTuple):
 
 
 def is_chain_decided(states: Sequence[State], session: Simulation) -> bool:
-    """Return whether the faults are over, and neither another of `states` nor more fencing is to be expected."""
+    """Return whether the faults have ended and no further fencing or state in `states` is expected."""
     latest_ns = session.world.now_ns - AFTERMATH_NS
     if latest_ns < find_faults_end_ns(session.scenario.interventions):
         return False
@@ -135,7 +135,7 @@ def _measure_domino(state: State, periods: Sequence[Span], session: Simulation, 
 
 
 def _is_close_for_totem(margin_ns: int, outcome: Outcome) -> bool:
-    """Return whether the token timer or the consensus timer might have expired with other timing.
+    """Return whether the token timer or the consensus timer might have expired with different timing.
 
     By default, knet needs half a token timeout to bring a link back, so one lost ping can use up a smaller margin.
     """

@@ -69,7 +69,7 @@ class Chain:
     def worst_run(self) -> DialRun | None:
         """The run with the worst ending, as `totemviz run --runs` ranks them, or None.
 
-        The number of fallen dominoes breaks a tie, and then the smallest margin or a disk's slowest write.
+        Ties are broken by the number of fallen dominoes, and then by the smallest margin or the slowest disk write.
         """
         limit = self.next_limit
 
@@ -82,9 +82,10 @@ class Chain:
 
     @property
     def next_limit(self) -> Domino | None:
-        """The domino whose margin is worth showing, from the run in which it came closest to falling, or None.
+        """The domino whose margin should be shown, or None.
 
-        This is the first one with a timer after all that have fallen in any run, unless fencing was a close call.
+        This is the first domino that has a timer and comes after every domino that fell in any run. However, a close
+        call with fencing takes priority. The result is taken from the run with the smallest margin.
         """
         standing: list[Domino] = []
         for index in range(len(self.states)):
@@ -97,7 +98,7 @@ class Chain:
         return next(iter(urgent + standing), None)
 
     def count_falls(self, domino: Domino) -> int:
-        """Return the number of finished runs in which a domino fell, on all the nodes that it names."""
+        """Return the number of finished runs in which `domino` fell on all of its nodes."""
         is_shared = domino.span is not None and domino.span.status.part is Part.TOKEN  # A ring has only one token.
         nodeids = set(() if is_shared else domino.nodeids)
         return sum(
@@ -110,7 +111,7 @@ class Chain:
         return 0 < self.count_falls(domino) < len(self.runs)
 
     def list_inputs(self, repetition: int) -> tuple[object, ...]:
-        """Return everything except the code that determines the result of a run."""
+        """Return all inputs that determine a run's result, except the code."""
         return convert_to_toml_table(self.position.scenario), self.model, self.states, repetition
 
     def add_run(self, run: DialRun) -> None:
@@ -214,7 +215,7 @@ class Experiment:
     def list_waiting_chains(self) -> list[Chain]:
         """Return the chains that need another run and aren't delegated, starting with the most urgent.
 
-        Every position gets one run before any is repeated. Otherwise, those nearest to the selected one come first.
+        Every position runs once before any position is repeated. Positions closer to the selected one come first.
         """
         nearest = sorted(range(len(self.results)), key=lambda index: (abs(index - self.index), -index))
         chains = [chain for index in nearest for chain in self.results[index]]
@@ -229,7 +230,7 @@ class Experiment:
 def complete_chains(chains: Iterable[Chain]) -> Generator[DialRun, None, None]:
     """Compute the missing runs on all CPUs, and yield each one after adding it to its chain.
 
-    Every chain gets its first run before any gets its second. For the errors, see `run_trials`.
+    Every chain runs once before any chain is repeated. See `run_trials` for the possible exceptions.
     """
     plan = [(chain, repetition) for chain in chains for repetition in range(len(chain.runs), chain.run_count)]
     plan.sort(key=lambda item: item[1])

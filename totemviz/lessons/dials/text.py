@@ -61,7 +61,7 @@ def format_time_left(domino: Domino) -> str:
 
 
 def format_margin(domino: Domino) -> str:
-    """Return `close call`, or how much time was left on the timer of a domino that has a margin.
+    """Return `close call` or the time left on a domino's timer. The domino must have a margin.
 
     The fault can't necessarily last that much longer, because knet and HA retry only at intervals.
     """
@@ -108,7 +108,7 @@ def describe_position(experiment: Experiment) -> str:
 
 
 def iter_warnings(chain: Chain) -> Iterator[str]:
-    """Yield sentences about what the dominoes of the worst run don't show: other endings, and a close call."""
+    """Yield warnings about other outcomes and close calls, which the worst run's dominoes don't show."""
     groups: dict[Ending, list[Outcome]] = {}
     for run in chain.runs:
         groups.setdefault(classify_ending(run.outcome), []).append(run.outcome)
@@ -126,7 +126,7 @@ def iter_warnings(chain: Chain) -> Iterator[str]:
 
 
 def _exceeds_dominoes(chain: Chain, run: DialRun) -> bool:
-    """Return whether a run ended worse than the dial's own dominoes can show."""
+    """Return whether a run's outcome is worse than any that the dial's configured dominoes can show."""
     has_lost_node = bool(run.outcome.removed or run.outcome.without_quorum_s)
     shows_loss = any(get_rank(domino.state) <= get_rank(State.SEPARATED) for domino in run.fallen)
     return len(run.dominoes) > len(chain.states) or (has_lost_node and not shows_loss)

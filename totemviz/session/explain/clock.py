@@ -29,7 +29,7 @@ def format_time(local_ns: int, known_day: str = "") -> str:
 
 
 def describe_time(local_ns: int) -> str:
-    """Return words such as `on Dec 25 at 18:57:49`."""
+    """Return a phrase such as `on Dec 25 at 18:57:49`."""
     day = format_day(local_ns)
     clock = f"at {format_time(local_ns, day)}"
     return f"on {day} {clock}" if day else clock

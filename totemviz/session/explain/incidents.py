@@ -30,9 +30,9 @@ _RESULTS_OF_STOPPING = (State.REMOVED, State.OFF)
 _EFFECTS = (*SYMPTOMS, State.REMOVED, State.SEPARATED, State.NO_QUORUM)
 """The states that always have a cause, even if a recording doesn't show it."""
 _VAGUE_STATES = (State.HOST_PROBLEM, State.DISK_FAILING, State.LINK_DOWN)
-"""The states that say less than their log lines, which name the device or the link."""
+"""The states that are less specific than their log lines, which identify the device or link."""
 _MARGIN_NS = 15 * SECOND
-"""How long before its first step and after its last one something can still belong to an incident."""
+"""How far an incident's time window extends before its first step and after its last step."""
 _MAX_HINTS = 2
 _MAX_HOST_PROBLEMS = 3
 
@@ -76,7 +76,7 @@ class RecordedIncidents:
         return incident.start_ns - _MARGIN_NS <= local_ns - self._epoch_ns <= incident.end_ns + _MARGIN_NS
 
     def write_opening(self, incident: Incident) -> str:
-        """Return when an incident began, its summary, and how long it stalled the ring."""
+        """Return sentences that give an incident's start time, its summary, and the duration of any ring stall."""
         spans = [span for span in self.state.spans if self.covers(incident, self._epoch_ns + span.start_ns)]
         sentences = [self._describe_start(incident), self.summarize(incident), describe_stall(spans, self._phraser)]
         return " ".join(filter(None, sentences))
@@ -148,7 +148,7 @@ class RecordedIncidents:
         return make_bullet_section("What to check next", list(hints.values())[:_MAX_HINTS], "hints")
 
     def build_guests_section(self, incident: Incident) -> ReportSection:
-        """Say how long each guest was down, and where HA moved it."""
+        """Build the section that shows how long each guest was down and where HA moved it."""
         periods = [period for period in self._list_periods(incident) if period.status.part is Part.GUEST]
         clauses = [self._phraser.describe_fully([period]) for period in periods]
         title = "Guests" if len(clauses) <= MAX_GUESTS else f"Guests ({MAX_GUESTS} of {len(clauses)})"
@@ -169,7 +169,10 @@ class RecordedIncidents:
         return [period for period in self._periods if period.id in span_ids]
 
     def _drop_brief_periods(self, periods: list[Span], worst: Card) -> list[Span]:
-        """Leave out brief states beside longer ones or after the worst step, as when nodes rejoin one at a time."""
+        """Omit brief periods that duplicate a longer period or follow the worst step.
+
+        Such periods occur, for example, when nodes rejoin one at a time.
+        """
         lasting = {each.id: each.state for each in periods if each.get_duration_ns(self.end_ns) >= SECOND}
         lasting_states = set(lasting.values())
 
@@ -197,7 +200,10 @@ class RecordedIncidents:
 
 
 def is_minor(incident: Incident) -> bool:
-    """Return whether an incident shows no effect on the cluster, so that its log lines say more than its steps."""
+    """Return whether an incident has no visible effect on the cluster.
+
+    The log lines of such an incident are more informative than its steps.
+    """
     return all(card.span.state in _VAGUE_STATES for card in incident.cards)
 
 

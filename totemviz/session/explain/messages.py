@@ -20,7 +20,7 @@ MAX_ERRORS = 5
 _MAX_QUOTE_LENGTH = 240
 _MAX_OPENING_QUOTE_LENGTH = 120
 _MARKUP = re.compile(r"[`*<]|(?<=\])(?=\()")
-"""What would let a quoted line add formatting or a link to a report in Markdown."""
+"""Matches the syntax that a quoted line could use to inject formatting or links into a Markdown report."""
 
 _EVENT_STATES: dict[LogEvent | None, State] = {
     LogEvent.RESET: State.FENCED,
@@ -37,7 +37,7 @@ _EVENT_STATES: dict[LogEvent | None, State] = {
     LogEvent.RETRANSMIT: State.MESSAGE_RESENT,
     LogEvent.NEW_MEMBERSHIP: State.OK,
 }
-"""The state that each event is as serious as. Any other message without a status ranks just below all warnings."""
+"""Maps each event to a state of equal severity. Other messages without a status rank just below all warnings."""
 
 
 def quote_line(line: LogLine) -> str:
@@ -60,7 +60,7 @@ def group_by_message(lines: Iterable[LogLine]) -> dict[Message, list[LogLine]]:
 
 
 def rank_line(line: LogLine) -> tuple[bool, int]:
-    """Return a sort key that puts the most serious line first. Lines that name a reason precede their effects."""
+    """Return a sort key that puts the most serious line first. Causes sort before their effects."""
     if line.is_serious:
         return False, 0
     states = [stated.state for stated in line.statuses] or [_EVENT_STATES.get(line.event, State.TOKEN_RESENT)]
@@ -68,7 +68,7 @@ def rank_line(line: LogLine) -> tuple[bool, int]:
 
 
 def describe_message(lines: Sequence[LogLine]) -> str:
-    """Return sentences that quote the first of some similar lines, and that give its meaning if it is known."""
+    """Return sentences that quote the earliest of several similar lines and explain its meaning, if known."""
     line = min(lines, key=lambda each: each.time_ns)
     count = sum(each.count for each in lines)
     log = f"The log of {line.host}" if line.header.node else "The log"
@@ -104,7 +104,7 @@ def build_errors_section(lines: Iterable[LogLine], focus_ns: int) -> ReportSecti
 def _select_examples(groups: Iterable[list[LogLine]], focus_ns: int, limit: int) -> list[tuple[LogLine, int]]:
     """Return (nearest line, number of lines) for the groups that are closest to a time, in time order.
 
-    Routine messages only fill the remaining places.
+    Routine messages are included only if there is room left.
     """
 
     def measure_distance_ns(line: LogLine) -> int:

@@ -31,12 +31,12 @@ from totemviz.session.explain.messages import (
 )
 
 _MAX_EXCERPT_LINES = 100
-"""A file with at most this many lines is an excerpt, whose author has chosen every line for a reason."""
+"""A file with at most this many lines is treated as an excerpt, in which every line is assumed to be relevant."""
 _MAX_LOOKUPS = 16
-"""How many messages are explained if there is no incident, because the messages are then the question."""
+"""The maximum number of messages to explain if there is no incident. The report then focuses on the messages."""
 
 _PROGRESS_EVENTS = (LogEvent.DAEMON_STARTED, LogEvent.NEW_MEMBERSHIP, LogEvent.QUORUM_GAINED, LogEvent.GUEST_STARTED)
-"""The routine events that matter in an excerpt, which might lack the problem that they end."""
+"""The routine events to report for an excerpt, because they can mark the end of a problem that the excerpt omits."""
 
 _MAX_NAMED_NODES = 4
 
@@ -103,7 +103,7 @@ def _list_unexplained(inputs: Inputs, incidents: RecordedIncidents) -> list[list
 
 
 def _describe_most_serious(groups: list[list[LogLine]]) -> str:
-    """Describe the most serious message. Of two equally serious ones, the earlier one is more likely the reason."""
+    """Describe the most serious message. In a tie, use the earlier message, which is more likely to be the cause."""
     return describe_message(min(groups, key=lambda lines: rank_line(lines[0])))
 
 
@@ -129,7 +129,8 @@ def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
     if candidates := [*notable.values()] or [[line] for line in lines if line.is_unknown_error]:
         return _describe_most_serious(candidates), sections
     if changes := [line for line in lines if line.event is LogEvent.PMXCFS_MEMBERS and not line.is_at_startup]:
-        return describe_message([min(changes, key=lambda line: len(line.text))]), sections  # It has the fewest members.
+        # The shortest line lists the fewest members.
+        return describe_message([min(changes, key=lambda line: len(line.text))]), sections
     if groups:
         opening = "The messages that totemviz recognizes here also occur in normal operation."
         if _is_excerpt(inputs):
@@ -179,7 +180,7 @@ def _describe_coverage(inputs: Inputs) -> str:
 
 
 def _build_json_outcome(incidents: RecordedIncidents) -> dict[str, Any]:
-    """Return the outcome, with None for what only a simulation measures, and for an unknown quorum."""
+    """Return the outcome for JSON output. Simulation-only fields and unknown quorum fields are None."""
     outcome = build_outcome(incidents.state, incidents.end_ns)
     unobserved = Outcome.__struct_fields__[Outcome.__struct_fields__.index("has_ha") :]
     if not (outcome.quorate or outcome.inquorate):

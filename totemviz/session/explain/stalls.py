@@ -1,4 +1,4 @@
-"""The sentence about a membership change that doesn't finish, which also holds up the healthy nodes."""
+"""Describes a stalled membership change, which also blocks the healthy nodes."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def _is_series(span: Span) -> bool:
 
 
 def _iter_waits(spans: Sequence[Span], now_ns: int) -> Iterator[tuple[int, int, int]]:
-    """Yield (duration, node ID, start) for each change that stalled in its synchronization or lost its own token."""
+    """Yield (duration, node ID, start) for each membership change with a stalled synchronization or a lost token."""
     waited_ns: dict[int | None, int] = {}
     for span in spans:
         if span.state not in _CHANGING or _is_series(span):
