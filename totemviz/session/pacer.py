@@ -1,4 +1,4 @@
-"""Plays the steps of a session at a pace that can be read. The caller supplies the real time."""
+"""Plays the steps of a session at a readable pace. The caller supplies the elapsed real time."""
 
 from __future__ import annotations
 
@@ -22,38 +22,44 @@ MIN_PACE = 0.2
 """The slowest speed that applies to steps. Lower speeds only slow down an idle ring further."""
 
 CIRCLING_SPEED = 0.1
-"""From this many virtual seconds per real second on, a lap takes less than a frame."""
+"""At or above this speed, in virtual seconds per real second, a lap takes less than one frame."""
 
 FLIGHT_NS = 60 * US
 FLIGHT_FRAME_NS = 15 * US
-"""After a step, time passes this slowly for `FLIGHT_NS`, so that the packets on a LAN can be seen to move."""
+"""The virtual time per frame for the first `FLIGHT_NS` after a step.
+
+It is short enough to show packets moving on a LAN.
+"""
 
 MIN_WAIT_FRAME_NS = 200 * MS
 
 
 def get_hold_s(step: Step | None) -> float:
-    """Return how long it takes to read a step, or any other news if `step` is None."""
+    """Return the reading time for a step, or for a general headline if `step` is None."""
     if step is None or step.spans:
         return LINK_HOLD_S
     return ROUTINE_HOLD_S if step.is_routine else STAGE_HOLD_S
 
 
 def _choose_wait_frame_ns(waited_ns: int) -> int:
-    """Return the virtual time that the next frame of a wait covers. A wait's length is unknown, so it speeds up."""
+    """Return the virtual duration of the next frame of a wait.
+
+    Playback accelerates because the length of the wait isn't known in advance.
+    """
     return max(MIN_WAIT_FRAME_NS, waited_ns // 4)
 
 
 class Pacer:
-    """One stretch of playback, which holds each step and hurries through the waits. An idle ring runs by the clock.
+    """Paces playback by pausing at each step and fast-forwarding between steps. An idle ring plays at a constant speed.
 
     Args:
         stepper: The session and the layers at the start.
-        clock_speed: The virtual seconds per real second between all steps, if a lesson has chosen that.
-        is_endless: Whether playback continues by the clock after the outcome. It does so anyway if it starts there.
+        clock_speed: A lesson's fixed speed between steps, in virtual seconds per real second, or None.
+        is_endless: Whether playback continues after the outcome. Playback that starts at the outcome always continues.
 
     Attributes:
         step: The last step that was shown, or None.
-        headline: Its first sentence, which stays on the screen until the next step.
+        headline: The first sentence of that step, which stays on the screen until the next step.
         is_time_lapse: Whether time passes too fast to follow the token.
     """
 
@@ -65,20 +71,22 @@ class Pacer:
         self._is_endless = is_endless or stepper.is_at_outcome
         self._is_past_outcome = False
         self._credit_s = 0.0
-        """The playing time that is yet to be used. It is negative while a step is being held."""
+        """The unused playback time. It is negative while playback pauses at a step."""
         self._wait_start_ns = stepper.session.cursor_time_ns
         self._remember(stepper)
 
     def hold(self, stepper: Stepper) -> None:
-        """Keep the cursor where it is for as long as it takes to read the step there."""
+        """Keep the cursor at the current step long enough for the user to read it."""
         self._remember(stepper)
         self._credit_s -= get_hold_s(self.step)
 
     def play_job(self, stepper: Stepper, elapsed_s: float, speed: float = 1.0) -> Job[Arrival]:
-        """Return a job that plays for `elapsed_s` of real time. It returns `Arrival.LIMIT` if playback can continue.
+        """Return a job that plays for `elapsed_s` of real time.
+
+        The job returns `Arrival.LIMIT` if playback can continue.
 
         Yields:
-            0.0 now and then. If the job is canceled, playback falls behind, but it skips no step.
+            0.0 periodically. If the job is canceled, playback falls behind, but it skips no step.
         """
         pace = max(MIN_PACE, speed)
         self._credit_s = min(0.0, self._credit_s) + elapsed_s * pace
@@ -108,7 +116,7 @@ class Pacer:
         self.headline = next(iter(sentences), "")
 
     def _spend_credit_ns(self, stepper: Stepper, speed: float) -> int:
-        """Use some of the playing time, and return the virtual time that passes in it."""
+        """Consume some playback time, and return the corresponding virtual time."""
         is_idle = stepper.is_idle
         if is_idle and self.step is not None and self.step.is_routine:
             self.headline = ""  # The token is no longer at that node.

@@ -27,7 +27,7 @@ NO_LIMIT_NS = 1 << 63
 
 
 class Arrival(Enum):
-    """Where a move forward has ended.
+    """Where a forward move ended.
 
     Attributes:
         STEP: At the next step.
@@ -46,15 +46,15 @@ class Arrival(Enum):
 
 @dataclass(frozen=True)
 class Stepper:
-    """Moves a session's cursor through the steps of a picture. It has no state, so create one whenever you need it.
+    """Moves a session's cursor through the steps of a picture. Steppers are stateless, so create them as needed.
 
     Attributes:
         session: The session whose cursor moves.
-        layers: What the picture draws.
+        layers: The visible layers.
         size: How far one move goes.
         skips_idle_ring: Whether a move passes over the token visits of an idle ring, as playback does.
         stops_at_outcome: Whether a move ends when a simulation has settled.
-        lap_node: The node at which a lap forward ends if it takes several jobs, or 0 for `visited_node`.
+        lap_node: The node at which to end a forward lap that spans several jobs, or 0 for `visited_node`.
     """
 
     session: Session
@@ -66,7 +66,7 @@ class Stepper:
 
     @property
     def focus(self) -> Focus:
-        """What the picture draws."""
+        """The visible contents of the picture."""
         return get_focus(self.layers)
 
     @property
@@ -87,7 +87,7 @@ class Stepper:
 
     @property
     def is_idle(self) -> bool:
-        """Whether the picture shows a ring on which nothing of interest happens."""
+        """Whether the picture shows a ring with only routine activity."""
         return is_ring_idle(self.session.cursor.state, self.focus)
 
     @property
@@ -102,7 +102,7 @@ class Stepper:
         return session.cursor.at_end and not is_ring_idle(session.cursor.state, focus) and is_settled(session)
 
     def find_hidden_link(self, start: Moment) -> Step | None:
-        """Return the first problem or recovery between `start` and the cursor that the picture doesn't draw."""
+        """Return the first cascade link between `start` and the cursor whose problem or recovery isn't visible."""
         passed = takewhile(lambda link: link.moment <= self.session.moment, self.session.cascade.iter_after(start))
         hidden = (link for link in passed if not self.focus.draws(link))
         return next((link for link in hidden if link.spans[0].row.severity is not Severity.INFO), None)
@@ -122,10 +122,10 @@ class Stepper:
         """Return a job that moves to the next step, but not past the virtual time `limit_ns`.
 
         A simulation runs only up to that step, so a fault that is injected there needs no branch. If the job is
-        canceled, the cursor stays on the way, and another job can continue from there.
+        canceled, the cursor stays where it is, and another job can continue from there.
 
         Yields:
-            0.0 now and then, because the distance is unknown. The work happens only while the job is iterated.
+            0.0 periodically, because the distance is unknown. The work happens only while the job is iterated.
         """
         session = self.session
         start = session.moment
@@ -139,7 +139,7 @@ class Stepper:
         while not (self.stops_at_outcome and self.is_at_outcome):
             event = yield from session.walk_job(min(limit_ns, end_ns, *self._list_wake_times_ns()), needs_look)
             if reason := session.pause_reason:
-                if step := self.step:  # A lesson's task can end on a link, whose successors must stay hidden.
+                if step := self.step:  # If a lesson's task ends on a cascade link, keep the later steps hidden.
                     session.show(step)
                     session.pause_reason = reason
                 return Arrival.PAUSE
@@ -156,7 +156,7 @@ class Stepper:
         return NO_LIMIT_NS if session.can_intervene else session.now_ns
 
     def _list_wake_times_ns(self) -> list[int]:
-        """Return the times at which a move might end although no event happens."""
+        """Return the times at which a move might end without an event."""
         session = self.session
         cascade = session.cascade
         times_ns = cascade.list_due_times_ns()
@@ -167,11 +167,11 @@ class Stepper:
         return times_ns
 
     def _stop_at_link(self, start: Moment) -> bool:
-        """If the cursor has reached the first link after `start`, show that link and return True."""
+        """If the cursor has reached the first cascade link after `start`, show that step and return True."""
         session = self.session
         if self._find_reached_link(start) is None:
             return False
-        if isinstance(session, Simulation):  # Other nodes can join the link until its instant is over.
+        if isinstance(session, Simulation):  # Other events with the same timestamp can add nodes to this step.
             session.world.run_until(session.cursor_time_ns)
         if link := self._find_reached_link(start):
             session.show(link)
@@ -184,7 +184,7 @@ class Stepper:
     # Backward
 
     def return_to_first_step(self, since_id: int) -> None:
-        """Go back to the first step of the current instant after the event `since_id`, if there is one.
+        """Go back to the first step after the event `since_id` that has the cursor's timestamp, if there is one.
 
         An action can topple several dominoes at once, and the user should see them one after another.
         """
@@ -200,7 +200,7 @@ class Stepper:
         return run_job(self.back_job())
 
     def back_job(self) -> Job[bool]:
-        """Return a job that moves to the previous step. If there is none, the cursor stays, and the job returns False.
+        """Return a job that moves to the previous step. If there is none, the job returns False without moving.
 
         Yields:
             The progress, from 0 to 1. The work happens only while the job is iterated.
@@ -217,7 +217,10 @@ class Stepper:
         return stage is not None or link is not None
 
     def _find_previous_stage_job(self, after_id: int) -> Job[Moment | None]:
-        """Find the last stage between an event and the cursor. The state can only be rebuilt forward, in sections."""
+        """Find the last stage between an event and the cursor.
+
+        The search replays one section at a time, because the state can only be rebuilt in the forward direction.
+        """
         start = self.session.moment
         lap_node = self.visited_node
         scout = replace(self, session=self.session.create_viewer())
@@ -248,7 +251,7 @@ class Stepper:
         return link.moment.time_ns - previous.moment.time_ns
 
     def _ends_stage(self, event: Event, lap_node: int) -> bool:
-        """Return whether a move ends at `event`, which the cursor is on, for any other reason than a link."""
+        """Return whether a move ends at `event` (the cursor position) for a reason other than a cascade link."""
         state = self.session.cursor.state
         if self.size is StepSize.STEP:
             stage = find_stage(state, self.focus)

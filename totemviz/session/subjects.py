@@ -1,4 +1,4 @@
-"""Chooses the subject of the Cluster view when a session opens, and when the user acts. Nothing else changes it."""
+"""Chooses the subject of the Cluster view. The subject changes only when a session opens or the user acts."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _PACKET_ACTIONS = ("drop_token", "drop_message", "drop_packet", "delay_packet", 
 
 
 def choose_opening_subject(session: Session) -> Subject:
-    """Return the subject that shows what a run is about, including the part of it that lies ahead of the cursor."""
+    """Return the subject that best suits the whole run, including events after the cursor."""
     if session.panel in list(Subject):
         return Subject(session.panel)
     state = session.cursor.state
@@ -38,7 +38,7 @@ def choose_subject_after_action(state: ClusterState, current: Subject, *, keeps_
     Args:
         state: The cluster after the action.
         current: The subject before the action.
-        keeps_subject: Whether the user has acted on the picture itself, which then stays if it can show the result.
+        keeps_subject: Whether to keep the current subject if it can show the result, as after a click in the picture.
     """
     assert state.last_intervention is not None
     action = state.last_intervention.body

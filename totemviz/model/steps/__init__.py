@@ -1,10 +1,10 @@
-"""The steps of a run. A step decides where the cursor stops, what the headline says, and what is highlighted.
+"""The steps of a run. Each step defines a cursor position, a headline, and a highlight.
 
-The visible `layers` select the steps, of which there are two sorts:
+The visible `layers` determine which steps are available. There are two kinds of steps:
 
-- `cascade` folds the status reports into the links of an incident: an action, a state that begins, or a recovery.
-- `stages` and `writes` recognize the stages of the protocols in the cluster state after an event.
+- Cascade links, which `cascade` builds from status reports. Each is an action, the start of a state, or a recovery.
+- Protocol stages, which `stages` and `writes` detect in the cluster state after an event.
 
-No step depends on a later instant or on how the cursor got there. Therefore, the simulation doesn't have to run ahead
-of the cursor, and both directions stop at the same places. `totemviz.session.stepper` does the moving.
+No step depends on later times or on the cursor's previous positions. Therefore, the simulation doesn't have to run
+ahead of the cursor, and the steps are the same in both directions. `totemviz.session.stepper` moves the cursor.
 """

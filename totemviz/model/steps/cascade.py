@@ -1,7 +1,7 @@
-"""The links of a cascade, which are the steps of a fault.
+"""Builds cascade links, which are the steps from a fault through its effects. They are unrelated to knet links.
 
-The cards of the Timeline view can't serve as steps, because they change with hindsight, and they name nodes that are
-affected only later. A link says only what is true at its own moment.
+The cards of the Timeline view can't serve as steps, because later events can change a card or add nodes to it. A
+cascade link contains only the facts that are known when it occurs.
 """
 
 from __future__ import annotations
@@ -21,25 +21,25 @@ from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.units import MS, SECOND
 
 REPORT_TYPES = (Status, Intervened)
-"""The events from which the links are folded."""
+"""The event types from which cascade links are built."""
 
 GRID_NS = 50 * MS
-"""A state that becomes notable by lasting gets its link on this grid, so that its nodes share the link."""
+"""The time at which a lasting state becomes notable is rounded up to this interval, so that nodes can share a step."""
 
 GATHER_NS = 500 * MS
-"""The nodes that follow a link within this time share one further link."""
+"""Nodes that undergo the same change within this time after a cascade link are grouped into one additional step."""
 
 WAVE_NS = 15 * SECOND
-"""The time in which a state spreads to all affected nodes. The rounds of their HA daemons can be 10 s apart."""
+"""The time allowed for a state to spread to all affected nodes. HA rounds on different nodes can be 10 s apart."""
 
 REPEAT_NS = 60 * SECOND
-"""A state that keeps recurring within this time gets only one link, until the next action."""
+"""A state that keeps recurring within this time gets only one cascade link, until the next action."""
 
 _WAVE_PARTS = (Part.NETWORK, Part.KNET, Part.TOKEN, Part.QDEVICE, Part.REPLICATION, Part.LOCK, Part.WATCHDOG, Part.HA)
-"""The parts for which only the first nodes of a wave get a link, because the others add nothing to the story."""
+"""The parts for which only the first affected nodes get a cascade link. Steps for later nodes would be redundant."""
 
 _MAX_EXPANDED_EVENTS = 10_000
-"""In a longer range of a recording, it is faster to skip the routine token visits than to expand them."""
+"""Above this number of events, it is faster to skip a recording's routine token visits than to expand them."""
 
 _BY_MOMENT = attrgetter("moment")
 
@@ -51,11 +51,11 @@ class _PostponedLink(NamedTuple):
 
 
 class Cascade:
-    """The links in one timeline. Call `read_until` before a query.
+    """The cascade links of one timeline. Call `read_until` before querying them.
 
     Attributes:
         timeline: The events, which can still grow.
-        links: The links so far, in order. Further events of the latest instant can extend the last one.
+        links: The cascade links so far, in order. New events with the same timestamp can extend the last one.
     """
 
     def __init__(self, timeline: Timeline) -> None:
@@ -65,36 +65,36 @@ class Cascade:
         self._event_count = 0
         self._postponed: list[_PostponedLink] = []
         self._shown: set[EventId] = set()
-        """The spans whose start a link has shown. Only they get a link for their recovery."""
+        """The spans whose start has been shown. Only these spans get a cascade link for their recovery."""
         self._first_link_ns: dict[tuple[State, StepKind], int] = {}
-        """When the latest group of links for each change began."""
+        """The start time of the latest group of cascade links for each change."""
         self._last_seen_ns: dict[tuple[State, PartKey | None], int] = {}
 
     # Queries
 
     def iter_after(self, moment: Moment) -> Iterator[Step]:
-        """Iterate over the links after a moment."""
+        """Iterate over the cascade links after a moment."""
         first = bisect_right(self.links, moment, key=_BY_MOMENT)
         return map(self.links.__getitem__, range(first, len(self.links)))
 
     def iter_before(self, moment: Moment) -> Iterator[Step]:
-        """Iterate backward over the links before a moment."""
+        """Iterate backward over the cascade links before a moment."""
         end = bisect_left(self.links, moment, key=_BY_MOMENT)
         return map(self.links.__getitem__, reversed(range(end)))
 
     def find_at(self, moment: Moment) -> Step | None:
-        """Return the link that stops at a moment, or None."""
+        """Return the cascade link at a moment, or None."""
         link = next(self.iter_after(moment._replace(event_id=moment.event_id - 1)), None)
         return link if link and link.moment == moment else None
 
     def list_due_times_ns(self) -> list[int]:
-        """Return the times at which a link might appear without an event."""
+        """Return the times at which postponed cascade links are due. There might be no event at those times."""
         return [link.due_ns for link in self._postponed]
 
-    # Folding
+    # Building the cascade
 
     def read_until(self, time_ns: int) -> None:
-        """Add the links up to a virtual time. The timeline must have all events before that time."""
+        """Build the cascade links up to a virtual time. The timeline must contain all events before that time."""
         end = self.timeline.position_at(time_ns) + 1
         if end > self._event_count:
             is_short = end - self._event_count <= _MAX_EXPANDED_EVENTS
@@ -116,7 +116,7 @@ class Cascade:
         self._spans.apply(event)
         if event.id in self._spans:
             self._read_change(previous and self._spans[previous.id], self._spans[event.id], moment)
-        # A report without a link of its own belongs to the link before it, such as a fenced node's stopped daemons.
+        # If a report has no step of its own, as when a fenced node's daemons stop, include it in the previous step.
         if self.links and self.links[-1].moment == (event.time_ns, event.id - 1):
             self.links[-1] = replace(self.links[-1], moment=moment)
 
@@ -133,7 +133,7 @@ class Cascade:
                 return
             if previous.has_recovered:
                 self._add_end(previous, moment)
-        if previous is not None and span.state is State.WRITE_FAILED:  # The end of its wait is no recovery.
+        if previous is not None and span.state is State.WRITE_FAILED:  # A failed write isn't a recovery.
             self._shown.discard(previous.id)
         if span.is_neutral:
             return
@@ -160,7 +160,7 @@ class Cascade:
                 self._add_change(span, kind, moment)
 
     def _is_outdated(self, span: Span, kind: StepKind) -> bool:
-        """Return whether a postponed link would no longer be true, or has already been shown as a cause."""
+        """Return whether a postponed cascade link is no longer valid or has already been shown as a cause."""
         if kind is StepKind.ENDS:
             return self._spans.get_state(*span.key) is not State.OK
         return span.end_id is not None or span.id in self._shown
@@ -189,7 +189,10 @@ class Cascade:
             self._add_change(span, StepKind.ENDS, moment)
 
     def _add_hidden_cause(self, effect: Span, moment: Moment) -> None:
-        """Show a cause that has had no link, because it is young or keeps recurring, just before its effect."""
+        """Add a cascade link for a hidden cause just before its effect.
+
+        A cause is hidden if it is too recent to be notable or if it keeps recurring.
+        """
         if not effect.row.card or not self._shown.isdisjoint(effect.causes):
             return
         for cause in map(self._spans.__getitem__, effect.causes):
@@ -197,7 +200,7 @@ class Cascade:
                 self._add_change(cause, StepKind.BEGINS, moment)
 
     def _add_change(self, span: Span, kind: StepKind, moment: Moment) -> None:
-        """Add a link for the start or the end of a span, unless other nodes have just had the same link."""
+        """Add a cascade link for the start or end of a span, unless it repeats a recent step on other nodes."""
         age_ns = moment.time_ns - self._first_link_ns.get((span.state, kind), -WAVE_NS)
         is_follower = 0 < age_ns < WAVE_NS and not span.row.is_moment
         is_in_wave = is_follower and span.status.part in _WAVE_PARTS
@@ -207,12 +210,12 @@ class Cascade:
         self._shown.add(span.id)
         self._last_seen_ns[_identify(span)] = moment.time_ns
         if not is_in_wave:
-            self._shown.update(span.causes)  # After its effect, a cause would be no news.
+            self._shown.update(span.causes)  # Don't show a cause after its effect.
             self._first_link_ns[span.state, kind] = moment.time_ns
             self._append(span, kind, moment)
 
     def _attach_to_action(self, span: Span, reasons: tuple[EventId, ...], moment: Moment) -> bool:
-        """Add a span to the link of an action that has brought it about in this instant, and return whether it has."""
+        """Attach a span to the step of the action that has just caused it. Return whether the span was attached."""
         if not self.links:
             return False
         link = self.links[-1]
@@ -223,7 +226,7 @@ class Cascade:
         return True
 
     def _has_room(self, span: Span, kind: StepKind, moment: Moment) -> bool:
-        """Return whether a span can get a link at a moment. Two links can't stop at the same place."""
+        """Return whether a span can get a cascade link at a moment. Each moment can have only one cascade link."""
         return not self.links or self.links[-1].moment < moment or _can_share(self.links[-1], span, kind, moment)
 
     def _append(self, span: Span, kind: StepKind, moment: Moment) -> None:
@@ -235,13 +238,13 @@ class Cascade:
 
 
 def _identify(span: Span) -> tuple[State, PartKey | None]:
-    """Return what the repeats of a span have in common. One lost packet is like any other, wherever it was going."""
+    """Return a key that identifies repeats of a span. Lost packets count as repeats regardless of destination."""
     is_about_packet = span.row.is_moment and span.status.part in (Part.NETWORK, Part.TOKEN)
     return span.state, None if is_about_packet else span.key
 
 
 def _can_share(link: Step, span: Span, kind: StepKind, moment: Moment) -> bool:
-    """Return whether a change is the same as a link's, and happens in the same instant."""
+    """Return whether a change has the same kind, state, and time as an existing cascade link."""
     first = link.spans[0]
     if (link.moment.time_ns, link.kind, first.state) != (moment.time_ns, kind, span.state):
         return False

@@ -1,4 +1,4 @@
-"""What a picture draws, and therefore which steps it has and what its headline can mention."""
+"""The visible contents of a picture, which determine the available steps and the topics of the headline."""
 
 from __future__ import annotations
 
@@ -22,12 +22,15 @@ _LAYER_PARTS = {
 }
 
 _SLOW_LAYERS = HA_LAYERS | {Layer.QUORUM, Layer.MEMBERSHIP, Layer.FILE, Layer.PMXCFS}
-"""The layers that are about something slower than the token. Beside them, it has steps only if its stages are drawn."""
+"""The layers that change more slowly than the token.
+
+If one is visible, token visits are steps only if the `STAGES` layer is also visible.
+"""
 
 
 @dataclass(frozen=True)
 class Focus:
-    """What a picture draws. Use `get_focus` to get an instance.
+    """The visible contents of a picture. Use `get_focus` to get an instance.
 
     Attributes:
         layers: The visible layers.
@@ -43,20 +46,23 @@ class Focus:
 
     @property
     def has_stages(self) -> bool:
-        """Whether anything other than the links of a cascade can be a step."""
+        """Whether the steps include protocol stages in addition to cascade links."""
         return self.has_visits or self.has_phases or Layer.FILE in self.layers
 
     @property
     def has_token_resends(self) -> bool:
-        """Whether each attempt to resend a lost token is a step. The picture of a write can't tell them apart."""
+        """Whether each attempt to resend a lost token is a step.
+
+        In the picture of a write, all attempts look the same.
+        """
         return self.has_visits and Layer.FILE not in self.layers
 
     def draws(self, link: Step) -> bool:
-        """Return whether the picture has a place for a link of a cascade."""
+        """Return whether the picture shows the part that a cascade link affects."""
         return link.spans[0].status.part in self.parts
 
     def stops_at(self, link: Step) -> bool:
-        """Return whether a link of a cascade is a step, because it is drawn and no stage says the same."""
+        """Return whether the cursor stops at a cascade link, which must be visible and not duplicate a stage."""
         if action := link.spans[0].intervention:
             is_ordinary_use = get_action_row(action).card is None
             return not (is_ordinary_use and self.has_stages)
@@ -74,7 +80,7 @@ class Focus:
 
 @cache
 def get_focus(layers: frozenset[Layer]) -> Focus:
-    """Return what a picture with these layers draws."""
+    """Return the `Focus` of a picture with the given layers."""
     parts = frozenset(_RING_PARTS).union(*(_LAYER_PARTS.get(layer, ()) for layer in layers))
     has_visits = Layer.STAGES in layers or layers.isdisjoint(_SLOW_LAYERS)
     has_phases = Layer.MEMBERSHIP in layers or (has_visits and Layer.FILE not in layers)

@@ -19,7 +19,7 @@ class Layer(StrEnum):
         SEQ: The token's seq and its retransmit list.
         ARU: The token's aru.
         STAGES: The four stages of a token visit.
-        PHASES: A membership change on the round ring: its phases, the join messages, and who has agreed.
+        PHASES: A membership change on the round ring: its phases, the join messages, and which nodes have agreed.
         ORDER: The table of the order in which the nodes deliver messages.
         CONFIGURATIONS: Totem's transitional and regular configurations in that table.
         COPIES: The last two aru readings, and the copies of messages that each node keeps.
@@ -87,7 +87,7 @@ SUBJECT_LAYERS = {
 """The rows of each subject, followed by its panel. A fault has no panel, because the cards show its whole chain."""
 
 PAGE_SUBJECTS = {"sequence": Subject.TOKEN, **dict.fromkeys(("timeline", "why", "log", "node"), Subject.FAULT)}
-"""The subject that comes closest to each of the other views and pages."""
+"""The most closely related subject for each view or page other than the Cluster view."""
 
 ALL_LAYERS = frozenset(Layer)
 HA_LAYERS = _parse("guests watchdog lock")
@@ -139,7 +139,10 @@ def resolve_layers(names: Iterable[str]) -> frozenset[Layer]:
 
 
 def resolve_step_layers(names: Iterable[str]) -> frozenset[Layer]:
-    """Return the layers whose steps a lesson's `show` list has. Another view has the steps of the closest subject."""
+    """Return the layers that determine the steps for a lesson's `show` list.
+
+    If the list includes a view other than the Cluster view, use the layers of the most closely related subject.
+    """
     names = tuple(names)
     subject = next((PAGE_SUBJECTS[name] for name in names if name in PAGE_SUBJECTS), None)
     return resolve_layers(names) if subject is None else SUBJECT_LAYERS[subject]

@@ -7,7 +7,7 @@ from enum import StrEnum, auto
 _MERGED_SIZES = ("stage", "write_stage", "delivered", "message", "eventful", "activity", "membership", "time", "second")
 
 OLD_SIZE_NAMES = {"rotation": "lap", **dict.fromkeys(_MERGED_SIZES, "step")}
-"""The sizes that lessons and settings from earlier versions can name, and the sizes that replace them."""
+"""Maps the step size names in older lessons and settings to the current names."""
 
 
 class StepSize(StrEnum):

@@ -1,4 +1,4 @@
-"""Recognizes the steps that are stages of the protocols, from the cluster state after an event."""
+"""Detects protocol stages by examining the cluster state after each event."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ VISIT_STAGE_TYPES = (totem.TokenReceived, totem.RetransmitChecked, totem.Message
 
 
 def find_stage(state: ClusterState, focus: Focus) -> Step | None:
-    """Return the step that the latest event completes in a picture, or None if it completes no stage."""
+    """Return the step for the visible stage that the latest event completed, or None if there is no such stage."""
     event = state.last_event
     if event is None:
         return None
@@ -45,7 +45,7 @@ def find_stage(state: ClusterState, focus: Focus) -> Step | None:
 
 
 def is_ring_idle(state: ClusterState, focus: Focus) -> bool:
-    """Return whether a picture's only steps are the visits of a token that carries nothing of interest."""
+    """Return whether routine token visits are currently the only steps in a picture."""
     if not focus.has_visits or state.token.status in ("none", "lost", "waiting"):
         return False
     if _is_awaiting_step(state, focus.layers):
@@ -72,7 +72,7 @@ def _is_membership_phase(state: ClusterState, event: ev.Event) -> bool:
     if isinstance(body, totem.StateEntered):
         if body.state == GATHER:
             return not state.is_simulated  # A simulation stops one event later, when the join message is visible.
-        return body.state != OPERATIONAL  # `MembershipInstalled` stands for that phase.
+        return body.state != OPERATIONAL  # `MembershipInstalled` represents the operational phase.
     if isinstance(body, ev.DatagramSent) and body.kind == "memb_join":
         return state.is_simulated and state.nodes[event.node].state_since_ns == event.time_ns
     if isinstance(body, totem.MessagesMulticast):
@@ -105,7 +105,7 @@ def _find_visit_stage(state: ClusterState, event: ev.Event, layers: frozenset[La
 
 
 def _is_eventful_stage(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> bool:
-    """Return whether a stage of a token visit sends one of the user's messages, or deals with a lost message."""
+    """Return whether a stage of a token visit sends one of the user's messages or handles a lost message."""
     match event.body:
         case totem.RetransmitChecked() as check:
             is_new_gap = any(visits == 1 for _, visits in check.missing)
@@ -125,7 +125,7 @@ def _find_messages(state: ClusterState, nodeid: int, seqs: Iterable[int]) -> Ite
 
 
 def _is_awaiting_step(state: ClusterState, layers: frozenset[Layer]) -> bool:
-    """Return whether something is going on whose next step hundreds of routine token visits would bury."""
+    """Return whether an operation is in progress whose next step could be hundreds of routine token visits away."""
     if Layer.FILE in layers:
         return bool(
             state.is_recorded or list_followed_writes(state, layers) or state.spans.list_problems(state.time_ns)
@@ -147,7 +147,10 @@ def _find_message_stage(state: ClusterState, event: ev.Event, layers: frozenset[
 
 
 def _is_captured_change(state: ClusterState, event: ev.Event) -> bool:
-    """Return whether a change to a file is first sent, or reaches its last recipient. A capture shows no more of it."""
+    """Return whether an event is the first transmission of a file change or its arrival at the last recipient.
+
+    These are the only stages of a write that a capture shows.
+    """
     sent = state.multicasts.find_by_event(event.id)
     message = sent or find_arrived_message(state, event)
     if message is None or len(message.send_event_ids) > 1 or not _has_purpose(state, message, Purpose.FILE_CHANGE):
@@ -156,7 +159,7 @@ def _is_captured_change(state: ClusterState, event: ev.Event) -> bool:
 
 
 def _is_notable_arrival(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> bool:
-    """Return whether a message is held back, or has reached its last recipient. The other recipients get no step."""
+    """Return whether a message is held back or has reached its last recipient. Other arrivals aren't steps."""
     message = find_arrived_message(state, event)
     if message is None or event.node == message.origin:
         return False
@@ -168,7 +171,7 @@ def _is_notable_arrival(state: ClusterState, event: ev.Event, layers: frozenset[
 
 
 def _is_users(state: ClusterState, message: MulticastProgress) -> bool:
-    """Return whether a message stems from the user, as opposed to the traffic that a cluster always has."""
+    """Return whether a message results from a user action rather than from background traffic."""
     if message.is_user_write:
         changes = state.write_tracker.find_changes_in_packet(message.ring_id, message.seq)
         return not all(is_background(state, write) for write, _ in changes)

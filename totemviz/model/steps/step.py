@@ -1,4 +1,4 @@
-"""One stop of the arrow keys."""
+"""The data types for steps and cursor positions."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from totemviz.model.state.spans import Span
 
 
 class Moment(NamedTuple):
-    """A position of the cursor: a virtual time, and the last event that is applied. Moments sort in time order."""
+    """A cursor position, consisting of a virtual time and the last applied event. Moments sort in time order."""
 
     time_ns: int
     event_id: EventId
@@ -47,16 +47,16 @@ class StepKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One stop of the arrow keys.
+    """A position at which the cursor stops when the user presses an arrow key.
 
     Attributes:
         moment: Where the cursor stops.
         kind: What happens.
-        spans: For a link of a cascade, the spans that begin or end, which have the same state. For a stage, this is
+        spans: For a cascade link, the spans that begin or end, which have the same state. For a stage, this is
             empty, because the event at `moment` gives the node and the part.
-        effects: For an action, the spans that only restate it, such as the disk that it has made hang.
+        effects: For an action, the spans that describe its direct result, such as a hung disk.
         is_routine: Whether the step is a stage of a token visit in which nothing of interest is sent or missed.
-        waited_ns: The time since the previous step if both are links, and otherwise 0.
+        waited_ns: The time since the previous step if both are cascade links, and otherwise 0.
     """
 
     moment: Moment

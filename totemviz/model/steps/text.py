@@ -26,7 +26,7 @@ from totemviz.units import SECOND
 
 
 def describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
-    """Say what happens in a step, and then what that means. `state` is the cluster at that step."""
+    """Describe what happens in a step and what it means. `state` is the cluster state at that step."""
     event = state.last_event
     assert event is not None
     phraser = Phraser.with_labels(state, step.moment.time_ns)
@@ -39,11 +39,12 @@ def describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
     if step.kind is StepKind.WRITE:
         return write_text.describe_write_step(state)
     sentences = _describe_stage(step, state, event, focus)
-    return [*map(phraser.to_sentence, sentences[:1]), *sentences[1:]]  # A node without a name is `node 2`.
+    # An unnamed node, such as `node 2`, needs to be capitalized at the start of a sentence.
+    return [*map(phraser.to_sentence, sentences[:1]), *sentences[1:]]
 
 
 def describe_situation(state: ClusterState, now_ns: int, focus: Focus, *, is_moving: bool = False) -> list[str]:
-    """Return the headline for a position between two steps. If time `is_moving`, fleeting facts are left out."""
+    """Return the headline for a position between two steps. If `is_moving` is true, omit short-lived details."""
     layers = focus.layers
     if layers == VALUE_ONLY:
         return describe_watched_values(state)
@@ -84,7 +85,7 @@ def _describe_link(step: Step, state: ClusterState, phraser: Phraser) -> list[st
             clause = phraser.describe_end(spans)
             details = [f"Earlier, {phraser.describe_past(spans)}."]
         case _:
-            # An instantaneous state has already ended, but a step tells it as news.
+            # An instantaneous state has already ended, but the headline uses the present tense.
             clause = phraser.describe_fully([replace(span, end_ns=None) for span in spans])
             details = [phraser.describe_timer(spans), spans[0].row.meaning]
             if _follows_other_nodes(step, state):

@@ -16,7 +16,7 @@ from totemviz.model.steps.layers import Layer
 from totemviz.units import SECOND
 
 MAX_FLUSH_WAIT_NS = 40 * SECOND
-"""How long a write is followed after it has returned. By then, Linux has flushed it, unless a disk has a fault."""
+"""How long a write is tracked after it returns. Linux flushes the data within this time unless a disk is faulty."""
 
 _MAX_FOLLOWED_WRITES = 4
 _PREPARATIONS = ("create", "truncate")
@@ -36,7 +36,7 @@ _STAGE_LAYERS = {
 
 
 def is_at_write_stop(state: ClusterState, layers: frozenset[Layer]) -> bool:
-    """Return whether the latest event took a write to a stage at which stepping stops, if `layers` are visible."""
+    """Return whether the latest event advanced a write to a stage that is a step for the given layers."""
     step = state.write_step
     if step is None or _STAGE_LAYERS[step.stage] not in layers:
         return False
@@ -61,12 +61,12 @@ def is_at_write_stop(state: ClusterState, layers: frozenset[Layer]) -> bool:
 
 
 def is_background(state: ClusterState, write: WriteProgress) -> bool:
-    """Return whether a write is one of a series that an earlier action has started. Steps pass over such writes."""
+    """Return whether a write belongs to a series started by an earlier action. Stepping skips these writes."""
     return write.started_ns > state.last_intervention_ns
 
 
 def list_followed_writes(state: ClusterState, layers: frozenset[Layer]) -> list[WriteProgress]:
-    """Return the latest writes that have a visible stage ahead of them."""
+    """Return the recent writes that still have a visible stage to complete."""
     latest = islice(reversed(state.writes.values()), _MAX_FOLLOWED_WRITES)
     own = (write for write in latest if not is_background(state, write))
     return [write for write in own if write.finished_ns < 0 or (Layer.DISK in layers and _awaits_flush(state, write))]

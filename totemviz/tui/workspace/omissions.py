@@ -1,4 +1,4 @@
-"""The notices about what the steps of a picture leave out."""
+"""Notices about events that the current picture doesn't show."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from totemviz.tui.commands.table import Keymap
 
 
 class OmissionNotices:
-    """Says once that a move has passed a step of another subject, and once that a capture lacks some token visits.
+    """Provides one-time notices about skipped steps of other subjects and token visits missing from a capture.
 
     Attributes:
         start: Where the current move began.
-        offered_link: The hidden link that the notice on the screen offers, or None.
+        offered_link: The hidden cascade link that the current notice offers to show, or None.
     """
 
     def __init__(self, keymap: Keymap) -> None:
@@ -25,11 +25,11 @@ class OmissionNotices:
         self._has_explained_capture = False
 
     def allow_offer(self) -> None:
-        """Let another notice offer a hidden step, because the user has acted or changed the subject."""
+        """Re-enable the notice about hidden steps after the user acts or changes the subject."""
         self._has_offered = False
 
     def describe(self, stepper: Stepper) -> str:
-        """Return the notice for a move that has arrived at the cursor, or "". The next move begins there."""
+        """Return the notice for the move that just ended, or "". Record the cursor as the start of the next move."""
         self.offered_link = None if self._has_offered else stepper.find_hidden_link(self.start)
         self.start = stepper.session.moment
         if self.offered_link is not None:
@@ -43,7 +43,7 @@ class OmissionNotices:
 
 
 def _describe_partial_capture(state: ClusterState) -> str:
-    """Name the nodes at which a capture shows the token, if it has made a lap without appearing at the others."""
+    """Return a notice that lists the nodes with captured token visits if a full lap omits any node, or ""."""
     seen = [nodeid for nodeid, node in state.nodes.items() if node.last_token_ns >= 0]
     has_made_lap = sum(state.multicasts.hops.values()) > len(seen)
     if not (state.is_recorded and has_made_lap and len(seen) < len(state.nodes)):

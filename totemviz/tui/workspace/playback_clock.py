@@ -1,4 +1,4 @@
-"""The playback clock, which moves a session in real time, one frame after another.
+"""The playback clock, which advances a session frame by frame in real time.
 
 Each frame has a time budget. If the computer is too slow, playback runs slower and `is_lagging` is set, but the UI
 stays responsive.
@@ -19,9 +19,9 @@ from totemviz.units import SECOND
 FRAMES_PER_SECOND = round(1 / FRAME_S)
 FRAME_BUDGET_S = 0.045
 WAIT_BUDGET_S = 0.15
-"""The budget of a frame while the user waits for a step, when arriving soon matters more than smooth motion."""
+"""The time budget per frame while the user waits for a step. Speed then matters more than smooth motion."""
 PRESS_BUDGET_S = 0.3
-"""How long a key press can work before the rest of its move continues between frames."""
+"""The time budget for handling a key press. An unfinished move continues between frames."""
 MAX_FRAME_GAP_S = 0.25
 
 
@@ -31,8 +31,8 @@ class Motion(Enum):
     Attributes:
         PAUSED: It doesn't move.
         PLAYING: It goes from step to step.
-        REWINDING: It goes backward by the clock.
-        WAITING: It plays the wait for the next step quickly, and stops there.
+        REWINDING: It goes backward at a constant speed.
+        WAITING: It fast-forwards to the next step and stops there.
         SKIPPING: It goes to the next step as fast as the computer can simulate, and stops there.
     """
 
@@ -52,7 +52,7 @@ class PlaybackClock:
 
     Attributes:
         motion: How the cursor moves.
-        pacer: The stretch of playback that is running, or None if the clock is paused.
+        pacer: The pacer for the current playback, or None if the clock is paused.
         is_lagging: Whether the last frame ran out of time.
     """
 
@@ -71,7 +71,7 @@ class PlaybackClock:
 
     @property
     def is_stepping(self) -> bool:
-        """Whether the cursor is on its way to a step that the user has asked for."""
+        """Whether the cursor is moving to a step that the user requested."""
         return self.motion in (Motion.WAITING, Motion.SKIPPING)
 
     @property
@@ -105,7 +105,7 @@ class PlaybackClock:
         self.start(Motion.PAUSED, None)
 
     def advance_frame(self, stepper: Stepper) -> Arrival:
-        """Move the session for the real time since the last frame. Return `Arrival.LIMIT` if the motion continues."""
+        """Move the session by the real time since the last frame. Return `Arrival.LIMIT` if the motion continues."""
         now_s = self._now_s()
         elapsed_s = min(MAX_FRAME_GAP_S, now_s - self._last_s)
         self._last_s = now_s
@@ -119,7 +119,7 @@ class PlaybackClock:
         return self.run_within(job, WAIT_BUDGET_S)
 
     def run_within(self, job: Job[Arrival], budget_s: float) -> Arrival:
-        """Run a move for at most about `budget_s`. If it is unfinished then, return `Arrival.LIMIT`."""
+        """Run a move for up to about `budget_s` seconds. Return `Arrival.LIMIT` if it doesn't finish in time."""
         until_s = self._now_s() + budget_s
         self.is_lagging = False
         with closing(job):

@@ -175,14 +175,14 @@ class Workspace:
 
     @property
     def layers(self) -> frozenset[Layer]:
-        """The layers that decide the steps: those of the lesson, of the Timeline view, or of the subject."""
+        """The layers that determine the steps. They come from the lesson, the Timeline view, or the subject."""
         if self.guiding_lesson is not None:
             return self.guiding_lesson.layers
         return SUBJECT_LAYERS[Subject.FAULT if self.session.panel in (Page.TIMELINE, Page.WHY) else self.subject]
 
     @property
     def stepper(self) -> Stepper:
-        """Moves the cursor through the steps of what is on the screen."""
+        """A stepper for the current session and the visible layers."""
         return Stepper(self.session, self.layers)
 
     @property
@@ -197,7 +197,8 @@ class Workspace:
     def headline(self) -> str:
         """The sentence that replaces the narration, or "".
 
-        On the way to a step, it is the previous step. After a lesson's task or the last step, it is the result.
+        While the cursor moves to a step, this is the previous step's headline. After a lesson's task or the last step,
+        it describes the result.
         """
         if self.clock.pacer is not None and self.step is None:
             return self.clock.pacer.headline
@@ -298,7 +299,7 @@ class Workspace:
         timer.resume()
 
     def start_demo(self, end_ns: int, start_ns: int | None = None) -> None:
-        """Make the session a demo, whose steps end at the virtual time `end_ns`, and tell the user how to watch it.
+        """Make the session a demo that ends at the virtual time `end_ns`, and show instructions for watching it.
 
         If `start_ns` is given, the session must be a new simulation, which first runs up to that virtual time.
         """
@@ -424,7 +425,7 @@ class Workspace:
         return TextDialog.get_text_width(self._screen.size.width)
 
     def describe_pause(self) -> str:
-        """Return a notice that says why a lesson or a breakpoint paused the session, or "" if none is needed."""
+        """Return a notice that explains why a lesson or a breakpoint paused the session, or "" if none is needed."""
         reason = self.session.pause_reason
         if reason is None or (self.lesson is not None and self.lesson.is_paused):
             return ""
@@ -436,7 +437,7 @@ class Workspace:
         return self._offer_comparison(f"{paused} ") or paused
 
     def _describe_arrival(self, arrival: Arrival) -> str:
-        """Return the notice for the place at which a move has ended, or "" if none is needed."""
+        """Return the notice for the position where a move ended, or "" if none is needed."""
         if arrival not in (Arrival.OUTCOME, Arrival.END):
             return self.describe_pause()
         describe = self.keymap.describe
@@ -502,7 +503,7 @@ class Workspace:
     # The subject
 
     def show_action(self, since_id: int, *, keeps_subject: bool = False) -> None:
-        """Show the first step of the action that the user has taken after the event `since_id`, in a suitable subject.
+        """Choose a subject for the user's action, and show the action's first step after the event `since_id`.
 
         With `keeps_subject`, the subject changes only if it can't show the result.
         """
@@ -520,7 +521,10 @@ class Workspace:
             self.pause()
 
     def change_subject(self, *, is_visible: bool) -> None:
-        """Show the step that the notice offers, or else switch to the next subject if the current one `is_visible`."""
+        """Show the step offered by the notice.
+
+        If there is none and `is_visible` is true, switch to the next subject.
+        """
         if link := self._omissions.offered_link:
             self.pause()
             self.subject = Subject.FAULT
@@ -551,7 +555,7 @@ class Workspace:
 
     @property
     def sized_stepper(self) -> Stepper:
-        """The stepper of the arrow keys."""
+        """The stepper for the arrow keys, which uses the selected step size."""
         lacks_size = self.state.is_from_logs and self.step_size in (StepSize.HOP, StepSize.LAP)  # Logs have no token.
         return Stepper(
             self.session, self.layers, StepSize.STEP if lacks_size else self.step_size, lap_node=self._lap_node
@@ -565,7 +569,7 @@ class Workspace:
         self._finish_frame(Arrival.END if has_ended else Arrival.LIMIT)
 
     def pose(self, moment: Moment, *, is_wait: bool) -> None:
-        """Put the cursor at a moment for a screenshot. With `is_wait`, it looks as if it were on its way to a step."""
+        """Move the cursor to a moment for a screenshot. If `is_wait` is true, show playback as waiting for a step."""
         if not is_wait:
             self.pause()
         elif not self.clock.playing:
@@ -610,7 +614,7 @@ class Workspace:
             self._finish_frame(self.clock.advance_frame(self.sized_stepper if self.clock.is_stepping else self.stepper))
 
     def _finish_frame(self, arrival: Arrival) -> None:
-        """Show where a move has ended, and either schedule its next frame or pause."""
+        """Show the current position, and then either schedule the next frame or pause."""
         if arrival in (Arrival.OUTCOME, Arrival.END):
             self._outcome_at = self.session.timeline, self.session.moment
         new_events = len(self.session.timeline) - self._event_count_at_start
