@@ -153,7 +153,7 @@ class Stepper:
         session = self.session
         if session.is_demo_unfinished:
             return session.demo_end_ns
-        return NO_LIMIT_NS if session.can_intervene else session.now_ns
+        return NO_LIMIT_NS if session.can_intervene else max(session.now_ns, session.cursor_time_ns)
 
     def _list_wake_times_ns(self) -> list[int]:
         """Return the times at which a move might end without an event."""
