@@ -217,7 +217,8 @@ def check_experiments_on_a_phone(user: BrowserUser) -> None:
     user.wait_for_text("✕ token lost", "✕ lost")
     step_until("receives the token")
     choose("pve3", "Cut the power")
-    step_until("without C")
+    user.wait_for_text("powered off")
+    step_until("token was lost")
 
 
 def check_log_scrolls_on_a_phone(user: BrowserUser) -> None:
