@@ -186,8 +186,11 @@ def describe_token_position(state: ClusterState, *, explains_holding: bool) -> l
             return [f"{node} has the token, so {_describe_right_to_send(state, token.node)}."]
         case "waiting":
             return [f"The token has reached {node}, but corosync hasn't read it yet."]
-        case "flying" if token.is_resent:
-            return [f"{node} has seen no sign that the token arrived, so it sends it to {target} again."]
+        case "flying" if token.resends:
+            return [
+                f"{node} resends the token to {target} (retry {token.resends}).",
+                f"{node} has seen no sign that the token arrived.",
+            ]
         case "flying":
             return [f"{node} has passed the token on to {target}."]
         case "lost" if token.target:

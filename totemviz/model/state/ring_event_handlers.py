@@ -150,8 +150,8 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
             position = _find_token(state, event.node)
             # A node that has yet to read the token can only resend an old one.
             if position.node == event.node and position.status != "waiting":
-                is_resent = position.status == "lost"
-                state.move_token(TokenPosition("flying", event.node, body.target, event.time_ns, is_resent=is_resent))
+                resends = position.resends + 1 if position.status == "lost" else 0
+                state.move_token(TokenPosition("flying", event.node, body.target, event.time_ns, resends=resends))
         case "mcast":
             state.multicasts.record_sent(event, body, state.get_or_add_node(event).members)
         case "memb_join" | "memb_commit_token":
@@ -202,7 +202,7 @@ def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDr
         is_discarded = position.status == "waiting" and position.node == body.target and not was_in_flight
         is_last_copy = _is_token_in_flight(state, body.source, body.target) and not _has_copy(state, body)
         if is_discarded or is_last_copy:
-            state.move_token(TokenPosition("lost", body.source, body.target, event.time_ns))
+            state.move_token(TokenPosition("lost", body.source, body.target, event.time_ns, resends=position.resends))
 
 
 def _has_copy(state: ClusterData, drop: ev.DatagramDropped) -> bool:

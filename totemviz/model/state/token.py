@@ -77,7 +77,7 @@ class TokenPosition(msgspec.Struct, frozen=True):
         since_ns: The virtual time at which this status began.
         hold_cancelers: The nodes that have something to send and have sent a hold cancel message while the token is
             held.
-        is_resent: Whether the token is in flight again after it was lost.
+        resends: How often the token was sent again after it was lost on this hop.
     """
 
     status: str = "none"
@@ -85,7 +85,7 @@ class TokenPosition(msgspec.Struct, frozen=True):
     target: int = 0
     since_ns: int = 0
     hold_cancelers: tuple[int, ...] = ()
-    is_resent: bool = False
+    resends: int = 0
 
 
 class InFlightPacket(msgspec.Struct, frozen=True, gc=False):

@@ -82,7 +82,7 @@ def _is_membership_phase(state: ClusterState, event: ev.Event) -> bool:
 
 def _is_token_resend(state: ClusterState, event: ev.Event) -> bool:
     token = state.token
-    if not token.is_resent or (token.node, token.since_ns) != (event.node, event.time_ns):
+    if not token.resends or (token.node, token.since_ns) != (event.node, event.time_ns):
         return False
     return isinstance(event.body, ev.DatagramSent) and event.body.kind == "orf_token"
 
