@@ -26,6 +26,7 @@ class ReportedWorld(HostEnvironment, Protocol):
     """The parts of the simulated world that reporters read. `World` implements this protocol."""
 
     hosts: dict[int, Host]
+    has_ha: bool
 
 
 class StatusBoard:
