@@ -413,8 +413,10 @@ class SimulatorScreen(WorkspaceScreen):
             self.lessons.toggle_free_play()
         elif run is not None:
             self.lessons.advance()
+        elif not self.selected_node:  # A stray Enter after a dialog must not open a menu of faults.
+            self.action_cycle_node(1)
         elif self._can_inspect():
-            self.context_menus.select(Selection(self.selected_node or min(self.workspace.state.nodes)))
+            self.context_menus.select(Selection(self.selected_node))
 
     def action_answer(self, number: int) -> None:
         self.lessons.answer(number)
