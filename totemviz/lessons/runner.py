@@ -351,7 +351,7 @@ class LessonRun:
         prediction is pending, the cursor can only move to the past.
         """
         self._check_task()
-        if self._newly_completed and self.index in self.completed_at:
+        if self._newly_completed and self.has_performed_task:
             self._pause_on_link()
         session = self.session
         if not self.in_free_play:
