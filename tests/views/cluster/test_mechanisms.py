@@ -51,13 +51,13 @@ def test_only_the_mechanism_at_work_is_drawn(situation, word):
     assert word not in render(context, (160, 46), resolve_layers(["order", "pmxcfs"]))
 
 
-def test_an_aru_that_covers_a_missing_message_is_attributed_to_the_token():
+def test_an_aru_that_covers_a_missing_message_is_labeled_as_a_reading():
     def covers_a_gap(state):
         readings = ((nodeid, node.aru_readings.latest) for nodeid, node in state.nodes.items())
         return any(get_copy_status(state, nodeid, aru) is CopyStatus.MISSING for nodeid, aru in readings)
 
     session = go_to(mechanism_runs.lose_a_message(), covers_a_gap)
-    assert "token aru" in render(
+    assert "read aru" in render(
         RenderContext(session, session.cursor.state.time_ns), (120, 30), resolve_layers(["copies"])
     )
 

@@ -151,13 +151,12 @@ def describe_copy_decision(state: ClusterState, nodeid: int) -> list[str]:
         return []
     node = format_node(state, nodeid)
     is_second_reading = readings.previous >= message.seq
-    covering_aru = f"an aru that covers message {message.seq}"
     match get_copy_status(state, nodeid, message.seq):
         case CopyStatus.KEPT if not is_second_reading:
-            decision = f"{node} has read {covering_aru} only once, so it keeps its copy."
+            decision = f"{node} reads aru {readings.latest}, but keeps its copy of message {message.seq} for now."
             reason = "A node that lacks the message might not have had the token yet."
         case CopyStatus.DISCARDED if is_second_reading:
-            decision = f"{node} reads {covering_aru} for the second time in a row, so it discards its copy."
+            decision = f"A second aru reading confirms message {message.seq}, so {node} discards its copy."
             reason = "Every member had the token between the two readings, and none lowered the aru."
         case CopyStatus.DISCARDED:
             decision = f"{node} discards its copy of message {message.seq} after only one aru reading."

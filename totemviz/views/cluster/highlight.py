@@ -94,6 +94,11 @@ def _list_nodes(scene: ClusterScene, span: Span) -> Iterable[int]:
     """
     latest = span if span.end_id is None else scene.state.spans[span.end_id]
     nodeids = [span.node] if span.node else latest.status.peers
+    if span.intervention is not None and not nodeids:
+        arguments = span.intervention.arguments
+        group = arguments.get("nodes")  # A file of events can have any arguments.
+        named = arguments.get("source"), arguments.get("target"), *(group if isinstance(group, list | tuple) else ())
+        nodeids = [nodeid for nodeid in scene.nodes if nodeid in named]
     return [nodeid for nodeid in nodeids if nodeid in scene.nodes] or scene.nodes
 
 

@@ -91,7 +91,7 @@ def draw_disk_table(canvas: Canvas, area: Region, experiment: Experiment) -> lis
     canvas.put(area.x + 2, area.y, "Disk", Tone.FAINT)
     for heading, edge, _ in columns:
         canvas.put_right(figures_x + edge, area.y, heading, Tone.FAINT)
-    write_headings = ["Slowest write (log scale)", "Slowest write (log)", "Slowest write", "   Write"]
+    write_headings = ["Slowest write (log scale)", "Slowest write", "   Write"]
     canvas.put(write_x, area.y, choose_label(write_headings, verdict_x - write_x - 1), Tone.FAINT)
     canvas.put(verdict_x, area.y, "Verdict", Tone.FAINT)
 
