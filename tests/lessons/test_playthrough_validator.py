@@ -77,14 +77,14 @@ def test_undo_is_limited_to_the_current_task() -> None:
 
 def test_lesson_continues_at_the_furthest_point_after_stepping_back() -> None:
     run = LessonRun.open(find_lesson("lost-packet"))
-    while (run.index, run.phase) != (1, Phase.OBSERVE):
+    while (run.index, run.phase) != (2, Phase.OBSERVE):
         complete_phase(run)
     position = run.session.cursor.position
     for _ in range(5):
         Stepper(run.session, size=StepSize.HOP).back()
     run.answer(*choose_answers(run, correct=True))
     run.next_step()
-    assert (run.step_counter, run.session.cursor.position) == ((3, 4), position)
+    assert (run.step_counter, run.session.cursor.position) == ((4, 4), position)
     while (run.index, run.phase) != (3, Phase.TASK):
         complete_phase(run)
     run_job(perform_actions_job(run, [StepBackAction("hop", 5), DropPacket(kind="orf_token")]))

@@ -361,6 +361,7 @@ async def test_finished_lesson_opens_the_first_unsolved_level_that_it_names() ->
         while not user.workspace.lesson.finished:
             await finish_phase(user)
         assert "press p" in user.text
+        assert "p puzzle" in user.lines[-1]
         await user.press("p")
         assert user.app.screen.game.level.name == "break-lost-token"
 
@@ -370,6 +371,7 @@ async def test_nodes_disagree_before_the_token_appears() -> None:
     async with drive(open_lesson(FIRST_TRACK[0]), (80, 24)) as user:
         while not user.workspace.lesson.finished:
             assert not re.search("token|◆", user.text)
+            assert read_view(user).count("»") <= 1, "only the receiver of the delayed packet is marked"
             await finish_phase(user)
         assert "memory: 4096" in user.text
         assert "memory: 8192" in user.text

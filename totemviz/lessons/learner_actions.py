@@ -18,7 +18,14 @@ from totemviz.session.jobs import run_job
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
-from totemviz.sim.interventions import AnyIntervention, Intervention, PacketIntervention, SendMessage, WriteFile
+from totemviz.sim.interventions import (
+    AnyIntervention,
+    Intervention,
+    PacketIntervention,
+    SendMessage,
+    WriteFile,
+    WriteInPlace,
+)
 from totemviz.units import Duration
 
 
@@ -66,7 +73,13 @@ LessonAction: TypeAlias = AnyIntervention | NavigationAction
 TIMED_COMMANDS = ("send", "packets")
 """The commands whose effect depends on exact timing. The simulation pauses while a task asks for one of them."""
 
-_COMMAND_IDS = {WriteFile: "write", SendMessage: "send", PacketIntervention: "packets", Intervention: "fault"}
+_COMMAND_IDS = {
+    WriteFile: "write",
+    WriteInPlace: "write",
+    SendMessage: "send",
+    PacketIntervention: "packets",
+    Intervention: "fault",
+}
 
 
 def get_command_id(action: LessonAction) -> str:

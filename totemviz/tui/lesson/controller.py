@@ -152,8 +152,8 @@ class LessonController:
         """Return the IDs of the commands that help with the lesson's current step, in the footer's order."""
         run = self.run
         if run.step is None:
-            return ["lesson.next", "lesson.free"]
-        if self.can_advance:
+            return ["lesson.next", *(["lesson.level"] if run.lesson.levels else []), "lesson.free"]
+        if self.can_advance or run.offers_dial:
             return ["lesson.next", "step.back"]
         mentioned = find_mentioned_commands(" ".join(self._list_instructions()))
         if run.is_paused:
