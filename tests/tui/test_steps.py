@@ -55,6 +55,7 @@ async def test_subject_changes_only_when_the_user_acts_or_asks() -> None:
         workspace = user.workspace
         await act(user, HANG, keeps_subject=True)
         assert (workspace.subject, workspace.step.kind) == (Subject.FAULT, StepKind.ACTION)
+        assert "v subject" in user.lines[-1]
         moment = workspace.session.moment
         await user.press("v")
         assert (workspace.subject, workspace.session.moment) == (Subject.TOKEN, moment)

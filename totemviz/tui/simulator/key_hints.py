@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from totemviz.model.steps.layers import Subject
 from totemviz.model.steps.sizes import StepSize
 from totemviz.tui.widgets.footer import KeyHint
 from totemviz.views.drawing.context import RenderContext
@@ -52,6 +53,7 @@ def choose_footer_hints(
     context: RenderContext,
     page: Page,
     step_size: StepSize,
+    subject: Subject,
     *,
     has_lesson: bool,
     suggested_model: str,
@@ -63,6 +65,7 @@ def choose_footer_hints(
         context: The current frame, with the session and the playback state.
         page: The visible view or page, whose own keys are included.
         step_size: The current step size, which a caption shows.
+        subject: The subject of the Cluster view. The fault picture has no messages to send or drop.
         has_lesson: Whether the user has left a lesson to experiment, and needs a key to return to it.
         suggested_model: The name of the host model to offer for comparison, or "".
         is_comparing: Whether the Timeline view has a second run, which the user needs a key to close.
@@ -87,6 +90,8 @@ def choose_footer_hints(
         page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
     if not session.can_intervene:
         return *hints, *page_keys
+    if page is Page.CLUSTER and subject is Subject.FAULT:
+        return *hints, KeyHint("fault", priority=1), *page_keys, KeyHint("write")
     if page is Page.CLUSTER:
         # A narrow screen has space for only one of these beside the comparison, and the fault menu has the repairs.
         priority = 0 if suggested_model else 1

@@ -290,6 +290,7 @@ class WorkspaceScreen(Screen[None]):
                 context,
                 self.page,
                 self.workspace.step_size,
+                self.workspace.subject,
                 has_lesson=self.workspace.lesson is not None,
                 suggested_model=self.workspace.suggested_model,
                 is_comparing=self.workspace.is_comparing,
