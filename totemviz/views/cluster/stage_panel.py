@@ -82,6 +82,8 @@ def _describe(scene: ClusterScene, ring: RingScene) -> _Contents:
     visit = state.visit
     if visit is None or visit.node != token.node or token.motion not in (TokenMotion.VISITING, TokenMotion.IN_FLIGHT):
         return _Contents(title, ring.token_fields)
+    if token.motion is TokenMotion.VISITING and visit.passed and not visit.passed.held:
+        title = create_label("token", token.tone, f"◆ token leaves {format_node(state, token.node)}")
     results = label_stages(state, visit, scene.layers)
     return _Contents(title, ring.token_fields, _STAGES, results, visit.stage * (token.motion is TokenMotion.VISITING))
 
