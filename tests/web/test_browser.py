@@ -108,7 +108,7 @@ def test_lesson_can_be_read_before_python_has_loaded(site: Path) -> None:
         page.goto("#lesson=the-problem")
         user.wait_for_text(find_lesson("the-problem").steps[0].title)
         assert page.locator("#preview svg >> text=memory: 2048").first.is_visible()
-        assert page.is_disabled("#lesson [data-key=space]")
+        assert page.is_disabled("#lesson [data-key=right]")
         check_term_shows_its_definition(user)
         page.goto("#lesson=break-order")
         user.wait_for_text(find_level("break-order").task)

@@ -19,7 +19,10 @@ LIST_PLAY_STATES_JS = "svg => svg.getAnimations({ subtree: true }).map(animation
 
 
 def expect_step(figure: Any, number: int, caption: str, memory: list[int]) -> None:
-    """Wait until the first figure shows a step, with a part of its caption and the values on nodes and packets."""
+    """Wait until the first figure shows a step, with a part of its caption.
+
+    `memory` has the values on the nodes, then their orders of arrival, and then the values on the packets.
+    """
     from playwright.sync_api import expect
 
     expect(figure.locator("text:visible", has_text="Step")).to_have_text([f"Step {number} of 6"])
@@ -40,7 +43,7 @@ def test_reader_controls_a_figure(site: Path) -> None:
         figure = page.locator(".figure").first
         back, forward, play = (figure.locator(f"[name={name}]") for name in ("back", "next", "play"))
         page.clock.run_for(60_000)  # Nothing plays on its own.
-        expect_step(figure, 1, "each have a copy", [2048, 2048])
+        expect_step(figure, 1, "each have a copy", [2048, 2048, 2048, 2048])
         expect(back).to_be_disabled()
         text = figure.locator("text:visible").first
         assert text.evaluate(MEASURE_TEXT_HEIGHT_JS) >= 9.5
@@ -49,13 +52,14 @@ def test_reader_controls_a_figure(site: Path) -> None:
         assert page.evaluate("document.documentElement.scrollWidth") <= 390
 
         forward.tap()
-        expect_step(figure, 2, "An admin on A", [4096, 2048, 4096])
+        expect_step(figure, 2, "An admin on A", [4096, 2048, 2048, 4096, 2048, 4096])
         user.press("ArrowRight")
-        expect_step(figure, 3, "an admin on B", [4096, 8192, 4096, 8192])
+        expect_step(figure, 3, "an admin on B", [4096, 8192, 2048, 4096, 2048, 8192, 4096, 8192])
         back.tap()
-        expect_step(figure, 2, "An admin on A", [4096, 2048, 4096])
+        expect_step(figure, 2, "An admin on A", [4096, 2048, 2048, 4096, 2048, 4096])
         figure.get_by_role("slider").fill("5")
-        expect_step(figure, 5, "B's change reaches A", [8192, 4096])
+        diverged = [8192, 4096, 2048, 4096, 8192, 2048, 8192, 4096]
+        expect_step(figure, 5, "B's change reaches A", diverged)
         scenario, _ = load_scenario_from_share_string(figure.get_by_role("link").get_attribute("href"))
         assert scenario == record_steps("disagreement")[4].saved_run
 
@@ -63,12 +67,12 @@ def test_reader_controls_a_figure(site: Path) -> None:
         play.press("Enter")
         expect(play).to_have_text("Pause")
         page.clock.run_for(60_000)
-        expect_step(figure, 6, "different order", [8192, 4096])
+        expect_step(figure, 6, "different order", diverged)
         expect(play).to_have_text("Play")
 
         page.set_viewport_size({"width": 1280, "height": 800})
         expect(figure.locator("svg")).not_to_have_attribute("width", narrow_width)
-        expect_step(figure, 6, "different order", [8192, 4096])
+        expect_step(figure, 6, "different order", diverged)
         for scheme, color in ("dark", "rgb(14, 18, 24)"), ("light", "rgb(251, 250, 246)"):
             page.emulate_media(color_scheme=scheme)
             expect(figure.locator("svg > rect")).to_have_css("fill", color)

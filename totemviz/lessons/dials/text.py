@@ -80,7 +80,7 @@ def describe_worst_fall(chain: Chain, run: DialRun) -> str:
 
 
 def describe_next_limit(chain: Chain) -> str:
-    """Return the next domino with a margin, such as `node C removed: close call`, or "" if there is none."""
+    """Describe the next domino and its margin, such as `node C removed: close call`, or "" if there is none."""
     domino = chain.next_limit
     if domino is None:
         return ""

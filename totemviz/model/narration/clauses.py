@@ -78,7 +78,7 @@ class Phraser:
         return format_sentence(text, self.names.values())
 
     def fill(self, wording: str, group: Sequence[Span], **overrides: str) -> str:
-        """Fill in any wording of the group's state, as `fill_wording` does."""
+        """Fill the placeholders in `wording` with values from `group`."""
         return fill_wording(wording, group, self.name_nodes, self.now_ns, **overrides)
 
     def _fill_clause(self, wording: str, group: Sequence[Span], **overrides: str) -> str:
