@@ -101,6 +101,7 @@ class CanvasWidget(Widget):
 
     def request_redraw(self) -> None:
         """Redraw after the current message, so that setting several attributes draws only once."""
+        self._hide_tooltip()
         if self._is_canvas_current:
             self._is_canvas_current = False
             # With `call_next`, Textual would inspect the method's signature each time, which is slow.
@@ -167,7 +168,13 @@ class CanvasWidget(Widget):
         if tooltip != self.tooltip:
             self.tooltip = tooltip
 
+    def _hide_tooltip(self) -> None:
+        """Remove the tooltip, even one that is still about to appear, until the mouse moves again."""
+        if self.tooltip is not None:
+            self.tooltip = None
+
     def on_click(self, event: events.Click) -> None:
+        self._hide_tooltip()
         for hotspot in self.find_hotspots(event):
             if self.handle_click(hotspot, event):
                 return
