@@ -87,7 +87,7 @@ async def step_to(recorder: ScreenRecorder, is_reached: Callable[[Event], object
 async def show_overview(recorder: ScreenRecorder) -> None:
     """Send a message, drop one copy, and follow its repair, with the keys that the README names."""
     await recorder.press("m")
-    await step_to(recorder, lambda event: isinstance(event.body, TokenReceived) and event.node == 1)
+    await step_to(recorder, lambda event: isinstance(event.body, TokenReceived))
     recorder.capture(2)
     await recorder.step(count=3, duration_s=2)
     await recorder.step("d", duration_s=1.5)

@@ -134,9 +134,11 @@ class InterventionController:
         return msgspec.structs.replace(action, sent_event=sent_event)
 
     def send_message(self, nodeid: int) -> None:
-        """Send a test message from a node. If `nodeid` is 0, use the first running node."""
-        running = max(self.workspace.nodes, key=lambda node: node.corosync_alive)
-        self.apply([SendMessage(node=nodeid or running.info.nodeid)])
+        """Send a test message from a node. If `nodeid` is 0, use the running node that gets the token next."""
+        holder = self.workspace.state.token.node
+        in_token_order = sorted(self.workspace.nodes, key=lambda node: node.info.nodeid <= holder)
+        sender = max(in_token_order, key=lambda node: (node.corosync_alive, holder in node.members))
+        self.apply([SendMessage(node=nodeid or sender.info.nodeid)])
 
     def prompt_for_write(self, nodeid: int) -> None:
         """Open a dialog in which the user describes a write to /etc/pve, and then apply that write.
