@@ -12,6 +12,7 @@ import pytest
 from tests.model.state.test_multicasts import get_buffered_seqs
 from tests.views.cluster.mechanism_situations import open_recording
 from tests.views.cluster.situations import at, seek, simulate
+from totemviz.events.events import DatagramSent
 from totemviz.model.state.slots import SlotStatus, list_slots
 from totemviz.model.steps.layers import resolve_layers
 from totemviz.model.steps.step import StepKind
@@ -30,6 +31,7 @@ from totemviz.views.cluster.selection import Selection, locate_selections
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Tone
 
 RING = resolve_layers(["token"])
 LARGE = (120, 34)
@@ -151,6 +153,14 @@ def test_each_phase_of_a_membership_change_has_its_own_picture_and_no_node_moves
     assert len({locate_selections(canvas)[Selection(nodeid)] for canvas in canvases for nodeid in (1, 2, 3)}) == 3
     assert sum(any(spot.term == "commit token" for spot in canvas.hotspots) for canvas in canvases) == 2 * 2
     assert any("C ✕" in read_node(canvas, 1)[1] for canvas in canvases)
+
+
+def test_countdown_stays_visible_while_the_token_is_resent():
+    session = simulate(3, do.CutPower(at=at(3), node=3))
+    for _ in range(3):
+        seek(session, DatagramSent, lambda body: body.kind == "orf_token" and session.cursor.state.token.resends)
+        scene = build_scene(RenderContext(session, session.cursor_time_ns), RING)
+        assert [scene.nodes[nodeid].timeout.tone for nodeid in (1, 2)] == [Tone.TOKEN] * 2
 
 
 def test_steps_of_a_power_loss_show_their_highlight_and_the_join_messages():

@@ -107,6 +107,7 @@ class WorkspaceScreen(Screen[None]):
         self._zoom_notice: str | None = None
         self._drawn_visit: object = None
         self._drawn_position = -1
+        self._wait_start_ns = 0
         self._lesson_step: object = None
         self._lesson_step_size: StepSize | None = None
 
@@ -221,10 +222,25 @@ class WorkspaceScreen(Screen[None]):
         self._details_page = page if page in DETAILS_PAGES else self._details_page
         self.redraw()
 
-    def redraw_now(self) -> None:
+    @property
+    def _is_untouched_sandbox(self) -> bool:
+        workspace = self.workspace
+        if not workspace.session.can_intervene or workspace.lesson is not None or workspace.is_booting:
+            return False
+        return not workspace.simulation.to_scenario().interventions
+
+    def redraw_for_export(self) -> None:
+        """Update all visible widgets immediately for a frame of an animation, in which nothing can be clicked."""
+        self.redraw_now(is_clickable=False)
+
+    def redraw_now(self, *, is_clickable: bool = True) -> None:
         """Update all visible widgets from the workspace immediately, without waiting for the terminal."""
         workspace = self.workspace
         clock = self.workspace.clock
+        if not clock.is_stepping:
+            self._wait_start_ns = workspace.session.cursor_time_ns
+        # Otherwise, the token would seem to circle during a step's wait, although a node holds it the whole time.
+        is_token_resting = clock.is_stepping and workspace.state.token.since_ns <= self._wait_start_ns
         context = RenderContext(
             workspace.session,
             workspace.session.cursor_time_ns,
@@ -232,10 +248,11 @@ class WorkspaceScreen(Screen[None]):
             playing=clock.playing,
             speed=clock.speed,
             step=workspace.step,
-            is_time_lapse=clock.is_time_lapse,
+            is_time_lapse=clock.is_time_lapse and not is_token_resting,
             is_lagging=clock.is_lagging and not clock.is_stepping,
             hides_cause=self.hides_cause,
             in_lesson=workspace.guiding_lesson is not None,
+            invites_click=is_clickable and self._is_untouched_sandbox,
             event_filter=self.event_filter,
             picked_event_id=workspace.picked_event_id,
         )

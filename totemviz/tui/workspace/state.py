@@ -52,7 +52,7 @@ T = TypeVar("T")
 MAX_EVENTS_PER_PLAY = 2_000_000
 """Playback and "Go to" pause after this many new events, which take about half a gigabyte of memory."""
 
-MAX_UNPLAYED_WAIT_NS = SECOND
+MAX_UNPLAYED_WAIT_NS = SECOND // 10
 """A step that is at most this far away is shown immediately."""
 
 BOOTING_NOTICE = "The cluster is starting."

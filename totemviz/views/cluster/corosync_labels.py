@@ -27,6 +27,8 @@ MAX_LATENESS_NS = 1 * MS
 """How long an empty bar remains visible. A timer can fire slightly after its deadline."""
 MIN_STOP_NS = 250 * MS
 """How long the token must have stopped for the nodes to show their token timers."""
+MIN_DELAY_NS = 100 * MS
+"""How long the token must have been in flight to be shown as delayed."""
 
 
 class CorosyncLabels:
@@ -101,9 +103,12 @@ class CorosyncLabels:
 
     def _has_token_stopped(self, statuses: StatusLabels) -> bool:
         node = self._node
-        status = self._state.tokens.get(node.ring_id, TokenPosition()).status if node.ring_id else ""
-        is_overdue = status == "waiting" or node.state in FORMING_STATES or statuses.find(Part.TOKEN) is not None
-        return status == "lost" or (is_overdue and self._now_ns - node.token_armed_ns >= MIN_STOP_NS)
+        position = self._state.tokens.get(node.ring_id, TokenPosition()) if node.ring_id else TokenPosition()
+        if position.status == "lost" or position.resends or measure_token_delay_ns(self._state, position, self._now_ns):
+            return True
+        is_unread = position.status == "waiting"
+        is_overdue = is_unread or node.state in FORMING_STATES or statuses.find(Part.TOKEN) is not None
+        return is_overdue and self._now_ns - node.token_armed_ns >= MIN_STOP_NS
 
     def _label_operational(self, queue: Label) -> LayerLabels:
         if self._layers and Layer.MESSAGES not in self._layers:
@@ -168,6 +173,17 @@ class CorosyncLabels:
             return NO_LABEL
         wordings = f"send queue {'■' * min(count, 6)} {count}", f"■ {count} queued", f"■ {count}"
         return create_label("send_queue", Tone.DATA, *wordings, term="send queue")
+
+
+def measure_token_delay_ns(state: ClusterState, position: TokenPosition, now_ns: int) -> int:
+    """Return how long a token has been in flight, or 0 if that is unknown or less than `MIN_DELAY_NS`."""
+    if position.status != "flying":
+        return 0
+    route = "orf_token", position.node, position.target
+    copies = (each for each in state.packets_in_flight.values() if (each.kind, each.source, each.target) == route)
+    passed_ns = state.nodes[position.node].last_token_ns  # An older copy belongs to an earlier lap.
+    flight_ns = max((now_ns - each.since_ns for each in copies if each.since_ns >= passed_ns), default=0)
+    return flight_ns if flight_ns >= MIN_DELAY_NS else 0
 
 
 def label_token_fields(state: ClusterState, ring: RingGroup, layers: Collection[Layer]) -> tuple[Label, ...]:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import combinations
 
 from totemviz.events.status import Part
-from totemviz.formatting import format_count
+from totemviz.formatting import format_count, format_countdown
 from totemviz.model.narration.formatting import format_node
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.guarantees import Guarantee, Verdict, check_guarantees
@@ -20,7 +20,12 @@ from totemviz.protocols.totem.states import COMMIT, RECOVERY
 from totemviz.session.subjects import choose_opening_subject
 from totemviz.units import MS
 from totemviz.views.cluster import ha_labels, network_labels
-from totemviz.views.cluster.corosync_labels import CorosyncLabels, label_ring, label_token_fields
+from totemviz.views.cluster.corosync_labels import (
+    CorosyncLabels,
+    label_ring,
+    label_token_fields,
+    measure_token_delay_ns,
+)
 from totemviz.views.cluster.highlight import highlight_link
 from totemviz.views.cluster.scene import (
     NO_LABEL,
@@ -44,6 +49,7 @@ CIRCLING_LAP_S = 2.5
 MAX_UNSEEN_HOP_NS = 5 * MS
 """How long a token is drawn in flight if no known packet carries it. After that, it has probably moved on."""
 
+_INVITATION = create_label("invitation", Tone.DATA, "click a node")
 _WRITE_PATH = (*PMXCFS_PARTS, Part.QUORUM, Part.COROSYNC, Part.TOKEN)
 """The parts that a write to /etc/pve can wait for. Renewing the HA lock is such a write."""
 
@@ -216,7 +222,8 @@ class _SceneBuilder:
     def _is_circling(self, ring: RingGroup) -> bool:
         if ring.position is None or ring.status is not RingStatus.OPERATIONAL or self._is_stalled(ring):
             return False
-        return ring.position.status in ("at", "held", "flying") and self._context.is_time_lapse
+        is_delayed = measure_token_delay_ns(self._state, ring.position, self._now_ns) > 0
+        return ring.position.status in ("at", "held", "flying") and self._context.is_time_lapse and not is_delayed
 
     def _rank_ring(self, ring: RingScene) -> tuple[int, ...]:
         """Return a sort key that favors the most recently active ring.
@@ -234,6 +241,7 @@ class _SceneBuilder:
         members = self._state.nodes[ring.witness].members
         is_unidentified = len(ring.nodeids) == 1 and members and ring.witness not in members  # Its ID is unknown.
         fields = label_token_fields(self._state, ring, self._layers)
+        captions = tuple(label_ring(self._state, ring, self._layers, is_stalled=is_stalled))
         return RingScene(
             nodeids=ring.nodeids,
             status=RingStatus.NONE if is_unidentified else ring.status,
@@ -242,7 +250,7 @@ class _SceneBuilder:
             might_have_more_nodes=ring.might_have_more_nodes,
             token=self._build_token(ring, fields),
             token_fields=fields,
-            captions=tuple(label_ring(self._state, ring, self._layers, is_stalled=is_stalled)),
+            captions=(*captions, _INVITATION) if self._context.invites_click else captions,
         )
 
     def _build_commit_token(self, ring: RingGroup) -> TokenScene | None:
@@ -275,6 +283,9 @@ class _SceneBuilder:
         age_ns = self._now_ns - position.since_ns
         if age_ns > MAX_UNSEEN_HOP_NS and not self._state.packets_in_flight:
             tags = (create_label("token_last_seen", Tone.TOKEN, "token last seen", "last seen"),)
+        elif delay_ns := measure_token_delay_ns(self._state, position, self._now_ns):
+            delay = format_countdown(delay_ns)
+            tags = (create_label("token_delayed", Tone.TOKEN, f"delayed {delay}", delay),)
         progress = network_labels.measure_progress(self._state, position.node, position.target, age_ns)
         return TokenScene(TokenMotion.IN_FLIGHT, position.node, tags, progress)
 
