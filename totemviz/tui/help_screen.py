@@ -34,6 +34,7 @@ SYMBOLS = (
     ("Red", "A problem. A red arrow means “waits for,” so the arrows lead to the cause."),
     ("Violet", "A membership change. On the time bar, it is marked with ╂."),
     ("Green", "Success. A finished step is marked with ✓."),
+    ("»", "What has changed in the current step."),
     ("▲", "An action that you took."),
     ("✖", "A failure, such as a lost packet or a node that is offline."),
     ("◂", "In the Timeline view, a label for the short bar on its left."),
@@ -92,7 +93,8 @@ class HelpDialog(Dialog[None]):
             ]
             for group in CommandGroup
         }
-        keys[CommandGroup.LESSON].append(("a to f", "Answer a question"))
+        for group, entries in keys.items():
+            entries += [(key.lower(), title) for key, title in keymap.list_other_keys(group)]
         self._key_sections = [HelpSection(group.value, entries) for group, entries in keys.items() if entries]
         self._text_sections = [
             *([HelpSection("This view", [view_help])] if view_help else []),

@@ -323,6 +323,18 @@ class Keymap(dict[str, Command]):
         command = self[command_id]
         return command.prose_label or f"{self['palette'].prose_label} ▸ {command.title}"
 
+    def list_other_keys(self, group: CommandGroup) -> list[tuple[str, str]]:
+        """Return the (key, title) pairs that belong to a section of the help, but have no command of their own."""
+        other_keys = {
+            CommandGroup.CHANGE: [
+                (self.describe("lesson.next"), "Open a selected node's menu"),
+                ("Tab", "In a menu, switch targets"),
+                ("1 to 9", "In a menu, choose a packet"),
+            ],
+            CommandGroup.LESSON: [("a to f", "Answer a question")],
+        }
+        return other_keys.get(group, [])
+
 
 def build_bindings(*, is_global: bool) -> list[Binding]:
     """Return the default key bindings of the app if `is_global` is true, and otherwise of the simulator screen."""
