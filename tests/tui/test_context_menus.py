@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import pytest
+from textual import events
+from textual.geometry import Region
+from textual.widgets import Tooltip
 
+from tests.paths import TESTS
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import open_lesson
 from tests.tui.sessions import started
@@ -17,9 +21,12 @@ from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, Scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.faults.catalog import list_node_faults
+from totemviz.tui.faults.menu import FaultMenu
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.units import MS, SECOND, Duration
+from totemviz.views.cluster.scene import TokenMotion
 from totemviz.views.cluster.selection import Selection, list_visible_packets, locate_selections
+from totemviz.views.drawing.palette import Tone
 
 
 def multicast_from_a(nodes: int = 3) -> Simulation:
@@ -44,17 +51,26 @@ def list_drops(session: Simulation) -> list[tuple[str, int]]:
 
 async def click(user: User, selection: Selection) -> None:
     """Click a node or a packet, and check that its menu opens beside it."""
+    await user.click(*locate(user, selection).offset)
+    assert_menu_is_beside(user, selection)
+
+
+def locate(user: User, selection: Selection) -> Region:
     view = user.simulator.query_one(ClusterView)
-    region = locate_selections(view.canvas)[selection].translate(view.region.offset)
-    await user.click(*region.offset)
+    return Region(*locate_selections(view.canvas)[selection]).translate(view.region.offset)
+
+
+def assert_menu_is_beside(user: User, selection: Selection) -> None:
+    region = locate(user, selection)
     menu = user.app.screen.query_one(".box").region
+    assert user.app.size.region.contains_region(menu)
     assert not region.overlaps(menu)
     assert region.grow((1, 4, 1, 4)).overlaps(menu)
 
 
 async def test_two_nodes_queue_one_message_each_before_the_next_step() -> None:
     async with drive(TotemvizApp(session := started()), (80, 24)) as user:
-        await user.press("m", "up", "m")
+        await user.press("m", "down", "m")
         assert [node.queue for node in user.workspace.nodes] == [1, 0, 1]
         assert sorted(event.node for event in list_results(session, MessageOrdered)) == [1, 3]
 
@@ -80,7 +96,7 @@ async def test_two_clicks_drop_a_copy_or_the_token(index: int, dropped: tuple[st
 @pytest.mark.slow
 async def test_keys_drop_the_token_and_cut_the_power() -> None:
     async with drive(TotemvizApp(session := started()), (80, 24)) as user:
-        await user.press("d", "enter", "up", "enter", "down", "enter")
+        await user.press("d", "enter", "up", "enter", "enter")
         assert user.workspace.nodes[2].is_powered_off
         drop = list_results(session, DatagramDropped)[0].body
         assert (drop.kind, drop.reason) == ("orf_token", MANUAL_DROP_REASON)
@@ -149,3 +165,101 @@ async def test_lesson_waits_for_the_learner_and_offers_only_the_requested_drop()
         assert user.workspace.lesson.has_performed_task
         applied = user.workspace.simulation.world.applied
         assert [type(each.intervention) for each in applied] == [do.SendMessage, do.DropPacket]
+
+
+def list_actions(user: User) -> list[do.Intervention]:
+    return [applied.intervention for applied in user.workspace.simulation.world.applied]
+
+
+@pytest.mark.parametrize("subject_keys", ["", "vv"])
+async def test_fault_key_and_enter_cut_the_power_and_then_restore_it(subject_keys: str) -> None:
+    async with drive(TotemvizApp(started()), (80, 24)) as user:
+        await user.press(*subject_keys, "x", "tab", "tab")
+        assert_menu_is_beside(user, Selection(2))
+        await user.press("enter", "x", "enter")
+        assert [(type(each), each.node) for each in list_actions(user)] == [(do.CutPower, 2), (do.StartNode, 2)]
+        assert not user.simulator.selected_node
+
+
+@pytest.mark.parametrize(("keys", "nodeid"), [("xx", 3), ("nxx", 1), ("xdisk", 3), ("3x", 1)])
+async def test_second_key_or_another_view_lists_all_faults(keys: str, nodeid: int) -> None:
+    async with drive(TotemvizApp(started()), (80, 24)) as user:
+        await user.press(*keys)
+        assert isinstance(user.app.screen, FaultMenu)
+        assert user.app.screen.nodeid == nodeid
+        assert user.app.screen.query_one("Input").value == keys.rpartition("x")[2]
+
+
+def test_only_node_is_not_offered_a_repair() -> None:
+    state = started(Scenario(cluster=ClusterSpec(nodes=1))).cursor.state
+    assert list_node_faults(state, 1)[0].kind is do.CutPower
+
+
+@pytest.mark.parametrize("nodes", [2, 3, 5])
+async def test_message_without_a_selection_is_multicast_in_the_next_visit(nodes: int) -> None:
+    async with drive(TotemvizApp(session := started(Scenario(cluster=ClusterSpec(nodes=nodes)))), (80, 24)) as user:
+        successor = user.workspace.state.token.node % nodes + 1
+        await user.press("m")
+        assert [event.node for event in list_results(session, MessageOrdered)] == [successor]
+
+
+async def test_message_without_a_selection_skips_a_node_that_is_off() -> None:
+    async with drive(TotemvizApp(started()), (80, 24)) as user:
+        await user.press("x", "enter", "m")
+        assert [each.node for each in list_actions(user)] == [3, 1]
+
+
+async def test_open_menu_follows_its_node_when_the_terminal_is_resized() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        await click(user, Selection(2))
+        for size in (80, 24), (60, 20), (160, 50):
+            await user.resize(*size)
+            assert_menu_is_beside(user, Selection(2))
+
+
+@pytest.mark.parametrize("is_click", [True, False])
+async def test_tooltip_that_is_about_to_appear_does_not_outlive_a_click_or_a_step(is_click: bool) -> None:
+    async with drive(TotemvizApp(multicast_from_a()), (80, 24)) as user:
+        user.app.TOOLTIP_DELAY = 3600
+        view = user.simulator.query_one(ClusterView)
+        place = locate(user, list_visible_packets(view.canvas)[0]).offset
+        user.send_mouse(events.MouseMove, *place, 0)
+        await user.wait_until(lambda: view.tooltip)
+        await (user.click(*place) if is_click else user.press("right"))
+        user.simulator._handle_tooltip_timer(view)
+        assert not user.simulator.query_one(Tooltip).display
+
+
+async def test_delayed_token_is_shown_in_flight_while_the_timers_drain(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with drive(TotemvizApp(started()), (80, 24)) as user:
+        await user.press("d", "down")
+        assert "500 ms" in user.text
+        await user.press("enter")
+        assert "500 ms" in user.simulator.narration.text
+        view = user.simulator.query_one(ClusterView)
+        scenes = []
+        monkeypatch.setattr(view, "request_redraw", lambda: scenes.append(view.scene))
+        await user.press("right")
+        waits = {each.now_ns: each for each in scenes if each.rings[0].token.tags[0].kind == "token_delayed"}
+        assert len(waits) > 1
+        for scene in waits.values():
+            assert scene.rings[0].token.motion is TokenMotion.IN_FLIGHT
+            assert all(node.timeout.tone is Tone.TOKEN for node in scene.nodes.values())
+
+
+async def test_held_token_stays_at_its_node_while_a_step_waits_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with drive(TotemvizApp(started()), (80, 24)) as user:
+        while user.workspace.state.token.status != "held":
+            await user.press("right")
+        view = user.simulator.query_one(ClusterView)
+        motions = set()
+        monkeypatch.setattr(view, "request_redraw", lambda: motions.add(view.scene.rings[0].token.motion))
+        await user.press("right")
+        assert motions and TokenMotion.CIRCLING not in motions
+
+
+async def test_node_menu_has_the_faults_if_a_lesson_leaves_the_choice_to_the_learner() -> None:
+    async with drive(open_lesson(str(TESTS / "lessons" / "data" / "stalled-disk.toml"))) as user:
+        await click(user, Selection(3))
+        await user.press("down", "down", "enter")
+        assert [(type(each), each.node) for each in list_actions(user)][-1] == (do.StallDisk, 3)

@@ -91,7 +91,7 @@ def test_invalid_parameters_are_explained(label: str, text: str, message: str) -
 @pytest.mark.slow
 async def test_search_finds_a_fault_by_a_keyword_and_a_node_by_its_name() -> None:
     async with drive(TotemvizApp(session := started())) as user:
-        await user.press("x")
+        await user.press("x", "x")
         assert "QDevice" not in "".join(item.label for item in user.app.screen._items)
         await user.type("fsync pve3")
         assert "Stall the disk on C" in user.text
@@ -130,7 +130,7 @@ async def test_invalid_parameter_keeps_the_prompt_open() -> None:
 @pytest.mark.slow
 async def test_fault_on_all_nodes_is_undone_and_redone_as_one_change() -> None:
     async with drive(TotemvizApp(session := started())) as user:
-        await user.press("x", "left", "enter")
+        await user.press("x", "x", "right", "enter")
         assert [each.node for each in list_applied(session)] == [1, 2, 3]
         await user.press("u")
         assert not list_applied(session)

@@ -66,8 +66,8 @@ async def test_simulator(size: tuple[int, int], snapshot: SnapshotAssertion) -> 
         Stepper(session, SUBJECT_LAYERS[Subject.WRITE]).forward()
     changed = []
     async with drive(TotemvizApp(session), size) as user:
-        for name, key in {"cluster": "1", "sequence": "3", "details": "4", "faults": "x", "help": "?"}.items():
-            await user.press(key)
+        for name, keys in {"cluster": "1", "sequence": "3", "details": "4", "faults": "xx", "help": "?"}.items():
+            await user.press(*keys)
             changed += [] if matches(user, snapshot, name) else [user.text]
             await user.press(*["escape"] * (len(user.app.screen_stack) - 1), "1")
     assert not changed, "\n".join(changed)
@@ -94,5 +94,5 @@ async def test_current_view_and_menu_item_stand_out(theme: str, no_color: str, m
 
         assert user.simulator.palette.flat == bool(no_color)
         assert abs(get_brightness("Cluster") - get_brightness(" 4 ")) > 400
-        await user.press("x")
-        assert abs(get_brightness("Kill corosync") - get_brightness("Start A again")) > 400
+        await user.press("x", "x")
+        assert abs(get_brightness("Kill corosync") - get_brightness("Start C again")) > 400

@@ -114,13 +114,16 @@ async def test_dialog_is_mirrored_as_buttons_that_work() -> None:
         assert state["headline"] and not state["lesson"] and not state["dialog"]
         driver.run_command("fault")
         await user.settle()
-        driver.fill_field("search", "isolate")
-        driver.select_node(3)
+        more = re.search(r'data-option="(\d+)"[^>]*>More…<', render_page_state(user.app)["dialog"])
+        driver.select_option(int(more[1]))
         await user.settle()
-        option = re.search(r'data-option="(\d+)"[^>]*>Isolate C<', render_page_state(user.app)["dialog"])
+        driver.fill_field("search", "isolate")
+        driver.select_node(2)
+        await user.settle()
+        option = re.search(r'data-option="(\d+)"[^>]*>Isolate B<', render_page_state(user.app)["dialog"])
         driver.select_option(int(option[1]))
         await user.settle()
-        assert user.workspace.simulation.world.applied[0].intervention.nodes == (3,)
+        assert user.workspace.simulation.world.applied[0].intervention.nodes == (2,)
 
 
 @pytest.mark.slow

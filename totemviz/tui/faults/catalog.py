@@ -193,19 +193,31 @@ class FaultMenuEntry(NamedTuple):
 
 
 def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
-    """Return up to four common actions for a node's current state. Each action can run with its `default` input."""
+    """Return up to four common actions for a node's current state, with any repairs first.
+
+    Each action can run with its `default` input.
+    """
     node = state.nodes[nodeid]
-    links = (state.links.get((nodeid, peer)) for peer in state.nodes if peer != nodeid)
-    is_isolated = all(link is not None and link.cut for link in links)
+    links = [state.links.get((nodeid, peer)) for peer in state.nodes if peer != nodeid]
+    is_isolated = bool(links) and all(link is not None and link.cut for link in links)
     network = _RECONNECT if is_isolated else _find_fault(do.CutLinks)
     if node.is_powered_off:
         return [_find_fault(do.StartNode), network]
-    return [
-        _SEND if node.corosync_alive else _find_fault(do.StartNode),
+    actions = [
         _find_fault(do.CutPower),
         network,
         _find_fault(do.RepairDisk if has_disk_fault(state, nodeid) else do.StallDisk),
+        _SEND if node.corosync_alive else _find_fault(do.StartNode),
     ]
+    return sorted(actions, key=lambda action: action.kind not in _REPAIRS)
+
+
+def choose_default_node(state: ClusterState) -> int:
+    """Return the ID of the first node that needs a repair, or else of the last node. There must be a node."""
+    for nodeid in sorted(state.nodes):
+        if any(action.kind in _REPAIRS for action in list_node_faults(state, nodeid)):
+            return nodeid
+    return max(state.nodes)
 
 
 def has_disk_fault(state: ClusterState, nodeid: int) -> bool:
@@ -250,6 +262,7 @@ def list_link_faults(source: int, target: int, link_name: str) -> tuple[FaultMen
     )
 
 
+_REPAIRS = (do.StartNode, do.RestoreLinks, do.RepairDisk)
 _SEND = FaultMenuEntry("Send a message from {node}", do.SendMessage)
 _RECONNECT = FaultMenuEntry("Reconnect {node}", do.RestoreLinks, node_field="nodes")
 

@@ -96,7 +96,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         self._list.can_focus = False
 
     def compose_content(self) -> ComposeResult:
-        yield Input(self._search, placeholder="Type to search", id="search", compact=True)
+        yield Input(self._search, placeholder="Type to search", id="search", compact=True, select_on_focus=False)
         if self._has_node_choice:
             with HorizontalScroll(id="nodes", can_focus=False):
                 yield Label("Node")

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
+from string import ascii_letters
 from typing import TYPE_CHECKING
 
 from textual.geometry import Region
@@ -10,14 +12,15 @@ from textual.geometry import Region
 from totemviz.events.events import DatagramSent, Event
 from totemviz.events.labels import PACKET_LABELS
 from totemviz.formatting import format_duration
+from totemviz.lessons.learner_actions import get_command_id
 from totemviz.model.narration.formatting import format_node
 from totemviz.model.state.token import InFlightPacket
 from totemviz.session.session import Session
 from totemviz.sim.interventions import DelayPacket, DropPacket, DropToken, Intervention
-from totemviz.tui.faults.catalog import list_node_faults
+from totemviz.tui.faults.catalog import choose_default_node, list_node_faults
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.pages.details.packet_page import list_packet_lines
-from totemviz.tui.widgets.context_menu import Action, ContextMenu
+from totemviz.tui.widgets.context_menu import Action, ContextMenu, Surroundings
 from totemviz.tui.widgets.dialogs import TextDialog
 from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.units import MS, US, Duration
@@ -35,8 +38,9 @@ if TYPE_CHECKING:
 MESSAGE_DELAY = Duration(500 * US)
 """On a LAN, this delay lets later messages overtake the delayed message."""
 TOKEN_DELAY = Duration(500 * MS)
-"""This delay is long enough to show the token timers counting down, but well below the default token timeout."""
+"""This delay is long enough to show the token timers counting down, but ends before the token is resent by default."""
 
+_MORE = "More…"
 _TOKEN_KINDS = ("orf_token", "memb_commit_token")
 _MAX_SEARCHED_EVENTS = 5000
 _PASSED_COMMANDS = ("send", "write", "fault", "packets", "step.next", "step.back", "play")
@@ -60,6 +64,20 @@ class ContextMenuController:
         else:
             self._workspace.show_notice("No packet is visible. Step until a node sends a packet.")
 
+    def show_faults(self, nodeid: int) -> None:
+        """Open a node's menu, in which a letter starts a search of all faults. If `nodeid` is 0, choose a node.
+
+        A guided lesson goes straight to all faults, because that list begins with the faults of the lesson.
+        """
+        if not self._can_experiment:
+            self._screen.interventions.show_fault_menu(nodeid)
+            return
+        self._pause()
+        if nodeid not in self._workspace.state.nodes:
+            nodeid = choose_default_node(self._workspace.state)
+        search = partial(self._screen.interventions.show_fault_menu, nodeid)
+        self._show_node_menu(nodeid, {letter: partial(search, letter) for letter in ascii_letters}, self.show_faults)
+
     def select(self, selection: Selection) -> None:
         """Pause playback, mark a node or a packet, and open its menu. A node stays selected after the menu closes."""
         if not self._screen.is_active or selection.nodeid not in self._workspace.state.nodes:
@@ -69,8 +87,7 @@ class ContextMenuController:
             self._select_packet(selection)
         else:
             self._screen.selected_node = selection.nodeid
-            name = format_node(self._workspace.state, selection.nodeid)
-            self._show_menu(selection, f"Node {name}", self._list_node_entries(selection.nodeid, name), {})
+            self._show_node_menu(selection.nodeid, {}, lambda nodeid: self.select(Selection(nodeid)))
 
     def _pause(self) -> None:
         self._workspace.pause()
@@ -81,10 +98,19 @@ class ContextMenuController:
         run = self._workspace.guiding_lesson
         return self._workspace.session.can_intervene and (run is None or run.finished)
 
+    @property
+    def _can_choose_fault(self) -> bool:
+        """Whether the user is experimenting, or a lesson's task leaves the choice of a fault to the learner."""
+        run = self._workspace.guiding_lesson
+        if run is None or run.step is None:
+            return self._can_experiment
+        needs_fault = "fault" in map(get_command_id, run.step.solution)
+        return needs_fault and not (run.step.names_key("fault") or run.is_paused or run.hides_cause)
+
     def _offer(self, interventions: dict[str, Intervention]) -> dict[str, Action]:
         """Return an entry for each intervention that is allowed. A lesson allows only what its task asks for."""
         apply = partial(self._screen.interventions.apply, keeps_subject=True)
-        if self._can_experiment:
+        if self._can_choose_fault:
             return {label: partial(apply, [each]) for label, each in interventions.items()}
         run = self._workspace.guiding_lesson
         if run is None or not run.is_awaiting_intervention:
@@ -106,15 +132,31 @@ class ContextMenuController:
 
         keymap = self._workspace.keymap
         passed = {key: self._request(each) for each in _PASSED_COMMANDS for key in keymap[each].key_names}
+        tab_caption = f"next {'packet' if selection.is_packet else 'node'}" if "tab" in shortcuts else ""
+        menu = ContextMenu(heading, entries, passed | shortcuts, partial(self._locate, selection), tab_caption)
+        self._screen.app.push_screen(menu, on_close)
+
+    def _locate(self, selection: Selection) -> Surroundings:
         regions = {
             each: Region(*region).grow((0, 1, 0, NUMBER_WIDTH)).translate(self._view.region.offset)
             for each, region in locate_selections(self._view.canvas).items()
         }
         anchor = regions.get(selection, Region(*self._view.region.offset))
-        menu = ContextMenu(heading, entries, passed | shortcuts, anchor, [*filter(None, regions.values())])
-        self._screen.app.push_screen(menu, on_close)
+        return Surroundings(anchor, [*filter(None, regions.values())])
 
     # Nodes
+
+    def _show_node_menu(self, nodeid: int, shortcuts: dict[str, Action], reopen: Callable[[int], None]) -> None:
+        """Open a node's menu with additional `shortcuts`. Tab calls `reopen` with the ID of the next node."""
+        state = self._workspace.state
+        name = format_node(state, nodeid)
+        entries = self._list_node_entries(nodeid, name)
+        if _MORE in entries:
+            shortcuts |= dict.fromkeys(self._workspace.keymap["fault"].key_names, entries[_MORE])
+        nodeids = sorted(state.nodes)
+        if len(nodeids) > 1:
+            shortcuts["tab"] = partial(reopen, nodeids[(nodeids.index(nodeid) + 1) % len(nodeids)])
+        self._show_menu(Selection(nodeid), f"Node {name}", entries, shortcuts)
 
     def _list_node_entries(self, nodeid: int, name: str) -> dict[str, Action]:
         state = self._workspace.state
@@ -123,10 +165,14 @@ class ContextMenuController:
             fault.label.format(node=name): fault.build_intervention(nodeid, fault.default, self._workspace.nodes)
             for fault in faults
         }
-        entries = self._offer(interventions) | {"Show the details": self._request("tab.node")}
-        if self._can_experiment:
-            return entries | {"More…": self._request("fault")}
-        return entries | {"Show the log": self._request("tab.log")}
+        entries = self._offer(interventions) | {"Show the details": partial(self._show_page, nodeid, "tab.node")}
+        if self._can_choose_fault:
+            return entries | {_MORE: partial(self._screen.interventions.show_fault_menu, nodeid)}
+        return entries | {"Show the log": partial(self._show_page, nodeid, "tab.log")}
+
+    def _show_page(self, nodeid: int, command_id: str) -> None:
+        self._screen.selected_node = nodeid
+        self._screen.post_message(CommandRequested(command_id))
 
     # Packets
 
@@ -145,7 +191,7 @@ class ContextMenuController:
         shortcuts: dict[str, Action] = {
             key: partial(self.select, each) for key, each in zip(NUMBER_KEYS, packets, strict=False)
         }
-        if selection in packets:
+        if selection in packets and len(packets) > 1:
             shortcuts["tab"] = partial(self.select, packets[(packets.index(selection) + 1) % len(packets)])
         self._view.selected_packet = selection
         self._show_menu(selection, heading, entries, shortcuts)
@@ -168,8 +214,8 @@ class ContextMenuController:
         delay = DelayPacket(sent_event=sent, target=packet.target, kind=packet.kind, duration=duration)
         drop = DropPacket(sent_event=sent, target=packet.target, kind=packet.kind)
         entries = self._offer({"Drop it": drop, f"Delay it by {format_duration(duration)}": delay}) | inspect
-        if self._can_experiment:
-            entries["More…"] = partial(self._screen.interventions.show_packet_menu, heading, packet)
+        if self._can_choose_fault:
+            entries[_MORE] = partial(self._screen.interventions.show_packet_menu, heading, packet)
         return entries
 
     def _show_fields(self, heading: str, event: Event) -> None:

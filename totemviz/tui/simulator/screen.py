@@ -333,7 +333,7 @@ class SimulatorScreen(WorkspaceScreen):
         from totemviz.tui.files.export import export_animation
 
         if self._can_inspect():
-            export_animation(self.workspace, self, self.redraw_now)
+            export_animation(self.workspace, self, self.redraw_for_export)
 
     # Changing the cluster
 
@@ -355,7 +355,12 @@ class SimulatorScreen(WorkspaceScreen):
             self.interventions.prompt_for_write(self.selected_node)
 
     def action_inject_fault(self, search: str = "") -> None:
-        if self._can_change() and (search or not self.interventions.apply_requested("fault")):
+        """Open a node's menu in the Cluster view. In other views, or with a text to `search` for, list all faults."""
+        if not self._can_change() or (not search and self.interventions.apply_requested("fault")):
+            return
+        if self.page is Page.CLUSTER and not search:
+            self.context_menus.show_faults(self.selected_node)
+        else:
             self.interventions.show_fault_menu(self.selected_node, search)
 
     def action_select_packet(self) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 from rich.cells import cell_len
 from textual import events, on
@@ -17,6 +17,22 @@ from totemviz.tui.widgets.dialogs import Dialog
 Action: TypeAlias = Callable[[], object]
 
 
+class Surroundings(NamedTuple):
+    """The regions of the screen that decide where a menu opens.
+
+    Attributes:
+        anchor: The region beside which the menu opens.
+        obstacles: The regions that the menu should cover as little as possible.
+    """
+
+    anchor: Region
+    obstacles: Sequence[Region]
+
+    def measure_covered_share(self, place: Region) -> float:
+        """Return the sum of the fractions of the obstacles that a menu in the region `place` would cover."""
+        return sum(place.intersection(obstacle).area / obstacle.area for obstacle in self.obstacles)
+
+
 class ContextMenu(Dialog[Action | None]):
     """A menu that leaves the underlying screen visible. The result is the chosen action, or None on cancellation.
 
@@ -24,8 +40,8 @@ class ContextMenu(Dialog[Action | None]):
         heading: The name of the menu's target.
         entries: The actions in display order, keyed by label.
         shortcuts: A mapping from Textual key names to additional actions.
-        anchor: The region of the screen beside which the menu opens.
-        obstacles: The regions that the menu should cover as little as possible.
+        locate: Returns the current surroundings of the target, which change when the terminal is resized.
+        tab_caption: What the shortcut Tab does, such as "next node", or "" to leave it unmentioned.
     """
 
     AUTO_FOCUS = "OptionList"
@@ -37,33 +53,39 @@ class ContextMenu(Dialog[Action | None]):
         heading: str,
         entries: Mapping[str, Action],
         shortcuts: Mapping[str, Action],
-        anchor: Region,
-        obstacles: Sequence[Region],
+        locate: Callable[[], Surroundings],
+        tab_caption: str = "",
     ) -> None:
-        super().__init__(heading, {"escape": "cancel"})
+        super().__init__(heading, ({"tab": tab_caption} if tab_caption else {}) | {"escape": "cancel"})
         self.entries = entries
         self._shortcuts = shortcuts
-        self._anchor = anchor
-        self._obstacles = obstacles
+        self._locate = locate
+        self._tab_caption = tab_caption
 
     def compose_content(self) -> ComposeResult:
         yield OptionList(*map(Content, self.entries), compact=True)
 
     def on_mount(self) -> None:
+        if self._tab_caption:
+            self.query_one(".box").border_subtitle = f"tab {self._tab_caption}"
+        self._move_beside_target()
+
+    def on_resize(self) -> None:
+        self.call_after_refresh(self._move_beside_target)  # The screen below needs its new layout first.
+
+    def _move_beside_target(self) -> None:
         region = self._choose_region()
         self.query(".box").set_styles(width=region.width, offset=region.offset)
 
     def _choose_region(self) -> Region:
         width = max(map(cell_len, (self._heading, *self.entries))) + self.CHROME_WIDTH
         height = len(self.entries) + self.CHROME_HEIGHT
-        anchor = self._anchor
+        surroundings = self._locate()
+        anchor = surroundings.anchor
         columns = anchor.right, anchor.x - width, anchor.x, anchor.right - width
         rows = anchor.y - 1, anchor.bottom, anchor.y - height
         places = (Region(x, y, width, height).translate_inside(self.app.size.region) for y in rows for x in columns)
-        return min(places, key=lambda place: (place.overlaps(anchor), self._measure_covered_share(place)))
-
-    def _measure_covered_share(self, place: Region) -> float:
-        return sum(place.intersection(obstacle).area / obstacle.area for obstacle in self._obstacles)
+        return min(places, key=lambda place: (place.overlaps(anchor), surroundings.measure_covered_share(place)))
 
     @on(OptionList.OptionSelected)
     def choose_entry(self, event: OptionList.OptionSelected) -> None:
