@@ -241,3 +241,10 @@ def test_the_wait_for_the_first_token_of_a_new_ring_is_plotted():
     formed_ns = timeline[find_last_event(timeline, "membership_installed")].time_ns
     history = simulate(13, power_loss, do.FailSwitch(at=Duration(formed_ns - 1), duration=seconds(20)))
     assert history.series.token_waits.get_peak(12 * SECOND, 13 * SECOND) > 2 * SECOND
+
+
+def test_a_piece_of_the_lane_separates_a_past_state_from_the_current_one():
+    history = simulate(40, do.RestartService(at=seconds(9), node=1, process="corosync"))
+    rows = [row for row in get_text(draw_timeline(show(history), *LARGE).canvas).splitlines() if "was:" in row]
+    row = next(row for row in rows if "removed" in row)
+    assert re.search("was: removed[^─]*─+ member", row)

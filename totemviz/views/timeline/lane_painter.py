@@ -82,14 +82,19 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
         else:
             unnamed.append(segment)
 
+    pointer_ends = []
     for segment in unnamed:
-        if segment.span.state not in named and _label_from_right(surface, y, lane, segment):
+        if segment.span.state not in named and (columns := _label_from_right(surface, y, lane, segment)):
             named.add(segment.span.state)
+            pointer_ends.append(columns[-1])
 
     for segment in lane.segments:
         if segment.span.state is State.OK:
             healthy_color = surface.shade(Tone.SUCCESS, 0.8, segment.columns.start)
-            _label_inside(surface, y, segment, _list_labels(surface, lane, segment.span), healthy_color)
+            # A pointer ends with a piece of the line, which has to stay between the two labels.
+            start = max((end for end in pointer_ends if end in segment.columns), default=segment.columns.start)
+            rest = segment._replace(columns=range(start, segment.columns.stop))
+            _label_inside(surface, y, rest, _list_labels(surface, lane, segment.span), healthy_color)
     for segment in lane.problems[-1:]:
         _draw_timer(surface, y, lane, segment.span)
 
@@ -117,18 +122,18 @@ def _label_inside(surface: RunCanvas, y: int, segment: Segment, labels: list[str
     return False
 
 
-def _label_from_right(surface: RunCanvas, y: int, lane: Lane, segment: Segment) -> bool:
-    """Draw a label that points to a short bar, and return whether there was room before the next bar."""
+def _label_from_right(surface: RunCanvas, y: int, lane: Lane, segment: Segment) -> range:
+    """Draw a label that points to a short bar, and return its columns, which are none if the next bar is too close."""
     start = segment.columns.stop
     following = (other.columns.start for other in lane.problems if other.columns.start >= start)
     rooms = surface.list_rooms(y, range(start, min(following, default=surface.axis.width)))
     if not rooms or rooms[0].start - start > _MAX_POINTER_GAP:
-        return False
+        return range(0)
     # If the span has ended, its label is drawn over the next state.
     pointer = " ◂ {} " if segment.span.next_state is None else " ◂ was: {} ─"
     text = choose_label(map(pointer.format, _list_labels(surface, lane, segment.span)), len(rooms[0]))
     surface.put(rooms[0].start, y, text, Tone.DIM)
-    return bool(text)
+    return rooms[0][: len(text)]
 
 
 def _format_time_left(surface: RunCanvas, lane: Lane, span: Span) -> str:
