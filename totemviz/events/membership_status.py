@@ -32,16 +32,21 @@ class MembershipStatuses:
         self._states = dict.fromkeys(left, State.UNKNOWN) | self._states
         absent = sorted(self._states.keys() - members)
         other_side = tuple(nodeid for nodeid in absent if nodeid not in stopped)
-        is_larger_side = len(members) > len(other_side)
-        were_all_removed = all(self._states.get(nodeid) is State.REMOVED for nodeid in members)
-        if were_all_removed and len(members) <= len(absent):  # These nodes have only found each other.
+        is_majority = len(members) > len(absent)
+        previous_states = {self._states.get(nodeid) for nodeid in members}
+        if previous_states == {State.REMOVED} and not is_majority:  # These nodes have only found each other.
             return {}
+        # Nodes haven't rejoined the other side just because it has stopped.
+        stay_separated = previous_states == {State.SEPARATED} and not is_majority
+        is_larger_side = len(members) > len(other_side) and not stay_separated
 
         statuses = {}
         for nodeid in absent:
             # After all nodes have stopped, the last node to restart counts as late rather than removed.
             is_late = nodeid not in left and self._states[nodeid] is State.INACTIVE
-            if not is_late and (is_larger_side or nodeid in stopped):
+            # When a split heals, the last node to merge hasn't been removed again.
+            is_apart = nodeid not in left and self._states[nodeid] is State.SEPARATED
+            if not is_late and ((is_larger_side and not is_apart) or nodeid in stopped):
                 statuses[nodeid] = Status(Part.MEMBERSHIP, State.REMOVED, peers=tuple(members))
         for nodeid in members:
             if is_larger_side:

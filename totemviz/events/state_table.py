@@ -80,6 +80,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         timer: A sentence about the reported deadline.
         hint: What to check on a real cluster if nothing explains the state.
         causes: The states that can cause this one, in order of preference. The first entry with a match counts.
+        triggers: The states without which a cause would have had no effect yet. Their causes count too.
         via: The states that can lie between a cause and this state.
         actions: The interventions that can set this state, if no other state explains it.
         ended_by: The states that can lead to the recovery.
@@ -103,6 +104,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     timer: str = ""
     hint: str = ""
     causes: tuple[StatePatterns, ...] = ()
+    triggers: StatePatterns = StatePatterns()
     via: StatePatterns = StatePatterns()
     actions: ActionPatterns = ActionPatterns()
     ended_by: StatePatterns = StatePatterns()

@@ -97,3 +97,25 @@ def test_a_minority_that_boots_again_has_not_rejoined():
     assert set(memberships.install((1, 2, 3), left=(4, 5))) == {4, 5}
     assert memberships.install((4, 5), left=(), stopped=(1, 2, 3)) == {}
     assert memberships.install((3, 4, 5), left=(), stopped=(1, 2))[4].state is State.OK
+
+
+def test_a_node_that_outlives_the_other_side_has_not_rejoined():
+    memberships = MembershipStatuses()
+    memberships.install((1, 2), left=(3, 4))
+    memberships.install((3, 4), left=(1, 2))
+    assert 3 not in memberships.install((3,), left=(4,), stopped=(1, 2, 4))
+
+
+def test_every_alarm_can_be_withdrawn():
+    rows = state_table.load_table().states
+    silent = {state for state, row in rows.items() if row.card and not (row.is_moment or row.end_text)}
+    assert silent == {
+        State.WATCHDOG_EXPIRED,  # The reset follows.
+        State.AWAITING_LOCK,  # The lock expires, even if its node returns.
+        State.MASTER_MISSING,  # A node becomes the master.
+        State.PMXCFS_FAILED,  # Only a restart ends this state.
+        State.JOIN_STORM,  # A new membership ends this state and the next two.
+        State.TOKEN_TIMEOUT,
+        State.TOKEN_STUCK,
+        State.FSYNC_STALLED,  # pmxcfs resumes.
+    }

@@ -27,6 +27,7 @@ from totemviz.model.narration.status_text import SAME_TIME_NS
 from totemviz.model.state.causes import CauseGraph
 from totemviz.model.state.spans import Span
 from totemviz.model.steps.step import Step, StepKind
+from totemviz.protocols.totem import effects as totem
 from totemviz.units import MS, SECOND
 
 DIRECT_EFFECT_NS = SECOND
@@ -49,6 +50,22 @@ _SYMPTOMS: dict[type, Part] = {
     ev.WriteFinished: Part.CLIENT,
 }
 """The events that can result from a part's state long after that state began."""
+
+_PACKET_STATES = (State.TOKEN_LOST, State.TOKEN_RESENT, State.MESSAGE_LOST, State.MESSAGE_RESENT)
+_PACKET_ACTIONS = ("drop_token", "drop_message", "drop_packet", "delay_packet", "duplicate_packet", "reorder_packet")
+_PACKET_EVENTS = (
+    ev.DatagramSent,
+    ev.DatagramReceived,
+    ev.DatagramDropped,
+    totem.MessageSubmitted,
+    totem.PacketDelivered,
+    totem.TokenReceived,
+    totem.RetransmitChecked,
+    totem.MessagesMulticast,
+    totem.TokenPassed,
+    totem.TokenReleased,
+    totem.TokenIgnored,
+)
 
 
 class Change(NamedTuple):
@@ -161,7 +178,10 @@ def _find_action_time_ns(timeline: Timeline, event: ev.Event) -> float:
 
 
 def _find_result(history: History, cards: list[Card], current: ev.Event, now_ns: int) -> Topic:
-    """Return the incident's outcome. If the incident was over before the latest action, return that action's result."""
+    """Return the incident's outcome, or a pending reset if that is worse.
+
+    If the incident was over before the latest action, return that action's result.
+    """
     begun = [span for span in history.spans if span.id <= current.id and span.is_notable(now_ns)]
     ongoing = [span for span in begun if not span.has_ended(now_ns)]
     actions = [span for span in begun if span.state is State.ACTION]
@@ -169,7 +189,10 @@ def _find_result(history: History, cards: list[Card], current: ev.Event, now_ns:
         return _find_reply(history.timeline, actions[-1], current)
     if not cards:
         return current
-    worst, *others = list_outcomes(cards) or cards[-1:]
+    countdowns = [span for span in ongoing if span.state is State.WATCHDOG_OVERDUE]
+    threats = [card for card in cards if card.is_problem and any(span in countdowns for span in card.spans)]
+    # The latest countdown can depend on every fault so far.
+    worst, *others = sorted([*threats[-1:], *list_outcomes(cards)], key=attrgetter("span.rank")) or cards[-1:]
     writes = [card for card in others if card.span.status.part is Part.CLIENT]
     # If the outcome has directly affected the user's write, the write's explanation includes the outcome.
     worst = next((card for card in writes if worst in card.causes), worst)
@@ -177,7 +200,7 @@ def _find_result(history: History, cards: list[Card], current: ev.Event, now_ns:
     span = max(reached, key=lambda span: span.get_duration_ns(now_ns))
     stakes = [other for other in ongoing if other.status.part in _PARTS_AT_STAKE]
     stakes += map(attrgetter("span"), writes)
-    return Change(span, worst.edge, tuple(filter(span.shares_root_with, stakes)))
+    return Change(span, worst.edge, (*filter(span.shares_root_with, stakes), *countdowns))
 
 
 def _find_reply(timeline: Timeline, action: Span, current: ev.Event) -> Topic:
@@ -187,6 +210,15 @@ def _find_reply(timeline: Timeline, action: Span, current: ev.Event) -> Topic:
         if isinstance(event.body, ev.WriteFinished) and event.body.write > 0 and event.node == action.node:
             return event
     return Change(action)
+
+
+def find_packet_event(topic: Topic) -> ev.EventId | None:
+    """Return the ID of a topic's event if the topic is about a message or the token, and otherwise None."""
+    if not isinstance(topic, Change):
+        return topic.id if isinstance(topic.body, _PACKET_EVENTS) else None
+    action = topic.span.intervention
+    is_packet = topic.span.state in _PACKET_STATES if action is None else action.action in _PACKET_ACTIONS
+    return topic.event_id if is_packet else None
 
 
 def find_root_action(history: History, topic: Topic) -> ev.Event | None:
@@ -245,13 +277,17 @@ def find_card(history: History, change: Change) -> Card | None:
 
 
 def _list_causes(history: History, topic: Change) -> list[Span]:
-    """Return the topic's span and its causes. For the end of a span, include the repairs and their causes."""
+    """Return the topic's span and its causes. For the end of a span, include the repairs and their causes.
+
+    A cause that ended before it became notable is omitted.
+    """
     targets = [topic.span, *topic.related]
     graph = CauseGraph(history.spans)
     if topic.edge is Edge.END:
         for span in (topic.span, *graph.list_ancestors(topic.span)):
             targets += [history.spans[repair] for repair in span.ended_by if repair < topic.event_id]
-    return [span for target in targets for span in (*graph.list_ancestors(target), target)]
+    causes = (cause for target in targets for cause in graph.list_ancestors(target))
+    return [*targets, *(cause for cause in causes if cause.end_ns is None or cause.is_notable(cause.end_ns))]
 
 
 def _group_spans(spans: list[Span]) -> list[list[Span]]:

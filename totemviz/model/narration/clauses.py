@@ -42,11 +42,20 @@ class Phraser:
         """Return a phraser that uses the nodes' host names."""
         return cls({nodeid: node.info.name for nodeid, node in state.nodes.items()}, now_ns, state.is_recorded)
 
-    def describe(self, group: Sequence[Span]) -> str:
-        """Return a clause, which is in the present tense only if no span has ended."""
-        if self.is_retrospective or any(span.has_ended(self.now_ns) for span in group):
-            return self.describe_past(group)
-        return self._fill_clause(group[0].row.text, group)
+    def describe(self, group: Sequence[Span], *notes: str) -> str:
+        """Return a clause that is followed by any `notes` in parentheses.
+
+        The clause is in the present tense if all parts are in the state now. If only some are, a note names them.
+        """
+        row = group[0].row
+        ongoing = [span for span in group if not (self.is_retrospective or span.has_ended(self.now_ns))]
+        if {span.key for span in ongoing} == {span.key for span in group}:
+            clause = self._fill_clause(row.text, ongoing)
+        else:
+            clause = self.describe_past(group)
+            if ongoing and row.past != row.text:
+                notes = f"ongoing for {self.fill('{who}', ongoing) or self.fill('{name}', ongoing)}", *notes
+        return f"{clause} ({', '.join(notes)})" if notes else clause
 
     def describe_past(self, group: Sequence[Span]) -> str:
         """Return a clause in the past tense. It has a duration only if the end of every span is known."""
@@ -56,7 +65,7 @@ class Phraser:
         return self._fill_clause(row.near_miss if all(span.is_near_miss for span in group) else row.past, group)
 
     def describe_end(self, group: Sequence[Span]) -> str:
-        """Return a clause for the recovery from a state that has an `end_card`, such as `pmxcfs on C resumes`."""
+        """Return a clause for the recovery from a state that has an `end_text`, such as `pmxcfs on C resumes`."""
         return self._fill_clause(group[0].row.end_text, group)
 
     def describe_fully(self, group: Sequence[Span]) -> str:
@@ -66,8 +75,7 @@ class Phraser:
             notes.append("more than once")
         if any(span.is_inferred for span in group):
             notes.append("inferred")
-        clause = self.describe(group)
-        return f"{clause} ({', '.join(notes)})" if notes else clause
+        return self.describe(group, *notes)
 
     def describe_timer(self, group: Sequence[Span]) -> str:
         """Return a sentence about the group's running timer, or "" if it has none."""
@@ -86,7 +94,8 @@ class Phraser:
         return self.fill(wording, group, **overrides) or group[0].state.replace("_", " ")
 
     def _has_known_end(self, span: Span) -> bool:
-        return span.has_ended(self.now_ns) and span.next_state not in (None, State.UNKNOWN, span.state)
+        # A node that was separated and then counts as removed is still apart from the others.
+        return span.has_ended(self.now_ns) and span.next_state not in (None, State.UNKNOWN, State.REMOVED, span.state)
 
     def name_nodes(self, nodeids: Collection[int]) -> str:
         """Return the words for some nodes, such as `pve1 and pve2`."""

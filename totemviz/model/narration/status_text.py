@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import combinations, product
 
 from totemviz.events.events import WORLD
 from totemviz.events.state_table import load_table
@@ -27,6 +28,7 @@ def fill_wording(
     """
     nodes = sorted({span.node for span in spans} - {WORLD})
     peers = sorted({peer for span in spans for peer in span.status.peers})
+    next_peers = sorted({peer for span in spans for peer in span.next_peers})
     names = sorted(set(map(_format_name, spans)))
     details = {span.status.detail for span in spans}
     have_same_peers = len({span.status.peers for span in spans}) == 1
@@ -34,6 +36,7 @@ def fill_wording(
     values = {
         "who": format_nodes(nodes) if nodes else "",
         "peers": format_nodes(peers) if peers else "",
+        "next_peers": format_nodes(next_peers) if next_peers else "",
         "others": format_nodes(peers) if peers and have_same_peers else "other nodes",
         "links": _format_links(spans, format_nodes),
         "name": f"{len(names)} guests" if len(names) > MAX_NAMED_GUESTS and not nodes else join_with_and(names),
@@ -64,17 +67,18 @@ def format_time_left(spans: Sequence[Span], now_ns: int) -> str:
 
 def _format_links(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
     """Describe the network links between the nodes and their peers, as in `between A and B` or `from C to A and B`."""
-    links = [{span.node, peer} for span in spans for peer in span.status.peers]
+    links = {frozenset((span.node, peer)) for span in spans for peer in span.status.peers}
     if not links:
         return ""
-    ends = set.union(*links)
-    shared = set.intersection(*links)
-    if len(shared) == 1:
-        return f"from {format_nodes(shared)} to {format_nodes(sorted(ends - shared))}"
-    nodes = {span.node for span in spans}
-    if not shared and nodes.isdisjoint(peer for span in spans for peer in span.status.peers):
-        return f"from {format_nodes(sorted(nodes))} to {format_nodes(sorted(ends - nodes))}"
-    return f"between {format_nodes(sorted(ends))}"
+    ends = frozenset.union(*links)
+    if links == set(map(frozenset, combinations(ends, 2))):
+        return f"between {format_nodes(sorted(ends))}"
+    far_side = [end for end in sorted(ends) if {min(ends), end} in links]
+    near_side = sorted(ends.difference(far_side))
+    if links == set(map(frozenset, product(near_side, far_side))):
+        smaller, larger = sorted((near_side, far_side), key=len)
+        return f"from {format_nodes(smaller)} to {format_nodes(larger)}"
+    return "between some nodes"
 
 
 def _format_name(span: Span) -> str:

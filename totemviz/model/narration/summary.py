@@ -81,10 +81,13 @@ def _list_other_effects(periods: Sequence[Span], worst: Sequence[Span], causes: 
 
 
 def _select_related(periods: Sequence[Span], worst: Sequence[Span]) -> list[Span]:
-    """Return the faults in `periods` whose root causes are all shared with `worst`."""
+    """Return the faults in `periods` whose root causes are all shared with `worst`.
+
+    A state is selected for all its nodes or guests, or for none, because a sentence about some would miscount them.
+    """
     roots = collect_roots(worst)
     effects = (period for period in periods if period.row.card and period.row.severity is Severity.FAULT)
-    return [effect for effect in effects if roots.issuperset(effect.roots)]
+    return [effect for group in group_by_state(effects) if collect_roots(group) <= roots for effect in group]
 
 
 def _choose_addition(

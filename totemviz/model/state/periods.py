@@ -25,7 +25,8 @@ def list_periods(spans: SpanLog, now_ns: int) -> list[Span]:
         period = span
         if first := continued.pop(span.id, None):
             status = replace(first.status, peers=tuple(sorted({*first.status.peers, *span.status.peers})))
-            period = replace(first, status=status, end_ns=span.end_ns, end_id=span.end_id, next_state=span.next_state)
+            period = replace(first, status=status, end_ns=span.end_ns, end_id=span.end_id)
+            period = replace(period, next_state=span.next_state, next_peers=span.next_peers)
         periods[period.id] = period
         if span.next_state is span.state:
             continued[span.end_id] = period

@@ -46,6 +46,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
         end_ns: When the span ended, or None if it is still open.
         end_id: The ID of the event that ended it, which is also the ID of the part's next span.
         next_state: The state that followed.
+        next_peers: The peers in the report that ended the span, such as the new node of a guest.
         ended_by: The IDs of the spans that led to the end, such as a repair.
     """
 
@@ -60,6 +61,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
     end_ns: int | None = None
     end_id: EventId | None = None
     next_state: State | None = None
+    next_peers: tuple[int, ...] = ()
     ended_by: tuple[EventId, ...] = ()
 
     @property
@@ -281,6 +283,7 @@ class SpanLog:
             end_ns=successor.start_ns,
             end_id=successor.id,
             next_state=successor.state,
+            next_peers=successor.status.peers,
             ended_by=_list_ids(ended_by),
         )
 
@@ -296,6 +299,9 @@ class SpanLog:
             or self._find_listed_action(span)
             or self._find_immediate_action(span)
         )
+        if causes:
+            triggers = self.find_matches(span, span.row.triggers, span.start_ns)
+            causes += [trigger for trigger in triggers if trigger.causes]
         roots = sorted({root for cause in causes for root in cause.roots})
         span = replace(span, roots=tuple(roots or [span.id]))
         steps = filter(span.shares_root_with, self.find_matches(span, span.row.via, earliest_ns))

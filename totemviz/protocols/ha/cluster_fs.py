@@ -61,6 +61,10 @@ class ClusterFs:
         """Return whether the node is quorate, which means that /etc/pve is writable."""
         return bool((yield CheckQuorumCall()))
 
+    def can_renew_lock(self, name: str) -> bool:
+        """Return whether this daemon has held the lock `name` recently enough to renew it without waiting."""
+        return self._host.now_s - self._locks.get(name, _LockState()).renewed_s < LOCK_LIFETIME_S
+
     def acquire_lock(self, name: str) -> HaCoroutine[bool]:
         """Make one attempt to acquire or renew the lock `name` in /etc/pve/priv/lock, and return whether it succeeded.
 
@@ -72,7 +76,7 @@ class ClusterFs:
         now_s = self._host.now_s
         previous = self._locks.get(name, _LockState())
         error_text = ""
-        if now_s - previous.renewed_s < LOCK_LIFETIME_S:
+        if self.can_renew_lock(name):
             try:
                 yield FileOperationCall("utime", path, time_s=now_s)
             except SyscallError as error:

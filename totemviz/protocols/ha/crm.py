@@ -23,6 +23,8 @@ from totemviz.protocols.ha.syscalls import (
     SyscallError,
 )
 
+MANAGER_LOCK = "ha_manager_lock"
+
 WAITING = "wait_for_quorum"
 SLAVE = "slave"
 MASTER = "master"
@@ -43,7 +45,7 @@ class ClusterResourceManager(HaDaemon):
     """
 
     def __init__(self, host: DaemonProcessApi) -> None:
-        super().__init__(host, "ha_manager_lock")
+        super().__init__(host, MANAGER_LOCK)
         self.manager: HaManager | None = None
         self._shutdown_requested = False
         self._disarmed = False

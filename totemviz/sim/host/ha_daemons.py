@@ -13,6 +13,7 @@ from typing import Any, Literal
 from totemviz.events import events as ev
 from totemviz.events.events import EventId
 from totemviz.protocols.ha import syscalls
+from totemviz.protocols.ha.crm import MANAGER_LOCK
 from totemviz.protocols.ha.watchdog_mux import CLIENT_WARNING_S, WatchdogMux
 from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.sim.host.fuse_clients import FuseClients
@@ -68,6 +69,12 @@ class HaDaemons:
         """Whether the CRM on this host considers itself the HA master."""
         crm = self._daemons.get(PVE_HA_CRM)
         return crm is not None and crm.manager is not None and crm.manager.state == "master"
+
+    @property
+    def can_renew_manager_lock(self) -> bool:
+        """Whether the CRM on this host could become the master again without waiting for the lock to time out."""
+        crm = self._daemons.get(PVE_HA_CRM)
+        return crm is not None and crm.manager is not None and crm.manager.fs.can_renew_lock(MANAGER_LOCK)
 
     # Starting and stopping
 

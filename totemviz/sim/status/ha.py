@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from totemviz.events import events as ev
 from totemviz.events.status import Part, State, Status
+from totemviz.protocols.ha.crm import MANAGER_LOCK
 from totemviz.protocols.ha.daemon_base import ROUND_S
 from totemviz.protocols.ha.states import HaNodeState, ServiceState
 from totemviz.protocols.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
+from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.protocols.pmxcfs.effects import DfsmModeChanged, LockExpired
 from totemviz.sim.host.host import Host
 from totemviz.sim.status.board import Reporter, StatusBoard
@@ -103,7 +105,7 @@ class MasterReporter(Reporter):
     def _on_state_changed(self, node: int, body: ev.HaStateChanged) -> None:
         match body.subject:
             case "crm" if body.new == "master":
-                if self._last_master not in (0, node):
+                if self._last_master not in (0, node) or self._is_vacant:
                     self._board.report_moment(node, Status(Part.HA, State.NEW_MASTER, peers=(self._last_master,)))
                 self._views[node] = self._views[self._last_master].copy()
                 self._last_master = node
@@ -111,7 +113,7 @@ class MasterReporter(Reporter):
                 has_taken_lock = body.old == HaNodeState.FENCE and body.new == HaNodeState.UNKNOWN
                 self._views[node][body.name] = State.INACTIVE if has_taken_lock else _NODE_STATES[HaNodeState(body.new)]
             case "service" if _SERVICE_STATES.keys() & {body.old, body.new}:
-                state = _SERVICE_STATES.get(body.new, State.INACTIVE)
+                state = _SERVICE_STATES.get(body.new, State.OK)
                 nodes = self._board.get_peers(ev.WORLD, Part.GUEST, body.name)
                 self._board.report(ev.WORLD, Status(Part.HA, state, body.name, nodes))
             case "stack":
@@ -141,24 +143,54 @@ class MasterReporter(Reporter):
 
     def _read_node(self, master: Host, host: Host) -> Status:
         state = self._views[master.nodeid].get(host.info.name, State.INACTIVE)
-        if state not in (State.HA_MISSING, State.AWAITING_LOCK):
+        # The master's view can be a round old, and a node that is back renews its lock.
+        is_absent = state is State.HA_MISSING and host.nodeid not in _list_group(master)
+        if not is_absent and state is not State.AWAITING_LOCK:
             return Status(Part.HA, state)
-        return Status(Part.HA, state, deadline_ns=_get_lock_deadline_ns(master, f"ha_agent_{host.info.name}_lock"))
+        deadline_ns = self._read_lock_deadline_ns(master, f"ha_agent_{host.info.name}_lock")
+        return Status(Part.HA, state, deadline_ns=deadline_ns)
 
     def _read_vacancy(self, old_master: Host) -> Status:
-        """Return an HA status that shows whether the other nodes must wait for the old master's lock to expire."""
-        for host in self._world.hosts.values():
-            if host is not old_master and (deadline_ns := _get_lock_deadline_ns(host, "ha_manager_lock")):
-                return Status(Part.HA, State.MASTER_MISSING, deadline_ns=deadline_ns)
+        """Return `MASTER_MISSING` from the time at which a node has to wait for the manager lock."""
+        waiting = next(filter(_is_quorate, self._world.hosts.values()), None)
+        deadline_ns = None if waiting is None else self._read_lock_deadline_ns(waiting, MANAGER_LOCK)
+        has_to_wait = deadline_ns is not None and not self._can_resume(old_master)
+        if has_to_wait or self._is_vacant:
+            return Status(Part.HA, State.MASTER_MISSING, deadline_ns=deadline_ns if has_to_wait else None)
         return Status(Part.HA, State.INACTIVE)
 
+    @property
+    def _is_vacant(self) -> bool:
+        return self._board.get_state(self._last_master, Part.HA) is State.MASTER_MISSING
 
-def _get_lock_deadline_ns(host: Host, name: str) -> int | None:
-    """Return when a lock times out according to a quorate host, or None if the host can't tell."""
+    def _can_resume(self, old_master: Host) -> bool:
+        """Return whether nothing keeps a master that has stepped down from renewing its lock in its next round."""
+        parts = Part.PMXCFS, Part.COROSYNC, Part.QUORUM
+        is_healthy = all(self._board.get_state(old_master.nodeid, part) is State.OK for part in parts)
+        return is_healthy and old_master.ha.can_renew_manager_lock
+
+    def _read_lock_deadline_ns(self, waiting: Host, name: str) -> int | None:
+        """Return when a lock times out for a host that is waiting for it, or None if that isn't known.
+
+        Only the timer of the node with the lowest ID counts, and a synchronization can restart that timer.
+        """
+        group = (self._world.hosts[node] for node in _list_group(waiting))
+        lowest = next(filter(_is_quorate, group), None)
+        if lowest is None or lowest.pmxcfs is None or lowest.pmxcfs.dcdb.mode is not DfsmMode.SYNCED:
+            return None
+        expiry_s = lowest.pmxcfs.get_lock_expiry_s(f"priv/lock/{name}")
+        return None if expiry_s is None else expiry_s * SECOND - lowest.processes.clock.read_ns(0)
+
+
+def _is_quorate(host: Host) -> bool:
+    return host.pmxcfs is not None and host.pmxcfs.quorate
+
+
+def _list_group(host: Host) -> list[int]:
+    """Return the sorted IDs of the nodes with which a host shares /etc/pve, or an empty list without quorum."""
     if host.pmxcfs is None or not host.pmxcfs.quorate:
-        return None
-    expiry_s = host.pmxcfs.get_lock_expiry_s(f"priv/lock/{name}")
-    return None if expiry_s is None else expiry_s * SECOND - host.processes.clock.read_ns(0)
+        return []
+    return [member.nodeid for member in host.pmxcfs.dcdb.members]
 
 
 class GuestReporter(Reporter):

@@ -28,7 +28,6 @@ class _Corosync:
     Attributes:
         timeout_peers: The ring in which the token has timed out, until a new ring has formed.
         is_token_late: Whether the token warning was given, and no token has arrived since then.
-        token_sender: The ID of the node whose token was lost on its way here, or 0.
         consensus_deadline_ns: The deadline that was last reported.
         quorum: The latest announcement of the quorum status.
         has_had_quorum: Whether the process has ever been quorate.
@@ -37,7 +36,6 @@ class _Corosync:
 
     timeout_peers: tuple[int, ...] = ()
     is_token_late: bool = False
-    token_sender: int = 0
     consensus_deadline_ns: int = 0
     quorum: QuorumChanged | None = None
     has_had_quorum: bool = False
@@ -51,6 +49,8 @@ class RingReporter(Reporter):
         super().__init__(board)
         self._memberships = MembershipStatuses()
         self._observed = {node: _Corosync() for node in self._world.hosts}
+        self._resenders: dict[int, int] = {}
+        """The ID of each node that is resending a lost token, by the ID of the receiver."""
         board.watch_nodes(self._report_token, totem.StateEntered, SyncCompleted, ev.DatagramQueued, *PROCESS_EVENTS)
         board.watch_nodes(self._report_quorum, QuorumChanged, VotesChanged, *LIFECYCLE_EVENTS)
         board.watch_cluster(self._report_split_brain, QuorumChanged, *LIFECYCLE_EVENTS)
@@ -75,7 +75,7 @@ class RingReporter(Reporter):
     def _on_state_entered(self, node: int, body: totem.StateEntered) -> None:
         observed = self._observed[node]
         observed.is_token_late = False
-        observed.token_sender = 0
+        self._resenders = {receiver: sender for receiver, sender in self._resenders.items() if sender != node}
         if body.state == OPERATIONAL:
             observed.timeout_peers = ()
         elif body.reason in TOKEN_LOSS_REASONS:
@@ -94,25 +94,35 @@ class RingReporter(Reporter):
         if observed.is_token_late:
             observed.is_token_late = False
             self._board.refresh(self._report_token, node)
-        if observed.token_sender:
-            self._board.report_moment(observed.token_sender, Status(Part.TOKEN, State.TOKEN_RESENT))
-            observed.token_sender = 0
+        if node in self._resenders and self._share_ring(node, self._resenders[node]):
+            self._board.report_moment(self._resenders.pop(node), Status(Part.TOKEN, State.TOKEN_RESENT))
         if body.resent:
             self._board.report_moment(node, Status(Part.TOKEN, State.MESSAGE_RESENT))
 
+    def _share_ring(self, *nodes: int) -> bool:
+        """Return whether nodes are in the same ring. A restarted corosync gets the token of a ring of its own."""
+        rings = (self._world.hosts[node].ring for node in nodes)
+        return len({ring and ring.ring_id for ring in rings}) == 1
+
     def _on_drop(self, node: int, body: ev.DatagramDropped) -> None:
-        observed = self._observed[node]
         action = self._board.event_cause if body.reason == ev.MANUAL_DROP_REASON else None
         is_single_loss = body.reason in (ev.MANUAL_DROP_REASON, ev.RANDOM_LOSS_REASON)
-        is_copy = body.is_spare or self._board.get_state(node, Part.TOKEN) is State.TOKEN_STUCK
         if body.kind == "mcast" and is_single_loss:
             state = State.MESSAGE_LOST
-        elif body.kind == "orf_token" and not (is_copy or observed.token_sender or observed.has_exited):
+        elif body.kind == "orf_token" and self._is_new_token_loss(node, body):
             state = State.TOKEN_LOST
-            observed.token_sender = body.source
+            self._resenders[node] = body.source
         else:
             return
         self._board.report_moment(node, Status(Part.TOKEN, state, peers=(body.source,), action=action))
+
+    def _is_new_token_loss(self, node: int, drop: ev.DatagramDropped) -> bool:
+        """Return whether a ring still needs a dropped token, and nothing has reported that the token is missing."""
+        sender = self._world.hosts[drop.source]
+        is_obsolete = sender.ring is not None and node not in _list_ring_nodes(sender)
+        is_stuck = self._board.get_state(node, Part.TOKEN) is State.TOKEN_STUCK
+        is_reported = is_stuck or self._resenders.get(node) == drop.source or self._observed[node].has_exited
+        return not (drop.is_spare or is_obsolete or is_reported)
 
     def _report_token(self, node: int) -> None:
         self._board.report(node, self._read_token(self._world.hosts[node]))
@@ -195,7 +205,7 @@ class RingReporter(Reporter):
             nodes = sorted(frozenset().union(*partitions))
             self._board.report(ev.WORLD, Status(Part.QUORUM, State.SPLIT_BRAIN, peers=tuple(nodes)))
         elif self._board.get_state(ev.WORLD, Part.QUORUM) is State.SPLIT_BRAIN:
-            self._board.report(ev.WORLD, Status(Part.QUORUM, State.INACTIVE))
+            self._board.report(ev.WORLD, Status(Part.QUORUM, State.OK))
 
 
 def _is_stalled(host: Host) -> bool:

@@ -50,6 +50,8 @@ class WriteReporter(Reporter):
         """The user's successful writes that haven't been overwritten, by the entry that each one produced."""
         self._trees: dict[int, dict[int, TreeEntry]] = {}
         """The entries of each node, by inode. Entries lost in a crash are detected only when the node restarts."""
+        self._once_connected: set[int] = set()
+        """The IDs of the nodes whose pmxcfs has ever been synchronized."""
         board.watch_nodes(self._report_replication, DfsmModeChanged, *LIFECYCLE_EVENTS)
         board.watch_nodes(self._report_client)
         board.listen(self._on_write_started, ev.WriteStarted)
@@ -67,6 +69,11 @@ class WriteReporter(Reporter):
         peers: tuple[int, ...] = ()
         if state is State.PMXCFS_SYNCING and pmxcfs.dcdb.sync is not None:
             peers = tuple(member.identity.nodeid for member in pmxcfs.dcdb.sync.members)
+        if state is State.OK:
+            self._once_connected.add(node)
+        was_disconnected = self._board.get_state(node, Part.REPLICATION) is State.PMXCFS_DISCONNECTED
+        if peers and was_disconnected and node in self._once_connected:
+            self._board.report(node, Status(Part.REPLICATION, State.OK))  # pmxcfs reconnects before it synchronizes.
         self._board.report(node, Status(Part.REPLICATION, state, peers=peers))
 
     def _report_client(self, node: int) -> None:
