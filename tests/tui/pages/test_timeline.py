@@ -9,6 +9,7 @@ from tests.model.analysis.histories import DEMOS
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
 from totemviz.lessons.recordings import find_recording
+from totemviz.model.steps.layers import Subject
 from totemviz.session.serialize import restore_session
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
@@ -222,6 +223,25 @@ async def test_the_notice_about_the_zoom_stays_in_its_view():
 
 async def test_why_pauses_playback_so_that_its_answer_appears():
     async with drive(TotemvizApp(started())) as user:
-        await user.press("space", "y")
+        await user.press("2", "space", "y")
         assert not user.workspace.clock.playing
         assert user.simulator.views.timeline.scene.explanation is not None
+
+
+@pytest.mark.parametrize("wait_s", [0, 2])
+async def test_why_shows_a_lost_message_in_the_sequence_view(wait_s: int):
+    session = started()
+    session.intervene(do.DropMessage(target=2))
+    session.intervene(do.SendMessage(node=1))
+    session.advance(2 * SECOND)
+    resend = next(event for event in session.timeline if getattr(event.body, "resent", ()))
+    if not wait_s:
+        session.seek(resend.id, resend.time_ns)
+    moment = session.moment
+    async with drive(TotemvizApp(session), (80, 24)) as user:
+        user.workspace.subject = Subject.TOKEN
+        await user.press("y")
+        assert user.simulator.page is Page.SEQUENCE
+        assert all(word in user.text for word in ("✕", "B requests", "resends its copy"))
+        await user.press("escape")
+        assert (user.simulator.page, session.moment) == (Page.CLUSTER, moment)

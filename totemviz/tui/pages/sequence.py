@@ -7,6 +7,7 @@ from collections.abc import Hashable
 
 from textual import events
 
+from totemviz.model.steps.step import Moment
 from totemviz.tui.widgets.canvas_widget import CanvasWidget, Navigable
 from totemviz.tui.widgets.messages import SeekToEvent
 from totemviz.views.drawing.canvas import Canvas
@@ -55,11 +56,21 @@ class SequenceDiagramView(CanvasWidget, Navigable):
         self._builders: dict[bool, tuple[Hashable, RowBuilder]] = {}
         self._stops: list[int] = []
         self._current = 0
+        self._revealed: dict[Moment, int] = {}
+        """The ID of the event to show instead of the cursor's, by the cursor position at which it was requested."""
 
-    def _build_rows(self, context: RenderContext, *, is_far: bool) -> tuple[list[Row], int]:
-        """Return the rows around the cursor, and the ID of the next event. The rows are kept, so stepping is cheap."""
+    def reveal(self, event_id: int, moment: Moment) -> None:
+        """Show an event, and any loss that led to it, for as long as the cursor stays at `moment`."""
+        self._revealed = {moment: min(event_id, moment.event_id)}  # A report can follow the event at the cursor.
+        self.request_redraw()
+
+    def on_hide(self) -> None:
+        self._revealed = {}
+
+    def _build_rows(self, context: RenderContext, position: int, *, is_far: bool) -> tuple[list[Row], int]:
+        """Return the rows around an event ID, and the ID of the next event. They are kept, so stepping is cheap."""
         chunk = CHUNK_EVENTS + 4 * len(context.state.nodes) ** 2  # Each round of join messages grows quadratically.
-        number = max(0, context.position) // chunk
+        number = max(0, position) // chunk
         first = max(0, (number // FAR_CHUNKS - 1) * FAR_CHUNKS if is_far else number - CHUNKS_BEFORE)
         key = context.timeline, first, chunk, context.event_filter
         if is_far not in self._builders or self._builders[is_far][0] != key:
@@ -73,27 +84,32 @@ class SequenceDiagramView(CanvasWidget, Navigable):
             rows = [row for row in rows if row.kind is not RowKind.CONTROL]
         return rows, min(end, builder.end)
 
-    def _fold_rows(self, context: RenderContext, *, is_far: bool) -> tuple[list[Row], int, int]:
-        """Return the folded rows around the cursor, the index of the cursor's row, and the ID of the next event."""
-        rows, end = self._build_rows(context, is_far=is_far)
+    def _fold_rows(self, context: RenderContext, position: int, *, is_far: bool) -> tuple[list[Row], int, int]:
+        """Return the folded rows around an event ID, the index of that event's row, and the ID of the next event."""
+        rows, end = self._build_rows(context, position, is_far=is_far)
         if not rows:
             return [], 0, end
-        current_row = rows[max(0, bisect_right(rows, context.position, key=lambda row: row.event.id) - 1)]
+        current_row = rows[max(0, bisect_right(rows, position, key=lambda row: row.event.id) - 1)]
         rows = fold_rows(rows, self.detail, current_row)
         return rows, rows.index(current_row), end
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         canvas = Canvas(width, height)
         visible = max(1, height - 1)
-        rows, current, end = self._fold_rows(context, is_far=False)
-        if len(rows) < visible and context.position >= (CHUNKS_BEFORE + 1) * CHUNK_EVENTS:
-            rows, current, end = self._fold_rows(context, is_far=True)
+        position = self._revealed.get(context.session.moment, context.position)
+        rows, current, end = self._fold_rows(context, position, is_far=False)
+        if len(rows) < visible and position >= (CHUNKS_BEFORE + 1) * CHUNK_EVENTS:
+            rows, current, end = self._fold_rows(context, position, is_far=True)
         if not rows or not context.nodes:
             self._stops = []
             text = _NO_LOGGED_ROWS if context.state.is_from_logs else "There are no events yet."
             canvas.put(1, 0, text if context.event_filter is None else "No nearby event matches the filter.", Tone.DIM)
             return canvas
-        top = max(0, min(current - visible * 2 // 3, len(rows) - visible))
+        top = current - visible * 2 // 3
+        if context.session.moment in self._revealed:
+            reachable = range(max(0, current + 1 - visible), current + 1)
+            top = next((index for index in reachable if rows[index].is_lost), top)
+        top = max(0, min(top, len(rows) - visible))
         next_ids = [*(row.event.id for row in rows[top + 1 : top + visible + 1]), end]
         rows = rows[top : top + visible]
         self._stops = [max(row.event.id, next_id - 1) for row, next_id in zip(rows, next_ids, strict=False)]

@@ -17,6 +17,7 @@ from totemviz.views.names import Page
 
 if TYPE_CHECKING:
     from totemviz.tui.pages.details.source_code_page import SourceCodePage
+    from totemviz.tui.pages.sequence import SequenceDiagramView
     from totemviz.tui.pages.timeline import TimelineView
 
 SOURCE_WIDTH = 90
@@ -82,6 +83,11 @@ class ViewSwitcher(ContentSwitcher):
     def timeline(self) -> TimelineView | None:
         """The widget of the current page if that belongs to the Timeline view, and otherwise None."""
         return cast("TimelineView", self.visible_content) if self.page.view == Page.TIMELINE else None
+
+    @property
+    def sequence(self) -> SequenceDiagramView | None:
+        """The widget of the Sequence view if that is the current page, and otherwise None."""
+        return cast("SequenceDiagramView", self.visible_content) if self.page is Page.SEQUENCE else None
 
     def watch_page(self, page: Page) -> None:
         view_id = _get_view_id(page)

@@ -9,8 +9,10 @@ from textual import on
 from textual.binding import Binding, BindingType
 from textual.geometry import Region
 
+from totemviz.model.steps.focus import get_focus
 from totemviz.model.steps.layers import Subject
 from totemviz.model.steps.sizes import STEP_DESCRIPTIONS, StepSize
+from totemviz.session.jobs import Job
 from totemviz.tui.commands.table import build_bindings
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.simulator.workspace_screen import WorkspaceScreen
@@ -33,6 +35,8 @@ if TYPE_CHECKING:
     from totemviz.tui.simulator.context_menus import ContextMenuController
 
 ANSWER_KEYS = "abcdef"
+
+EVENTS_PER_SLICE = 5_000
 
 
 class SimulatorScreen(WorkspaceScreen):
@@ -182,8 +186,6 @@ class SimulatorScreen(WorkspaceScreen):
         """
         page = self._details_page if name == "details" else Page(name)
         if not self.hides_cause or page in CHALLENGE_PAGES or self._can_inspect():
-            if page is Page.WHY and self.page is not Page.WHY:
-                self._page_before_why = self.page
             if page is not Page.TIMELINE and self.workspace.is_comparing:
                 self.comparison.dismiss_notice()
             if page is not self.page and self.workspace.notice == self._zoom_notice:
@@ -252,16 +254,16 @@ class SimulatorScreen(WorkspaceScreen):
             self.set_focus(self._filter)
 
     def action_back(self) -> None:
-        """Handle Escape: close the filter, the "why" page, the comparison, or the step list, or deselect the node.
+        """Handle Escape: close the filter, the explanation, the comparison, or the step list, or deselect the node.
 
-        Closing the "why" page or the comparison returns to the view that the user came from. During a lesson, both stay
-        open. If none of this applies, return to the run's dial, or else go to the start screen.
+        Closing the explanation or the comparison returns to the view that the user came from. During a lesson, both
+        stay open. If none of this applies, return to the run's dial, or else go to the start screen.
         """
         is_guided = self.workspace.guiding_lesson is not None
         timeline = self.views.timeline
         if self._filter.display:
             self._clear_filter()
-        elif self.page is Page.WHY and not is_guided:
+        elif self._page_before_why is not None and not is_guided:
             self.action_show(self._page_before_why)
         elif self.page is Page.TIMELINE and self.workspace.is_comparing and not is_guided:
             self.comparison.set_visible(False)
@@ -283,14 +285,39 @@ class SimulatorScreen(WorkspaceScreen):
     def action_compare_runs(self, choose: bool = False) -> None:
         if self._can_inspect():
             if not self.workspace.is_comparing:
-                self._page_before_comparison = self._page_before_why if self.page is Page.WHY else self.page
+                self._page_before_comparison = self._page_before_why or self.page
             (self.comparison.choose if choose else self.comparison.show_next)()
 
     def action_explain(self) -> None:
-        self.workspace.pause()
+        """Show the causes of the current topic. For a packet on the ring, show the Sequence view instead."""
+        workspace = self.workspace
+        workspace.pause()
+        is_on_ring = get_focus(workspace.layers).has_visits and self.page.view != Page.TIMELINE
+        if is_on_ring and not workspace.state.is_from_logs and workspace.session.cursor.position >= 0:
+            workspace.run_job(self._find_packet_job(), self._show_explanation, "Reading the events")
+        else:
+            self._show_explanation(None)
+
+    def _find_packet_job(self) -> Job[int | None]:
+        """Return a job that finds the ID of the event to explain, or None if that isn't about a packet."""
+        from totemviz.model.analysis.why import choose_topic, find_packet_event
+
+        session = self.workspace.session
+        while not session.history.update(session.now_ns, EVENTS_PER_SLICE):
+            yield session.history.end_ns / max(1, session.now_ns)
+        time_ns, event_id = session.moment
+        topic = choose_topic(session.history, event_id, time_ns, self.workspace.picked_event_id, self.workspace.step)
+        return find_packet_event(topic)
+
+    def _show_explanation(self, packet_id: int | None) -> None:
+        previous_page = self._page_before_why or self.page
         if self.page is Page.WHY and self.views.timeline is not None:
             self.views.timeline.fit()
-        self.action_show(Page.WHY)
+        self.action_show(Page.WHY if packet_id is None else Page.SEQUENCE)
+        if packet_id is not None and self.views.sequence is not None:
+            self.views.sequence.reveal(packet_id, self.workspace.session.moment)
+        if self.page is not previous_page:
+            self._page_before_why = previous_page
 
     def action_show_report(self) -> None:
         if self._allow("" if self.workspace.session.build_report else "Only logs and captures can be diagnosed."):

@@ -103,7 +103,9 @@ class WorkspaceScreen(Screen[None]):
         self._filter = Input(placeholder="Filter by words or node letters", id="filter", compact=True)
         self._throttle = throttle
         self._details_page = Page.EVENTS
-        self._page_before_why = self._page_before_comparison = Page.TIMELINE
+        self._page_before_why: Page | None = None
+        """The page that Escape returns to while an explanation is shown, and otherwise None."""
+        self._page_before_comparison = Page.TIMELINE
         self._zoom_notice: str | None = None
         self._drawn_visit: object = None
         self._drawn_position = -1
@@ -179,7 +181,8 @@ class WorkspaceScreen(Screen[None]):
         self._clear_filter()
         self.selected_node = 0
         self._lesson_step = self._lesson_step_size = None
-        self._page_before_why = self._page_before_comparison = Page.TIMELINE
+        self._page_before_why = None
+        self._page_before_comparison = Page.TIMELINE
         self.page = PAGES_BY_NAME.get(self.workspace.session.panel, Page.CLUSTER)
         self._follow_lesson()
 
@@ -217,6 +220,7 @@ class WorkspaceScreen(Screen[None]):
     watch_selected_node = watch_wants_source = watch_event_filter = watch_palette = redraw
 
     def watch_page(self, page: Page) -> None:
+        self._page_before_why = Page.TIMELINE if page is Page.WHY else None
         self.views.page = self.header.page = self._tabs.page = page
         self._tabs.display = page in DETAILS_PAGES
         self._details_page = page if page in DETAILS_PAGES else self._details_page

@@ -127,6 +127,11 @@ class Row(msgspec.Struct, eq=False):
         """The labels as one string."""
         return "  ".join(text for text, _ in self.labels)
 
+    @property
+    def is_lost(self) -> bool:
+        """Whether the row is a packet of which at least one copy was dropped."""
+        return not all(map(has_arrived, self.outcomes.values()))
+
 
 def has_arrived(outcome: Event | None) -> bool:
     """Return whether an entry of `Row.outcomes` says that the packet reached its node. None means unknown."""
