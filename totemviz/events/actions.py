@@ -25,12 +25,18 @@ class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         past: A clause that can follow "because", such as "C was isolated".
         card: The two short lines of the card, or None for a normal operation such as a write.
         is_lasting: Whether `past` can be followed by the duration of the fault.
+        is_brief: Whether the action concerns only single messages, packets, or writes, and has no delayed effects.
+        awaits_drop: Whether the action takes effect only when it drops a later packet.
+        is_erratic: Whether the fault comes and goes while it lasts.
     """
 
     text: str = ""
     past: str = ""
     card: tuple[str, str] | None = None
     is_lasting: bool = False
+    is_brief: bool = False
+    awaits_drop: bool = False
+    is_erratic: bool = False
 
 
 @cache
@@ -42,6 +48,13 @@ def load_actions() -> dict[str, ActionRow]:
 def get_action_row(action: Intervened) -> ActionRow:
     """Return the templates for an intervention, or empty templates if the action is unknown."""
     return load_actions().get(action.action, ActionRow())
+
+
+def measure_action_ns(action: Intervened) -> int:
+    """Return how long an intervention takes to end by itself, or 0 if it is immediate or permanent."""
+    numbers = {name: value for name, value in action.arguments.items() if isinstance(value, int)}
+    repeats_ns = numbers.get("interval", 0) * (numbers.get("count", 1) - 1)
+    return repeats_ns + numbers.get("duration", 0) + numbers.get("downtime", 0)
 
 
 def format_node_ids(nodeids: Collection[int]) -> str:

@@ -66,10 +66,15 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         severity: How serious the state is.
         subject: What the state is about.
         meaning: One sentence that teaches what the state means.
+        end_meaning: One sentence that explains a recovery that has no cause of its own.
         is_moment: Whether the state has no duration. A moment doesn't replace the state of its part.
         is_outcome: Whether the state can be the result of an incident, and not only a step toward one.
         detail_matters: Whether reports with different details are different facts, which never share a card.
         after: How long the state must last to be notable, because a healthy cluster passes through it too.
+        spread: How much later other nodes can enter or leave the state for the same reason, and still share a step.
+        is_erratic: Whether the state's effects come and go, so that the cluster might never settle.
+        matters_if_recurring: Whether a state without a card gets a step once it keeps recurring.
+        only_observes: Whether the state is only a view of another node's problem, which a headline blames instead.
         labels: The words on a lane or a node, from the longest to the shortest.
         card: The two lines of the card for the start. A state that only restates its cause has none.
         end_card: The two lines of the card for the recovery.
@@ -90,10 +95,15 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     severity: Severity
     subject: StateSubject
     meaning: str
+    end_meaning: str = ""
     is_moment: bool = False
     is_outcome: bool = True
     detail_matters: bool = False
     after: Duration = Duration(0)
+    spread: Duration = Duration(0)
+    is_erratic: bool = False
+    matters_if_recurring: bool = False
+    only_observes: bool = False
     labels: tuple[str, ...] = ()
     card: tuple[str, str] | None = None
     end_card: tuple[str, str] | None = None

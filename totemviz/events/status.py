@@ -144,6 +144,7 @@ class State(StrEnum):
     CAUGHT_UP = auto()
     FILE_WRITTEN = auto()
     GUEST_MIGRATED = auto()
+    JOINED = auto()
     NEW_MASTER = auto()
     MAINTENANCE = auto()
     HA_DISARMED = auto()

@@ -66,7 +66,7 @@ class Branch:
     def fork_job(cls, name: str, parent: Branch, scenario: Scenario, position: int) -> Job[Branch]:
         """Return a job that creates a branch by replaying its parent up to an event.
 
-        A scheduler step can't be split, so the branch might include a few more of the parent's events.
+        Only a token visit can be split, at its stages, so the branch might include a few more of the parent's events.
 
         Args:
             name: The name of the new branch.

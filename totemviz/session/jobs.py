@@ -86,7 +86,7 @@ def replay_job(scenario: Scenario, conf: CorosyncConf, event_count: int) -> Job[
 
     world = World(scenario, conf, NullTimeline())
     chunks = ProgressReportThrottle(world)
-    while world.event_count < event_count and world.step():
+    while world.event_count < event_count and world.step(by_stage=True):
         if chunks.is_chunk_complete():
             yield min(1.0, world.event_count / event_count)
     return world

@@ -74,6 +74,11 @@ class CutPower(Intervention, frozen=True, kw_only=True, tag="power_loss"):
     node: int
     torn_writes: bool = False
 
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        host = world.hosts[self.node]
+        is_booting = host.boot_at_ns is not None or host.is_boot_stalled
+        return "" if host.processes.powered or is_booting else "the node is already off"
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].power_cut(
             event, world.make_rng(f"power/{self.node}/{event}") if self.torn_writes else None

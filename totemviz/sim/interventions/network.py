@@ -96,11 +96,15 @@ class CutLinks(Intervention, frozen=True, kw_only=True, tag="partition"):
     nodes: tuple[Endpoint, ...]
     keep_qnetd: bool = False
 
-    def apply(self, world: SimulationApi, event: EventId) -> None:
-        def is_cut(*link: int) -> bool:
-            return _crosses_border(self.nodes, *link) and not (self.keep_qnetd and QNETD_ID in link)
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        has_link = any(self._selects(*pair) for pair in world.network.links)
+        return "" if has_link else "there is no other node, so no link can be cut"
 
-        change_links(world, event, is_cut, cut=True)
+    def apply(self, world: SimulationApi, event: EventId) -> None:
+        change_links(world, event, self._selects, cut=True)
+
+    def _selects(self, *link: int) -> bool:
+        return _crosses_border(self.nodes, *link) and not (self.keep_qnetd and QNETD_ID in link)
 
 
 class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="partition_one_way"):
@@ -122,9 +126,10 @@ class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
 
     def explain_no_effect(self, world: SimulationApi) -> str:
         links = [link for pair, link in world.network.links.items() if self.selects(*pair)]
-        is_only_lossy = any(link.loss_percent for link in links) and not any(link.cut for link in links)
-        can_repair_switch = len(world.conf.links) > 1
-        return "no link is cut; to end the packet loss, set it to 0" if is_only_lossy and not can_repair_switch else ""
+        if any(link.cut for link in links) or len(world.conf.links) > 1:  # A redundant link's switch might be down.
+            return ""
+        is_lossy = any(link.loss_percent for link in links)
+        return "no link is cut; to end the packet loss, set it to 0" if is_lossy else "no link is cut"
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, cut=False)

@@ -124,8 +124,9 @@ def _read_power(host: Host) -> Status:
         return Status(Part.HOST, State.BOOT_STALLED)
     if not processes.powered:
         if host.was_fenced:
-            return Status(Part.HOST, State.FENCED)
-        return Status(Part.HOST, State.OFF, detail="rebooting" if host.is_boot_scheduled else "powered off")
+            return Status(Part.HOST, State.FENCED, deadline_ns=host.boot_at_ns)
+        detail = "powered off" if host.boot_at_ns is None else "rebooting"
+        return Status(Part.HOST, State.OFF, detail=detail, deadline_ns=host.boot_at_ns)
     if not _is_executing(host):
         return Status(Part.HOST, State.FROZEN, deadline_ns=processes.frozen_until_ns)
     return Status(Part.HOST, State.SHUTTING_DOWN if host.is_shutting_down else State.OK)

@@ -48,6 +48,8 @@ class RingReporter(Reporter):
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
         self._memberships = MembershipStatuses()
+        self._new_nodes: set[int] = set()
+        """The added nodes that haven't been in a membership with another node yet."""
         self._observed = {node: _Corosync() for node in self._world.hosts}
         self._resenders: dict[int, int] = {}
         """The ID of each node that is resending a lost token, by the ID of the receiver."""
@@ -66,6 +68,8 @@ class RingReporter(Reporter):
     def _on_start(self, node: int, body: ev.NodeAdded | ev.ProcessStarted) -> None:
         if isinstance(body, ev.NodeAdded) or body.process == COROSYNC:
             self._observed[node] = _Corosync()
+        if isinstance(body, ev.NodeAdded):
+            self._new_nodes.add(node)
 
     def _on_exit(self, node: int, body: DaemonExited) -> None:
         self._observed[node].has_exited = True
@@ -162,6 +166,9 @@ class RingReporter(Reporter):
         for member, status in changes.items():
             self._board.report(member, status)
             self._board.refresh(self._report_token, member)
+        if node in self._new_nodes and len(body.members) > 1:
+            self._new_nodes.remove(node)
+            self._board.report_moment(node, Status(Part.MEMBERSHIP, State.JOINED))
 
     def _is_cut_off_minority(self, members: tuple[int, ...], others: list[int]) -> bool:
         """Return whether a partition separates `members` from a larger group of nodes.
