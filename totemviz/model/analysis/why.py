@@ -128,9 +128,9 @@ def choose_topic(
     event: ev.Event = history.timeline[cursor_id]
     own = find_topic(history, event)
     is_at_change = isinstance(own, Change) and event.time_ns == now_ns
-    if step is not None or cursor_id == picked_id or is_at_change:
-        return own
-    if now_ns - _find_action_time_ns(history.timeline, event) <= DIRECT_EFFECT_NS:
+    is_direct_effect = now_ns - _find_action_time_ns(history.timeline, event) <= DIRECT_EFFECT_NS
+    is_at_outcome = step is not None and step.kind is StepKind.OUTCOME
+    if (step is not None or cursor_id == picked_id or is_at_change or is_direct_effect) and not is_at_outcome:
         return own
     cards = [card for card in history.find_incident(now_ns).cards if card.time_ns <= now_ns]
     return _find_result(history, cards, event, now_ns)

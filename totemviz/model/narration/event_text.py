@@ -1,7 +1,7 @@
 """The description, style, and importance of each type of event.
 
 Most descriptions are templates in `event_text.toml`. The more complex ones are functions in this module.
-`describe_event` explains a single event, whereas `totemviz.model.narration.headline` explains the overall situation.
+`describe_event` explains a single event, whereas `totemviz.model.narration.situation` explains the whole cluster.
 
 The descriptions follow the source code rather than popular articles. For example, aru means that every corosync has
 received a message into memory, not that it is delivered or on disk. A lost token doesn't show which node failed, and a

@@ -53,6 +53,13 @@ def format_wall_time(state: ClusterState, time_ns: int) -> str:
     return format_time_of_day(time_ns + (state.run.epoch_ns if state.run is not None else 0))
 
 
+def format_clock(state: ClusterState, time_ns: int) -> str:
+    """Format a time as the clock on the screen does, but to a tenth of a second, as in `13.0 s` or `03:04:05.6`."""
+    if state.run is not None and state.run.epoch_ns:
+        return format_wall_time(state, time_ns)[:-2]
+    return f"{time_ns / 1e9:.1f} s"
+
+
 def format_node(state: ClusterState, nodeid: int) -> str:
     """Return a node's label: its letter if it has one, and otherwise its name.
 

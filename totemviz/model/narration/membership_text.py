@@ -33,13 +33,17 @@ def describe_membership_step(state: ClusterState, nodeid: int) -> list[str]:
     match node.state:
         case MembershipState.GATHER:
             clause = _explain_gather(state, node)
+            if node.state_text == GatherReason.CONSENSUS_TIMEOUT.text:
+                return [f"Gather: {clause}.", "A node that hasn't agreed by then counts as failed."]
             return [f"Gather: {clause}.", "The nodes exchange join messages until they agree on who is online."]
         case MembershipState.COMMIT:
             clause = f"{format_node(state, nodeid)} accepts {_name_membership(state, node.ring_members)}"
+            if state.is_phase_complete(nodeid):
+                clause = f"{format_nodes(state, sorted(node.ring_members))} have agreed on a new membership"
             return [f"Commit: {clause}.", "The commit token makes two laps to find out which messages each node has."]
         case MembershipState.RECOVERY:
             return _describe_recovery(state, node)
-    return describe_new_membership(state, nodeid)
+    return _describe_new_membership(state, nodeid)
 
 
 def _explain_gather(state: ClusterState, node: NodeSnapshot) -> str:
@@ -56,17 +60,21 @@ def _describe_recovery(state: ClusterState, node: NodeSnapshot) -> list[str]:
     name = format_node(state, node.info.nodeid)
     if ProtocolRule.RECOVERY in state.missing_rules:
         return [f"Recovery: {name} doesn't resend old messages, because that rule is disabled."]
-    purpose = "The new membership takes effect when no member is missing a message."
+    purpose = "Members of the same old ring share the messages that they still have."
     if resent := state.multicasts.list_recovery_resends(node.info.nodeid, node.ring_id):
         return [f"Recovery: {name} resends old {name_messages(resent)}.", purpose]
+    if state.is_phase_complete(node.info.nodeid):
+        return [f"Recovery: {format_nodes(state, sorted(node.ring_members))} check for missing old messages.", purpose]
     return [f"Recovery: {name} checks whether any member is missing old messages.", purpose]
 
 
-def describe_new_membership(state: ClusterState, nodeid: int) -> list[str]:
+def _describe_new_membership(state: ClusterState, nodeid: int) -> list[str]:
     """Describe the membership that a node has just installed."""
     members = state.nodes[nodeid].members
     missing = sorted(state.nodes.keys() - members)
     without = f", without {format_nodes(state, missing)}" if missing and len(members) > 1 else ""
+    if state.is_phase_complete(nodeid):
+        return [f"{format_nodes(state, sorted(members))} are now in a new membership{without}."]
     return [f"{format_node(state, nodeid)} is now in {_name_membership(state, members)}{without}."]
 
 

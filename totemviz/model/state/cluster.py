@@ -19,6 +19,7 @@ from typing import Any
 from totemviz.events import events as ev
 from totemviz.model.state import (
     data_event_handlers,
+    experiment_event_handlers,
     ha_event_handlers,
     host_event_handlers,
     membership_event_handlers,
@@ -47,6 +48,8 @@ class ClusterState(ClusterData):
 
     def apply(self, event: ev.Event) -> None:
         """Update the state with the next event."""
+        if self.experiment is not None and event.time_ns >= self.next_check_ns:
+            experiment_event_handlers.check_before(self, event)
         self.time_ns = event.time_ns
         self.event_id = event.id
         self.last_event = event
@@ -64,6 +67,7 @@ HANDLER_MODULES = (
     storage_event_handlers,
     ha_event_handlers,
     data_event_handlers,  # These handlers rely on the effects of the others.
+    experiment_event_handlers,
 )
 
 

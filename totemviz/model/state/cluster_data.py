@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from itertools import takewhile
 
 from totemviz.events import events as ev
 from totemviz.model.state.deliveries import DeliveryLog
+from totemviz.model.state.experiment import Experiment
 from totemviz.model.state.file_sync import RECENT_SYNC_NS, FileSync
 from totemviz.model.state.files import FileTracker
 from totemviz.model.state.guest import GuestSnapshot
 from totemviz.model.state.multicasts import MulticastTracker
-from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
 from totemviz.model.state.spans import SpanLog
 from totemviz.model.state.token import InFlightPacket, TokenPosition, TokenVisit
 from totemviz.model.state.writes import WriteProgress, WriteStageRecord, WriteTracker
@@ -47,6 +49,16 @@ class ClusterData:
     last_intervention: ev.Event | None = None
     is_script_modified: bool = False
     """Whether the run has both scripted and user interventions."""
+
+    # The experiments
+
+    experiment: Experiment | None = None
+    """The experiment that hasn't reached its outcome by the last event."""
+    ended_experiments: tuple[Experiment, ...] = ()
+    next_check_ns: int = 0
+    """When to check next whether the experiment is over."""
+    latest_write_ns: int = 0
+    """How long the latest successful write to /etc/pve took, including HA's own writes."""
 
     # The parts of the cluster
 
@@ -155,6 +167,16 @@ class ClusterData:
         if self.is_simulated and not all(self.nodes[each].pmxcfs_alive for each in sync.participants):
             return None
         return sync if sync.has_differences else None
+
+    def is_phase_complete(self, nodeid: int) -> bool:
+        """Return whether no other member of a node's new ring is known to be in an earlier phase than the node.
+
+        The result is false in the gather state, and for a node that is alone in its ring.
+        """
+        node = self.nodes[nodeid]
+        earlier = list(takewhile(lambda phase: phase != node.state, FORMING_STATES))
+        others = [self.nodes[member] for member in node.ring_members if member != nodeid and member in self.nodes]
+        return bool(others) and not any(other.state in earlier for other in others)
 
     def get_or_add_node(self, event: ev.Event) -> NodeSnapshot:
         """Return the node on which an event happened, adding the node if it is new."""

@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
+from itertools import islice
+
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.node import NodeSnapshot
-from totemviz.model.state.writes import FileOperationProgress
+from totemviz.model.state.writes import FileOperationProgress, WriteProgress
+from totemviz.units import SECOND
+
+MAX_FLUSH_WAIT_NS = 40 * SECOND
+"""How long a write is tracked after it returns. Linux flushes the data within this time unless a disk is faulty."""
+
+_MAX_FOLLOWED_WRITES = 4
 
 
 def is_only_cached(change: FileOperationProgress, node: NodeSnapshot) -> bool:
@@ -24,3 +32,23 @@ def is_flush_pending(change: FileOperationProgress, node: NodeSnapshot) -> bool:
 def is_safe_everywhere(state: ClusterData, change: FileOperationProgress) -> bool:
     """Return whether every disk has a change. Without total order, an older change might have undone it."""
     return change.durable.keys() >= state.nodes.keys() and state.deliveries.conflict is None
+
+
+def is_background(state: ClusterData, write: WriteProgress) -> bool:
+    """Return whether a write belongs to a series started by an earlier action. Stepping skips these writes."""
+    return write.started_ns > state.last_intervention_ns
+
+
+def list_followed_writes(state: ClusterData, *, awaits_flush: bool = False) -> list[WriteProgress]:
+    """Return the recent writes that haven't returned. With `awaits_flush`, add those that aren't on all disks yet."""
+    latest = islice(reversed(state.writes.values()), _MAX_FOLLOWED_WRITES)
+    own = (write for write in latest if not is_background(state, write))
+    return [write for write in own if write.finished_ns < 0 or (awaits_flush and _awaits_flush(state, write))]
+
+
+def _awaits_flush(state: ClusterData, write: WriteProgress) -> bool:
+    if write.failed or not write.changes or state.time_ns - write.finished_ns >= MAX_FLUSH_WAIT_NS:
+        return False
+    change = write.changes[-1]
+    members = (state.nodes[nodeid] for nodeid in state.nodes[write.node].members if nodeid not in change.lost)
+    return any(is_flush_pending(change, node) for node in members if node.pmxcfs_alive)

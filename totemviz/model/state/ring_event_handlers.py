@@ -20,7 +20,7 @@ from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
 def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenReceived) -> None:
     """Record that the token has reached the event's node, start a new `state.visit`, and restart the token timeout."""
     node = state.get_or_add_node(event)
-    state.visit = TokenVisit(event.node, event.time_ns, 1, body)
+    state.visit = TokenVisit(event.node, event.time_ns, 1, body, hop_ns=_measure_hop_ns(state.visit, event, body))
     state.move_token(TokenPosition("at", event.node, 0, event.time_ns))
     state.multicasts.record_token(event.node, body.ring_id, body.aru)
     kept_copies.record_reading(state, node, body)
@@ -31,6 +31,13 @@ def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenRece
     node.aru = body.my_aru
     node.last_token = body
     node.last_token_ns = event.time_ns
+
+
+def _measure_hop_ns(previous: TokenVisit | None, event: ev.Event, body: totem.TokenReceived) -> int:
+    if previous is None or previous.received is None or previous.passed is None or previous.passed.held:
+        return 0
+    is_same_token = (previous.received.ring_id, previous.passed.token_seq) == (body.ring_id, body.token_seq)
+    return event.time_ns - previous.started_ns if is_same_token else 0
 
 
 def on_token_ignored(state: ClusterData, event: ev.Event, body: totem.TokenIgnored) -> None:

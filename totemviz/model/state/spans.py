@@ -121,6 +121,11 @@ class Span(msgspec.Struct, frozen=True, gc=False):
         return 0
 
     @property
+    def notable_ns(self) -> int:
+        """The time from which the span is more than routine, if it lasts that long."""
+        return self.start_ns + max(0, self.row.after - self.get_duration_ns(self.start_ns))
+
+    @property
     def is_near_miss(self) -> bool:
         """Whether the part recovered just in time to avoid a worse state."""
         return bool(self.row.near_miss) and 0 < self.margin_ns < NEAR_MISS_NS

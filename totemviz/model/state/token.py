@@ -40,6 +40,7 @@ class TokenVisit(msgspec.Struct):
         checked: Stage 2, in which the node handles retransmit requests.
         multicast: Stage 3, in which the node sends new messages.
         passed: Stage 4, in which the node passes the token on.
+        hop_ns: How long the token took from the previous node, or 0 if that is unknown or the node held it.
     """
 
     node: int
@@ -49,6 +50,7 @@ class TokenVisit(msgspec.Struct):
     checked: totem.RetransmitChecked | None = None
     multicast: totem.MessagesMulticast | None = None
     passed: totem.TokenPassed | None = None
+    hop_ns: int = 0
 
     @property
     def sent_count(self) -> int:
@@ -86,6 +88,11 @@ class TokenPosition(msgspec.Struct, frozen=True):
     since_ns: int = 0
     hold_cancelers: tuple[int, ...] = ()
     resends: int = 0
+
+    @property
+    def is_live(self) -> bool:
+        """Whether the token exists, and is neither lost nor waiting for a blocked node."""
+        return self.status not in ("none", "lost", "waiting")
 
 
 class InFlightPacket(msgspec.Struct, frozen=True, gc=False):

@@ -1,10 +1,12 @@
 """The steps of a run. Each step defines a cursor position, a headline, and a highlight.
 
-The visible `layers` determine which steps are available. There are two kinds of steps:
+The visible `layers` determine which steps are available. There are three kinds of steps:
 
 - Cascade links, which `cascade` builds from status reports. Each is an action, the start of a state, or a recovery.
 - Protocol stages, which `stages` and `writes` detect in the cluster state after an event.
+- Outcomes, which end the experiments in the cluster state.
 
 No step depends on later times or on the cursor's previous positions. Therefore, the simulation doesn't have to run
-ahead of the cursor, and the steps are the same in both directions. `totemviz.session.stepper` moves the cursor.
+ahead of the cursor, and the steps are the same in both directions. `totemviz.session.stepper` moves the cursor, and
+`text.narrate` writes every headline.
 """

@@ -8,7 +8,7 @@ from functools import cache
 from totemviz.events.actions import get_action_row
 from totemviz.events.status import Part, State
 from totemviz.model.steps.layers import HA_LAYERS, VALUE_ONLY, Layer
-from totemviz.model.steps.step import Step
+from totemviz.model.steps.step import Step, StepKind
 
 _RING_PARTS = (Part.HOST, Part.COROSYNC, Part.NETWORK, Part.KNET, Part.TOKEN, Part.MEMBERSHIP)
 
@@ -57,12 +57,13 @@ class Focus:
         """
         return self.has_visits and Layer.FILE not in self.layers
 
-    def draws(self, link: Step) -> bool:
-        """Return whether the picture shows the part that a cascade link affects."""
-        return link.spans[0].status.part in self.parts
+    def stops_at(self, link: Step, *, only_if_drawn: bool = False) -> bool:
+        """Return whether the cursor stops at a cascade link, which must not duplicate a stage.
 
-    def stops_at(self, link: Step) -> bool:
-        """Return whether the cursor stops at a cascade link, which must be visible and not duplicate a stage."""
+        A part that isn't drawn is highlighted in the node's title. With `only_if_drawn`, it has no steps instead.
+        """
+        if link.kind is StepKind.RECURS:
+            return not only_if_drawn or link.spans[0].status.part in self.parts
         if action := link.spans[0].intervention:
             is_ordinary_use = get_action_row(action).card is None
             return not (is_ordinary_use and self.has_stages)
@@ -74,8 +75,8 @@ class Focus:
             case State.MESSAGE_RESENT:
                 return not (self.has_visits and Layer.MESSAGES in self.layers)
             case State.TOKEN_TIMEOUT:
-                return not self.has_phases
-        return self.draws(link)
+                return link.hides_repeats or not self.has_phases
+        return not only_if_drawn or link.spans[0].status.part in self.parts
 
 
 @cache

@@ -2,26 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from totemviz.events import events as ev
 from totemviz.events.message_contents import Purpose
 from totemviz.model.narration.token_text import describe_copy_decision
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.durability import is_background, list_followed_writes
 from totemviz.model.state.file_sync import is_state_transfer
-from totemviz.model.state.kept_copies import find_message_at_stake
 from totemviz.model.state.multicasts import MulticastProgress
-from totemviz.model.state.node import FORMING_STATES
+from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
+from totemviz.model.state.token import is_duplicate_token
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.step import Moment, Step, StepKind
-from totemviz.model.steps.writes import is_at_write_stop, is_background, is_sending_visit, list_followed_writes
+from totemviz.model.steps.writes import is_at_write_stop, is_sending_visit
+from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.totem import effects as totem
-from totemviz.protocols.totem.states import GATHER, OPERATIONAL, RECOVERY
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL, RECOVERY, GatherReason
 from totemviz.units import MS
 
 VISIT_STAGE_TYPES = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
 """The observations that end the four stages of a token visit, in order."""
+
+LATE_HOP_NS = 100 * MS
+"""In a brief experiment, the token's arrival is a step if its hop took at least this long."""
+
+_HEADLINE_EVENTS = (ev.Intervened, ev.GuestStarted, ev.CaptureGap, QuorumChanged)
 
 
 def find_stage(state: ClusterState, focus: Focus) -> Step | None:
@@ -31,7 +38,7 @@ def find_stage(state: ClusterState, focus: Focus) -> Step | None:
         return None
     if Layer.FILE in focus.layers and is_at_write_stop(state, focus.layers):
         return _create_step(event, StepKind.WRITE)
-    if focus.has_phases and _is_membership_phase(state, event):
+    if focus.has_phases and _is_membership_step(state, event, focus.layers):
         return _create_step(event, StepKind.MEMBERSHIP)
     if Layer.SYNC in focus.layers and is_state_transfer(event.body):
         return _create_step(event, StepKind.SYNC)
@@ -44,15 +51,47 @@ def find_stage(state: ClusterState, focus: Focus) -> Step | None:
     return _find_message_stage(state, event, focus.layers) if Layer.MESSAGES in focus.layers else None
 
 
-def is_ring_idle(state: ClusterState, focus: Focus) -> bool:
-    """Return whether routine token visits are currently the only steps in a picture."""
-    if not focus.has_visits or state.token.status in ("none", "lost", "waiting"):
+def has_work(
+    state: ClusterState, layers: frozenset[Layer], peek_check: Callable[[], totem.RetransmitChecked | None]
+) -> bool:
+    """Return whether the current token visit sends one of the user's messages or handles a lost one, in any stage.
+
+    Args:
+        state: The cluster state during the visit.
+        layers: The visible layers.
+        peek_check: Returns the result of stage 2 of the visit, while the cursor is at stage 1.
+    """
+    visit = state.visit
+    assert visit is not None and visit.received is not None
+    if any(is_sending_visit(write, visit.node, visit.started_ns) for write in list_followed_writes(state)):
+        return True
+    if Layer.STAGES not in layers or Layer.FILE in layers:  # Only the stage that does something is a step.
         return False
-    if _is_awaiting_step(state, focus.layers):
-        return False
-    if any(node.has_test_message and node.queue > 0 for node in state.nodes.values()):
-        return False
-    return not any(message.in_flight and _is_users(state, message) for message in state.multicasts.messages.values())
+    if visit.received.rtr or visit.received.is_behind:
+        check = visit.checked or peek_check()
+        if check is not None and _handles_loss(check):
+            return True
+    if visit.multicast is not None:
+        return _sends_for_user(state, visit.node, visit.multicast)
+    return state.nodes[visit.node].has_test_message and state.nodes[visit.node].queue > 0
+
+
+def classify_event(state: ClusterState, layers: frozenset[Layer]) -> StepKind | None:
+    """Return how to describe the latest event even if it isn't a step, or None if it isn't worth a headline."""
+    event = state.last_event
+    assert event is not None
+    body = event.body
+    if Layer.FILE in layers and state.write_step is not None:
+        return StepKind.WRITE
+    if isinstance(body, totem.StateEntered | totem.MembershipInstalled):
+        return StepKind.MEMBERSHIP
+    if isinstance(body, VISIT_STAGE_TYPES):
+        return StepKind.MEMBERSHIP if state.nodes[event.node].state == RECOVERY else StepKind.VISIT
+    if isinstance(body, ev.DatagramDropped):
+        return StepKind.EVENT if body.kind in ("mcast", "orf_token") else None
+    if Layer.SYNC in layers and is_state_transfer(body):
+        return StepKind.SYNC
+    return StepKind.EVENT if isinstance(body, _HEADLINE_EVENTS) or is_duplicate_token(body) else None
 
 
 def find_arrived_message(state: ClusterState, event: ev.Event) -> MulticastProgress | None:
@@ -65,6 +104,25 @@ def find_arrived_message(state: ClusterState, event: ev.Event) -> MulticastProgr
 
 def _create_step(event: ev.Event, kind: StepKind, *, is_routine: bool = False) -> Step:
     return Step(Moment(event.time_ns, event.id), kind, is_routine=is_routine)
+
+
+def _is_membership_step(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> bool:
+    """Return whether an event stands for a phase of a membership change. Only the sets of a lesson show each node."""
+    if not _is_membership_phase(state, event):
+        return False
+    if Layer.MEMBERSHIP in layers or isinstance(event.body, totem.MessagesMulticast):
+        return True
+    node = state.nodes[event.node]
+    return _is_first_to_gather(state, node) if node.state == GATHER else state.is_phase_complete(event.node)
+
+
+def _is_first_to_gather(state: ClusterState, node: NodeSnapshot) -> bool:
+    """Return whether a node begins a membership change, or is the first to go on without certain nodes."""
+    others = [other for other in state.nodes.values() if other is not node and other.state in FORMING_STATES]
+    if node.added_to_sets.isdisjoint(node.failed):
+        return not others and node.state_text != GatherReason.INTERFACE_CHANGE.text
+    has_partner = len(set(node.proc).difference(node.failed)) > 1
+    return has_partner and all(other.failed != node.failed for other in others)
 
 
 def _is_membership_phase(state: ClusterState, event: ev.Event) -> bool:
@@ -95,23 +153,20 @@ def _find_visit_stage(state: ClusterState, event: ev.Event, layers: frozenset[La
         return None
     if Layer.MESSAGES in layers and _is_eventful_stage(state, event, layers):
         return _create_step(event, StepKind.VISIT)
-    if Layer.STAGES not in layers and not isinstance(event.body, totem.TokenReceived):
-        return None
-    writes = list_followed_writes(state, layers) if Layer.FILE in layers else []
-    is_writers_turn = any(is_sending_visit(write, event.node, event.time_ns) for write in writes)
-    if is_writers_turn or not _is_awaiting_step(state, layers):
-        return _create_step(event, StepKind.VISIT, is_routine=True)
-    return None
+    is_arrival = isinstance(event.body, totem.TokenReceived)
+    is_brief = state.experiment is not None and state.experiment.is_brief
+    if is_arrival and is_brief and state.visit.hop_ns >= LATE_HOP_NS:
+        return _create_step(event, StepKind.LATE_TOKEN)
+    return _create_step(event, StepKind.VISIT, is_routine=True) if is_arrival or Layer.STAGES in layers else None
 
 
 def _is_eventful_stage(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> bool:
     """Return whether a stage of a token visit sends one of the user's messages or handles a lost message."""
     match event.body:
         case totem.RetransmitChecked() as check:
-            is_new_gap = any(visits == 1 for _, visits in check.missing)
-            return bool(check.resent or check.requested or is_new_gap)
+            return _handles_loss(check)
         case totem.MessagesMulticast() as multicast:
-            return any(_is_users(state, message) for message in _find_messages(state, event.node, multicast.seqs))
+            return _sends_for_user(state, event.node, multicast)
         case totem.TokenPassed() as passed:
             received = state.visit.received if state.visit else None
             lowers_aru = received is not None and passed.aru < received.aru <= received.seq
@@ -119,22 +174,17 @@ def _is_eventful_stage(state: ClusterState, event: ev.Event, layers: frozenset[L
     return Layer.COPIES in layers and bool(describe_copy_decision(state, event.node))
 
 
+def _handles_loss(check: totem.RetransmitChecked) -> bool:
+    return bool(check.resent or check.requested) or any(visits == 1 for _, visits in check.missing)
+
+
+def _sends_for_user(state: ClusterState, nodeid: int, multicast: totem.MessagesMulticast) -> bool:
+    return multicast.count > 0 and any(_is_users(state, each) for each in _find_messages(state, nodeid, multicast.seqs))
+
+
 def _find_messages(state: ClusterState, nodeid: int, seqs: Iterable[int]) -> Iterable[MulticastProgress]:
     ring_id = state.nodes[nodeid].ring_id
     return filter(None, (state.multicasts.messages.get((ring_id, seq)) for seq in seqs)) if ring_id else ()
-
-
-def _is_awaiting_step(state: ClusterState, layers: frozenset[Layer]) -> bool:
-    """Return whether an operation is in progress whose next step could be hundreds of routine token visits away."""
-    if Layer.FILE in layers:
-        return bool(
-            state.is_recorded or list_followed_writes(state, layers) or state.spans.list_problems(state.time_ns)
-        )
-    if any(node.state in FORMING_STATES for node in state.nodes.values()):
-        return True
-    if Layer.COPIES in layers:
-        return find_message_at_stake(state, state.nodes) is not None
-    return Layer.MESSAGES in layers and bool(state.multicasts.list_lacking_nodes())
 
 
 def _find_message_stage(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> Step | None:

@@ -7,6 +7,7 @@ from enum import StrEnum, auto
 from typing import NamedTuple
 
 from totemviz.events.events import EventId
+from totemviz.model.state.experiment import Experiment
 from totemviz.model.state.spans import Span
 
 
@@ -24,25 +25,33 @@ class StepKind(StrEnum):
         ACTION: The user or a script injects a fault or runs a command.
         BEGINS: A part enters a notable state.
         ENDS: A part recovers.
+        RECURS: A problem turns out to be recurring.
+        OUTCOME: An experiment, a demo, or a recording is over.
         VISIT: A node completes a stage of a token visit, or resends a lost token.
+        LATE_TOKEN: A token arrives after the user has delayed or dropped it.
         QUEUED: The user's test message enters a send queue.
         ARRIVAL: A message arrives, and is delivered or held back.
         PACKET: In a capture, a change to a file is sent or has arrived everywhere.
         WRITE: A write to /etc/pve reaches its next stage.
-        MEMBERSHIP: A node enters the next phase of a membership change.
+        MEMBERSHIP: A membership change enters its next phase.
         SYNC: pmxcfs brings an outdated node up to date.
+        EVENT: Any other event that is worth a headline. The cursor stops there only with the step size `event`.
     """
 
     ACTION = auto()
     BEGINS = auto()
     ENDS = auto()
+    RECURS = auto()
+    OUTCOME = auto()
     VISIT = auto()
+    LATE_TOKEN = auto()
     QUEUED = auto()
     ARRIVAL = auto()
     PACKET = auto()
     WRITE = auto()
     MEMBERSHIP = auto()
     SYNC = auto()
+    EVENT = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +65,12 @@ class Step:
             empty, because the event at `moment` gives the node and the part.
         effects: For an action, the spans that describe its direct result, such as a hung disk.
         is_routine: Whether the step is a stage of a token visit in which nothing of interest is sent or missed.
-        waited_ns: The time since the previous step if both are cascade links, and otherwise 0.
+        is_first: Whether no earlier cascade link had the same state, so that the headline explains it.
+        can_recur: Whether an erratic fault is active, so that a recovery might not last.
+        hides_repeats: Whether recurring trouble has no steps after this cascade link.
+        experiment: For an outcome, the experiment that has ended. It is None for a recording.
+        waited_ns: How far the clock has moved on the way to this step.
+        skipped_laps: The number of laps of the token that had no step on the way.
     """
 
     moment: Moment
@@ -64,8 +78,18 @@ class Step:
     spans: tuple[Span, ...] = ()
     effects: tuple[Span, ...] = ()
     is_routine: bool = False
+    is_first: bool = False
+    can_recur: bool = False
+    hides_repeats: bool = False
+    experiment: Experiment | None = None
     waited_ns: int = 0
+    skipped_laps: int = 0
 
     def is_about(self, event_id: EventId) -> bool:
         """Return whether the step shows the action or the status report with this ID."""
         return any(event_id == (span.end_id or span.id) for span in (*self.spans, *self.effects))
+
+
+def get_change_ns(span: Span, kind: StepKind) -> int:
+    """Return the time of the change that a cascade link of this kind shows for a span."""
+    return span.end_ns if kind is StepKind.ENDS and span.end_ns is not None else span.start_ns

@@ -1,117 +1,109 @@
-"""The headline of a step."""
+"""The narrator, which writes the headline for any position of the cursor."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
-from msgspec.structs import replace
-
-from totemviz.events.actions import apply_to_nodes, describe_action
-from totemviz.events.events import DatagramReceived, Event
+from totemviz.events import events as ev
 from totemviz.formatting import format_duration, join_with_and, pluralize
 from totemviz.model.narration import membership_text, token_text, write_text
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.event_text import describe_event
 from totemviz.model.narration.formatting import format_node, format_nodes
-from totemviz.model.narration.headline import Topics, list_sentences
+from totemviz.model.narration.situation import Topics, describe_situation
 from totemviz.model.narration.watched_value_text import describe_watched_values
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.spans import Span
 from totemviz.model.state.writes import WriteStage
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import VALUE_ONLY, Layer
-from totemviz.model.steps.stages import find_arrived_message
+from totemviz.model.steps.link_text import describe_link
+from totemviz.model.steps.outcome_text import describe_outcome
+from totemviz.model.steps.stages import classify_event, find_arrived_message
 from totemviz.model.steps.step import Step, StepKind
-from totemviz.units import SECOND
 
 
-def describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
-    """Describe what happens in a step and what it means. `state` is the cluster state at that step."""
-    event = state.last_event
-    assert event is not None
+def narrate(state: ClusterState, now_ns: int, focus: Focus, step: Step | None, *, is_moving: bool = False) -> list[str]:
+    """Return the sentences of the headline, with the most important one first.
+
+    Args:
+        state: The cluster state at the cursor.
+        now_ns: The time at the cursor, which can be later than the last event.
+        focus: The visible contents of the picture, which are all that the sentences mention.
+        step: The step that the cursor has stopped at, or None if it is between two steps.
+        is_moving: Whether to leave out what is over too quickly to read during playback.
+    """
+    if state.last_event is None:
+        return ["Nothing has happened yet.", "Step forward or run the simulation."]
+    if step is None:
+        sentences = _describe_position(state, max(now_ns, state.time_ns), focus, is_moving=is_moving)
+    else:
+        sentences = _describe_step(step, state, focus)
+    if state.not_modeled:
+        return [*sentences, f"The simulator ignores {join_with_and(state.not_modeled)}."]
+    return sentences
+
+
+def _describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
+    if step.kind is StepKind.OUTCOME:
+        return describe_outcome(state, step.moment.time_ns, step.experiment)
     phraser = Phraser.with_labels(state, step.moment.time_ns)
+    notes: list[str] = []
     if step.spans:
-        return _describe_link(step, state, phraser)
-    if focus.layers == VALUE_ONLY:
-        if state.write_step and state.write_step.stage is WriteStage.SENT:
-            return [f"{format_node(state, event.node)} sends its change to all nodes."]
-        return describe_watched_values(state)
-    if step.kind is StepKind.WRITE:
-        return write_text.describe_write_step(state)
-    sentences = _describe_stage(step, state, event, focus)
-    # An unnamed node, such as `node 2`, needs to be capitalized at the start of a sentence.
-    return [*map(phraser.to_sentence, sentences[:1]), *sentences[1:]]
+        main, notes, details = describe_link(step, state, phraser)
+    else:
+        main, *details = _describe_event(step.kind, state, focus, is_routine=step.is_routine) or [""]
+    if step.skipped_laps:
+        notes.append(f"{step.skipped_laps:,} {'lap' if step.skipped_laps == 1 else 'laps'} skipped")
+    if notes:
+        main = f"{main.removesuffix('.')} ({'; '.join(notes)})"
+    return [phraser.to_sentence(main), *details] if main else []
 
 
-def describe_situation(state: ClusterState, now_ns: int, focus: Focus, *, is_moving: bool = False) -> list[str]:
-    """Return the headline for a position between two steps. If `is_moving` is true, omit short-lived details."""
+def _describe_position(state: ClusterState, now_ns: int, focus: Focus, *, is_moving: bool) -> list[str]:
+    """Describe a position between two steps: the event at the cursor if it matters, and the state of the cluster."""
     layers = focus.layers
     if layers == VALUE_ONLY:
         return describe_watched_values(state)
-    topics = Topics(
-        steps=not is_moving and focus.has_stages,
-        stages=Layer.STAGES in layers,
-        copies=Layer.COPIES in layers,
-        sync=Layer.SYNC in layers,
-        writes=Layer.FILE in layers,
-        parts=focus.parts,
-    )
-    return list_sentences(state, now_ns, topics)
+    has_details = focus.has_stages and not is_moving
+    kind = classify_event(state, layers) if has_details and now_ns == state.time_ns else None
+    latest = [] if kind is None else _describe_event(kind, state, focus, is_routine=True)
+    latest[:1] = map(Phraser.with_labels(state, now_ns).to_sentence, latest[:1])
+    topics = Topics(has_details, Layer.STAGES in layers, Layer.SYNC in layers, Layer.FILE in layers, focus.parts)
+    return describe_situation(state, now_ns, topics, latest)
 
 
-def _describe_stage(step: Step, state: ClusterState, event: Event, focus: Focus) -> list[str]:
-    match step.kind:
+def _describe_event(kind: StepKind, state: ClusterState, focus: Focus, *, is_routine: bool) -> list[str]:
+    """Describe the latest event as a protocol stage of the given kind."""
+    event = state.last_event
+    assert event is not None
+    if focus.layers == VALUE_ONLY:
+        return _describe_values(state, event)
+    match kind:
+        case StepKind.WRITE:
+            return write_text.describe_write_step(state)
         case StepKind.MEMBERSHIP:
             return membership_text.describe_membership_step(state, event.node)
-        case StepKind.SYNC:
-            return [describe_event(event, state)]
         case StepKind.PACKET:
             return _describe_packet(state, event)
         case StepKind.QUEUED:
             return [f"{format_node(state, event.node)} queues a message, which has to wait for the token."]
         case StepKind.ARRIVAL:
             return _describe_arrival(state, event)
-    names_stage = Layer.STAGES in focus.layers or not step.is_routine
-    return token_text.describe_visit(state, names_stage=names_stage, explains_copies=Layer.COPIES in focus.layers)
+        case StepKind.LATE_TOKEN if state.visit is not None:
+            hop = format_duration(state.visit.hop_ns)
+            return [f"{format_node(state, event.node)} receives the token after {hop}.", "The whole ring had to wait."]
+        case StepKind.VISIT:
+            names_stage = Layer.STAGES in focus.layers or not is_routine
+            explains_copies = Layer.COPIES in focus.layers
+            return token_text.describe_visit(state, names_stage=names_stage, explains_copies=explains_copies)
+    return [describe_event(event, state)]
 
 
-def _describe_link(step: Step, state: ClusterState, phraser: Phraser) -> list[str]:
-    spans = step.spans
-    match step.kind:
-        case StepKind.ACTION:
-            clause = f"action: {_describe_actions(spans, phraser)}"
-            details = [span.row.meaning for span in step.effects[:1] if not span.has_recovered]
-        case StepKind.ENDS:
-            clause = phraser.describe_end(spans)
-            details = [f"Earlier, {phraser.describe_past(spans)}."]
-        case _:
-            # An instantaneous state has already ended, but the headline uses the present tense.
-            clause = phraser.describe_fully([replace(span, end_ns=None) for span in spans])
-            details = [phraser.describe_timer(spans), spans[0].row.meaning]
-            if _follows_other_nodes(step, state):
-                clause += ", too"
-    if step.waited_ns >= SECOND and state.has_times:
-        clause = f"{format_duration(step.waited_ns)} later, {clause}"
-    return [phraser.to_sentence(clause), *filter(None, details)]
+def _describe_values(state: ClusterState, event: ev.Event) -> list[str]:
+    if state.write_step and state.write_step.stage is WriteStage.SENT:
+        return [f"{format_node(state, event.node)} sends its change to all nodes."]
+    return describe_watched_values(state)
 
 
-def _follows_other_nodes(step: Step, state: ClusterState) -> bool:
-    """Return whether other nodes or guests were already in the state that begins in a step."""
-    problems = state.spans.list_problems(step.moment.time_ns)
-    first = min(step.spans, key=lambda span: span.id)
-    return any(span.state is first.state and span.id < first.id for span in problems)
-
-
-def _describe_actions(spans: Sequence[Span], phraser: Phraser) -> str:
-    """Describe simultaneous actions of one kind. If they differ only in their nodes, they share one clause."""
-    actions = [span.intervention for span in spans if span.intervention]
-    shared = [apply_to_nodes(action, sorted({span.node for span in spans})) for action in actions]
-    if len(actions) > 1 and shared.count(shared[0]) == len(shared):
-        actions = shared[:1]
-    return join_with_and(describe_action(action, phraser.name_nodes) for action in actions)
-
-
-def _describe_packet(state: ClusterState, event: Event) -> list[str]:
+def _describe_packet(state: ClusterState, event: ev.Event) -> list[str]:
     if arrived := find_arrived_message(state, event):
         return [f"Message {arrived.seq} has reached {format_nodes(state, sorted(arrived.recipients))}."]
     sent = state.multicasts.find_by_event(event.id)
@@ -120,12 +112,12 @@ def _describe_packet(state: ClusterState, event: Event) -> list[str]:
     return [f"{format_node(state, event.node)} multicasts message {sent.seq}.", *contents]
 
 
-def _describe_arrival(state: ClusterState, event: Event) -> list[str]:
+def _describe_arrival(state: ClusterState, event: ev.Event) -> list[str]:
     message = find_arrived_message(state, event)
     assert message is not None
     node = format_node(state, event.node)
     name = f"message {message.seq}"
-    if isinstance(event.body, DatagramReceived):
+    if isinstance(event.body, ev.DatagramReceived):
         missing = state.multicasts.get_aru(event.node, message.ring_id) + 1
         return [f"{node} receives {name}, but holds it back.", f"It has to deliver message {missing} first."]
     if event.node in message.missed_by:

@@ -7,18 +7,12 @@ message with the content in detail, and only on the client's node. The other nod
 from __future__ import annotations
 
 from collections.abc import Collection
-from itertools import islice
 
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.durability import is_flush_pending
+from totemviz.model.state.durability import is_background
 from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.model.steps.layers import Layer
-from totemviz.units import SECOND
 
-MAX_FLUSH_WAIT_NS = 40 * SECOND
-"""How long a write is tracked after it returns. Linux flushes the data within this time unless a disk is faulty."""
-
-_MAX_FOLLOWED_WRITES = 4
 _PREPARATIONS = ("create", "truncate")
 
 _STAGE_LAYERS = {
@@ -60,18 +54,6 @@ def is_at_write_stop(state: ClusterState, layers: frozenset[Layer]) -> bool:
     return step.stage is WriteStage.CACHED and _is_stored_by_others(state, write, change, step.node)
 
 
-def is_background(state: ClusterState, write: WriteProgress) -> bool:
-    """Return whether a write belongs to a series started by an earlier action. Stepping skips these writes."""
-    return write.started_ns > state.last_intervention_ns
-
-
-def list_followed_writes(state: ClusterState, layers: frozenset[Layer]) -> list[WriteProgress]:
-    """Return the recent writes that still have a visible stage to complete."""
-    latest = islice(reversed(state.writes.values()), _MAX_FOLLOWED_WRITES)
-    own = (write for write in latest if not is_background(state, write))
-    return [write for write in own if write.finished_ns < 0 or (Layer.DISK in layers and _awaits_flush(state, write))]
-
-
 def is_sending_visit(write: WriteProgress, nodeid: int, time_ns: int) -> bool:
     """Return whether a token visit is at the writer's node, and began while the write's content was queued."""
     return nodeid == write.node and any(
@@ -79,14 +61,6 @@ def is_sending_visit(write: WriteProgress, nodeid: int, time_ns: int) -> bool:
         for change in write.changes
         if _carries_content(write, change)
     )
-
-
-def _awaits_flush(state: ClusterState, write: WriteProgress) -> bool:
-    if write.failed or not write.changes or state.time_ns - write.finished_ns >= MAX_FLUSH_WAIT_NS:
-        return False
-    change = write.changes[-1]
-    members = (state.nodes[nodeid] for nodeid in state.nodes[write.node].members if nodeid not in change.lost)
-    return any(is_flush_pending(change, node) for node in members if node.pmxcfs_alive)
 
 
 def _carries_content(write: WriteProgress, change: FileOperationProgress) -> bool:

@@ -1,7 +1,6 @@
-"""The headline for a position between two steps. For the headline of a step, see `totemviz.model.steps.text`.
+"""The sentences about the state of the cluster, for a position between two steps.
 
-The headline describes the first of these that applies: the event at the cursor, the worst ongoing states, the last
-incident's outcome, or a healthy ring.
+They describe the first of these that applies: the worst ongoing states, the last incident's outcome, or a healthy ring.
 """
 
 from __future__ import annotations
@@ -11,29 +10,20 @@ from typing import NamedTuple
 
 from totemviz.events import events as ev
 from totemviz.events.status import Part, State
-from totemviz.formatting import join_with_and
 from totemviz.model.narration import membership_text, token_text, write_text
 from totemviz.model.narration.clauses import Phraser
-from totemviz.model.narration.event_text import describe_event
 from totemviz.model.narration.problem_text import describe_problems
 from totemviz.model.narration.summary import summarize
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.file_sync import is_state_transfer
 from totemviz.model.state.node import FORMING_STATES
 from totemviz.model.state.periods import collect_roots, group_by_state, list_periods
 from totemviz.model.state.spans import Span, SpanLog
-from totemviz.model.state.token import is_duplicate_token
-from totemviz.protocols.corosync.effects import QuorumChanged
-from totemviz.protocols.totem import effects as totem
-from totemviz.protocols.totem.states import RECOVERY
 from totemviz.units import SECOND
 
 REPLY_NS = 3 * SECOND
 """How long the headline reports a failed write or command."""
 
 _REFUSALS = (State.WRITE_FAILED, State.COMMAND_FAILED, State.COMMAND_IGNORED, State.CONF_REJECTED)
-_HEADLINE_EVENTS = (ev.Intervened, ev.GuestStarted, ev.CaptureGap, QuorumChanged)
-_STAGE_EVENTS = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
 
 
 class Topics(NamedTuple):
@@ -42,100 +32,51 @@ class Topics(NamedTuple):
     Attributes:
         steps: Whatever is over too quickly to read during playback, such as the position of the token.
         stages: The four stages of a token visit, and the fields of the token.
-        copies: Why a node keeps or discards its copy of a lost message.
         sync: How pmxcfs brings an outdated node up to date.
         writes: The stages of a write to /etc/pve.
         parts: The parts whose states count as problems.
     """
 
-    steps: bool = True
-    stages: bool = True
-    copies: bool = True
-    sync: bool = True
-    writes: bool = True
-    parts: frozenset[Part] = frozenset(Part)
+    steps: bool
+    stages: bool
+    sync: bool
+    writes: bool
+    parts: frozenset[Part]
 
 
-ALL_TOPICS = Topics()
-
-
-def render_headline(state: ClusterState, now_ns: int = 0) -> str:
-    """Return the sentences of `list_sentences` as one paragraph."""
-    return " ".join(list_sentences(state, now_ns))
-
-
-def list_sentences(state: ClusterState, now_ns: int = 0, topics: Topics = ALL_TOPICS) -> list[str]:
-    """Return the sentences of the headline, with the most important one first.
+def describe_situation(state: ClusterState, now_ns: int, topics: Topics, latest: list[str]) -> list[str]:
+    """Return sentences about the cluster, with the most important one first.
 
     Args:
         state: The cluster state to describe.
-        now_ns: The current time, if it is later than the last event.
+        now_ns: The current time, which can be later than the last event.
         topics: What the sentences can mention.
+        latest: Any sentences about the event at the cursor. They come first, followed only by the worst problem.
     """
-    if state.last_event is None:
-        return ["Nothing has happened yet.", "Step forward or run the simulation."]
-    sentences = _Narrator(state, state.last_event, max(now_ns, state.time_ns), topics).narrate()
-    if state.not_modeled:
-        return [*sentences, f"The simulator ignores {join_with_and(state.not_modeled)}."]
-    return sentences
+    return _Situation(state, now_ns, topics).describe(latest)
 
 
-def describe_result(state: ClusterState, now_ns: int) -> str:
-    """Return a sentence about the last incident's worst effects, past or ongoing, or "" if there are none."""
-    ended = _list_last_incident(state, state.spans.event_id, ALL_TOPICS.parts)
-    ongoing = [period for period in list_periods(state.spans, now_ns) if period.end_ns is None]
-    return next(iter(summarize(state.spans, ended + ongoing, Phraser.with_labels(state, now_ns))), "")
-
-
-class _Narrator:
+class _Situation:
     """Chooses the sentences for one moment. Each `describe` method returns an empty list if it has nothing to say."""
 
-    def __init__(self, state: ClusterState, event: ev.Event, now_ns: int, topics: Topics) -> None:
+    def __init__(self, state: ClusterState, now_ns: int, topics: Topics) -> None:
         self._state = state
-        self._event = event
         self._now_ns = now_ns
         self._topics = topics
         self._phraser = Phraser.with_labels(state, now_ns)
         self._write = next(reversed(state.writes.values()), None) if topics.writes else None
 
-    def narrate(self) -> list[str]:
+    def describe(self, latest: list[str]) -> list[str]:
         problems = [span for span in self._state.spans.list_problems(self._now_ns) if self._can_mention(span)]
         sentences = describe_problems(self._state.spans, problems, self._phraser) if problems else []
-        if step := self._describe_step() or self._describe_refusal():
-            return step + sentences[:1]
+        if news := latest or self._describe_refusal():
+            return news + sentences[:1]
         if earlier := self._describe_worse_past(problems):
             return sentences[:1] + earlier
         return sentences or self._describe_activity() or self._describe_outcome() or self._describe_ring()
 
     def _can_mention(self, span: Span) -> bool:
         return span.status.part in self._topics.parts
-
-    # The current step
-
-    def _describe_step(self) -> list[str]:
-        state = self._state
-        if not self._topics.steps or self._now_ns > state.time_ns:
-            return []
-        if self._topics.writes and (sentences := write_text.describe_write_step(state)):
-            return sentences
-        body = self._event.body
-        if isinstance(body, _STAGE_EVENTS):
-            return self._describe_token_visit()
-        if isinstance(body, totem.StateEntered):
-            return membership_text.describe_membership_step(state, self._event.node)
-        if isinstance(body, totem.MembershipInstalled):
-            return membership_text.describe_new_membership(state, self._event.node)
-        is_transfer = self._topics.sync and is_state_transfer(body)
-        if is_transfer or _is_headline_event(self._event):
-            return [self._phraser.to_sentence(describe_event(self._event, state))]
-        return []
-
-    def _describe_token_visit(self) -> list[str]:
-        state = self._state
-        node = state.nodes.get(self._event.node)
-        if node is not None and node.state == RECOVERY:
-            return membership_text.describe_membership_step(state, self._event.node)
-        return token_text.describe_visit(state, names_stage=self._topics.stages, explains_copies=self._topics.copies)
 
     def _describe_refusal(self) -> list[str]:
         """Describe a request that has just failed, because the user is waiting for that answer."""
@@ -150,7 +91,7 @@ class _Narrator:
 
     def _describe_worse_past(self, problems: list[Span]) -> list[str]:
         """Describe an earlier, more severe effect of an ongoing fault, unless a timer is running."""
-        if not problems or any(span.status.deadline_ns for span in problems):
+        if not problems or any(span.status.deadline_ns and span.row.timer for span in problems):
             return []
         roots = collect_roots(problems)
         incident = _list_last_incident(self._state, self._state.spans.event_id, self._topics.parts)
@@ -205,13 +146,6 @@ def find_refusal(spans: SpanLog, now_ns: int) -> Span | None:
         if span.state in _REFUSALS:
             return span
     return None
-
-
-def _is_headline_event(event: ev.Event) -> bool:
-    """Return whether a step that ends at an event shows the event's own description."""
-    if isinstance(event.body, ev.DatagramDropped):
-        return event.body.kind in ("mcast", "orf_token")
-    return isinstance(event.body, _HEADLINE_EVENTS) or is_duplicate_token(event.body)
 
 
 # These functions read all spans, which rarely change between frames. `version` is the log's `event_id`.

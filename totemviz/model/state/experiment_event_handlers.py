@@ -1,0 +1,139 @@
+"""Begins and ends experiments. Both follow from the events alone, so a replayed run has the same outcomes.
+
+`ClusterState` calls these handlers after all others.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from totemviz.events import events as ev
+from totemviz.events.actions import get_action_row, measure_action_ns
+from totemviz.events.state_table import Severity, get_row
+from totemviz.events.status import Status
+from totemviz.model.state.cluster_data import ClusterData
+from totemviz.model.state.durability import list_followed_writes
+from totemviz.model.state.experiment import Experiment
+from totemviz.model.state.kept_copies import find_message_at_stake
+from totemviz.model.state.node import FORMING_STATES, STARTUP_NS
+from totemviz.model.state.settling import SETTLING_CHECK_NS, find_next_check_ns, has_settled
+from totemviz.model.state.watchdog_timer import measure_time_to_reset_ns
+from totemviz.protocols.totem import effects as totem
+from totemviz.units import SECOND
+
+WATCH_NS = 120 * SECOND
+"""How long an erratic fault is watched. A quiet minute would prove nothing, and might never come."""
+
+
+# The beginning
+
+
+def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
+    """Begin an experiment, or add the action to the current one."""
+    row = get_action_row(body)
+    experiment = state.experiment or _begin(state, event, is_brief=True)
+    state.experiment = replace(
+        experiment,
+        faults_end_ns=max(experiment.faults_end_ns, event.time_ns + measure_action_ns(body)),
+        is_brief=experiment.is_brief and row.is_brief,
+        awaits_drop=experiment.awaits_drop or row.awaits_drop,
+    )
+
+
+def on_status(state: ClusterData, event: ev.Event, body: Status) -> None:
+    """Follow a fault until the cluster has settled, even if a brief action or no action has caused it."""
+    row = get_row(body.state)
+    if row.severity is not Severity.FAULT or not state.is_simulated:
+        return
+    if state.experiment is not None:
+        state.experiment = replace(state.experiment, is_brief=False)
+    elif event.id in state.spans and row.card and not row.after and event.time_ns > STARTUP_NS:
+        state.experiment = _begin(state, event, is_brief=False)
+
+
+def _begin(state: ClusterData, event: ev.Event, *, is_brief: bool) -> Experiment:
+    state.next_check_ns = find_next_check_ns(event.time_ns)
+    return Experiment(event.id, event.time_ns, event.time_ns, is_brief, usual_write_ns=state.latest_write_ns)
+
+
+# The costs
+
+
+def on_write_finished(state: ClusterData, event: ev.Event, body: ev.WriteFinished) -> None:
+    """Record how long a successful write took."""
+    if body.result is None or body.result < 0:
+        return
+    state.latest_write_ns = body.took_ns
+    if state.experiment is not None and body.took_ns > state.experiment.slowest_write_ns:
+        state.experiment = replace(state.experiment, slowest_write_ns=body.took_ns)
+
+
+def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenReceived) -> None:
+    """Record how long the token took to arrive."""
+    if state.experiment is not None and state.visit and state.visit.hop_ns > state.experiment.slowest_hop_ns:
+        state.experiment = replace(state.experiment, slowest_hop_ns=state.visit.hop_ns)
+
+
+# The end
+
+
+def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDropped) -> None:
+    """Record that an action has dropped its packet."""
+    if state.experiment is not None and body.reason == ev.MANUAL_DROP_REASON:
+        state.experiment = replace(state.experiment, awaits_drop=False)
+
+
+def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed) -> None:
+    """End a brief experiment if nothing has been outstanding at two visits in a row."""
+    experiment = state.experiment
+    if experiment is None or not experiment.is_brief or experiment.awaits_drop:
+        return
+    is_token_idle = body.aru == body.seq and not body.rtr and state.visit is not None and not state.visit.sent_count
+    is_calm = is_token_idle and event.time_ns > experiment.faults_end_ns and not _has_outstanding_work(state)
+    if is_calm and experiment.was_calm:  # The first such visit can still report a recovery.
+        _end(state, replace(experiment, end_ns=event.time_ns, end_id=event.id))
+    elif is_calm != experiment.was_calm:
+        state.experiment = replace(experiment, was_calm=is_calm)
+
+
+def _has_outstanding_work(state: ClusterData) -> bool:
+    for node in state.nodes.values():
+        if node.state in FORMING_STATES or (node.has_test_message and node.corosync_alive):
+            return True
+    if list_followed_writes(state, awaits_flush=True) or state.multicasts.list_lacking_nodes():
+        return True
+    if any(message.in_flight for message in state.multicasts.messages.values()):
+        return True
+    return find_message_at_stake(state, state.nodes) is not None
+
+
+def check_before(state: ClusterData, event: ev.Event) -> None:
+    """End the experiment if it was over before an event, which hasn't been applied yet."""
+    # The user can act at the moment of the outcome.
+    until_ns = event.time_ns if isinstance(event.body, ev.Intervened) else event.time_ns - 1
+    while state.experiment is not None and state.next_check_ns <= until_ns:
+        if ended := find_outcome(state, state.next_check_ns):
+            _end(state, ended)
+        state.next_check_ns += SETTLING_CHECK_NS
+
+
+def find_outcome(state: ClusterData, now_ns: int) -> Experiment | None:
+    """Return the experiment whose outcome is at the time `now_ns` and the latest event, or None."""
+    if state.experiment is None:
+        ended = state.ended_experiments[-1:]
+        return next((each for each in ended if (each.end_ns, each.end_id) == (now_ns, state.event_id)), None)
+    if now_ns % SETTLING_CHECK_NS or not _is_over(state, state.experiment, now_ns):
+        return None
+    return replace(state.experiment, end_ns=now_ns, end_id=state.event_id)
+
+
+def _is_over(state: ClusterData, experiment: Experiment, now_ns: int) -> bool:
+    if not any(span.row.is_erratic for span in state.spans.list_problems(now_ns)):
+        return has_settled(state, experiment.faults_end_ns, now_ns)
+    is_counting_down = any(measure_time_to_reset_ns(state.spans, nodeid, now_ns) is not None for nodeid in state.nodes)
+    return now_ns >= experiment.faults_end_ns + (2 * WATCH_NS if is_counting_down else WATCH_NS)
+
+
+def _end(state: ClusterData, experiment: Experiment) -> None:
+    state.experiment = None
+    state.ended_experiments += (experiment,)

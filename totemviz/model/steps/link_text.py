@@ -1,0 +1,133 @@
+"""The headline of a cascade link: what has changed and when, and what has caused it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from totemviz.events.actions import apply_to_nodes, describe_action, describe_past_action, get_action_row
+from totemviz.events.events import Intervened
+from totemviz.formatting import format_duration, join_with_and
+from totemviz.model.narration import token_text
+from totemviz.model.narration.cause_text import SYMPTOMS
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.narration.formatting import format_clock
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.periods import has_single_fault
+from totemviz.model.state.spans import Span, SpanLog
+from totemviz.model.steps.step import Step, StepKind, get_change_ns
+from totemviz.units import MS, SECOND
+
+MAX_UNDATED_NS = 500 * MS
+"""If a change is further than this before its step, the headline gives its time."""
+
+
+def describe_link(step: Step, state: ClusterState, phraser: Phraser) -> tuple[str, list[str], list[str]]:
+    """Return the main clause of a cascade link, the notes that follow it in parentheses, and further sentences."""
+    if step.kind is StepKind.ACTION:
+        commands = (describe_action(action, phraser.name_nodes) for action in _merge_actions(step.spans))
+        return f"action: {join_with_and(commands)}", [], _explain_action(step, state)
+    # An instantaneous state has already ended, but the headline uses the present tense.
+    spans = [replace(span, end_ns=None) if span.row.is_moment else span for span in step.spans]
+    if step.kind is StepKind.ENDS:
+        clause = phraser.describe_end(spans)
+        details = _explain_recovery(step, state, phraser)
+    else:
+        clause = phraser.describe_fully(spans)
+        meaning = spans[0].row.meaning if step.is_first else ""
+        details = [_explain_start(spans, state, phraser), meaning, phraser.describe_timer(spans)]
+    if step.kind is StepKind.RECURS:
+        clause = f"this keeps happening: {clause}"
+        details = [details[0], "From now on, only new problems get a step."]
+    times_ns = [get_change_ns(span, step.kind) for span in spans]
+    is_on_time = step.moment.time_ns - max(times_ns) <= MAX_UNDATED_NS
+    if is_on_time and step.waited_ns >= SECOND and state.has_times:
+        clause = f"{format_duration(step.waited_ns)} later, {clause}"
+    return clause, _date_change(step, state, times_ns), [*filter(None, details)]
+
+
+def _date_change(step: Step, state: ClusterState, times_ns: Sequence[int]) -> list[str]:
+    """Return a note with the time of a change that didn't happen just now on all its nodes."""
+    if step.moment.time_ns - min(times_ns) <= MAX_UNDATED_NS or not state.has_times:
+        return []
+    first = format_clock(state, min(times_ns))
+    if max(times_ns) - min(times_ns) > MAX_UNDATED_NS:
+        return [f"the first at {first}, the last at {format_clock(state, max(times_ns))}"]
+    is_ongoing = step.kind is not StepKind.ENDS and step.spans[0].end_ns is None
+    return [f"since {first}" if is_ongoing else f"at {first}"]
+
+
+# Actions
+
+
+def _merge_actions(spans: Sequence[Span]) -> list[Intervened]:
+    """Return the actions of spans. If they differ only in their nodes, return one action for all these nodes."""
+    actions = [span.intervention for span in spans if span.intervention]
+    shared = [apply_to_nodes(action, sorted({span.node for span in spans})) for action in actions]
+    return shared[:1] if len(actions) > 1 and shared.count(shared[0]) == len(shared) else actions
+
+
+def _explain_action(step: Step, state: ClusterState) -> list[str]:
+    token = state.token
+    has_died_with_holder = token.status == "lost" and not token.target and token.since_ns == step.moment.time_ns
+    if has_died_with_holder:
+        return token_text.describe_token_position(state, explains_holding=False)
+    return [span.row.meaning for span in step.effects[:1] if step.is_first and not span.has_recovered]
+
+
+# Causes
+
+
+def _explain_start(spans: Sequence[Span], state: ClusterState, phraser: Phraser) -> str:
+    causes = _select_latest(_list_causes(spans, state.spans))
+    if not causes or (causes[0].state in SYMPTOMS and not causes[0].causes):
+        return ""
+    action = causes[0].intervention
+    if action is not None and get_action_row(action).is_brief:  # The step shows the packet or the write itself.
+        return ""
+    return _blame(_describe_cause(causes, phraser), is_certain=has_single_fault(state.spans, spans))
+
+
+def _list_causes(spans: Sequence[Span], log: SpanLog) -> list[Span]:
+    """Return the direct causes of spans. One that only observes a problem or restates an action gives way to that."""
+    causes = []
+    for cause in (log[cause_id] for span in spans for cause_id in span.causes):
+        is_indirect = cause.row.only_observes or log.is_origin(cause)
+        causes += _list_causes([cause], log) if is_indirect and cause.causes else [cause]
+    return causes
+
+
+def _explain_recovery(step: Step, state: ClusterState, phraser: Phraser) -> list[str]:
+    spans = step.spans
+    if step.can_recur:
+        return ["The fault continues, so the problem can return."]
+    if spans[0].row.end_meaning:
+        return [spans[0].row.end_meaning]
+    earlier = f"Earlier, {phraser.describe_past(spans)}."
+    is_certain = has_single_fault(state.spans, spans)
+    log = state.spans
+    ended = [log[cause] for span in spans for cause in span.causes if log[cause].has_recovered]
+    if reasons := _select_latest([log[reason] for span in (*spans, *ended) for reason in span.ended_by]):
+        return [_blame(_describe_cause(reasons, phraser), is_certain=is_certain), earlier]
+    if recoveries := _select_latest([cause for cause in ended if cause.row.end_text]):
+        return [_blame(phraser.describe_end(recoveries), is_certain=is_certain), earlier]
+    return [earlier]
+
+
+def _select_latest(causes: Sequence[Span]) -> list[Span]:
+    """Return the causes that are in the same state as the latest one, which is the most direct."""
+    ordered = sorted({cause.id: cause for cause in causes}.values(), key=lambda cause: cause.id)
+    return [cause for cause in ordered if cause.state is ordered[-1].state]
+
+
+def _describe_cause(causes: Sequence[Span], phraser: Phraser) -> str:
+    if causes[0].intervention is None:
+        is_ongoing = all(cause.end_ns is None for cause in causes)
+        return phraser.describe(causes) if is_ongoing else phraser.describe_past(causes)
+    clauses = (describe_past_action(action, phraser.name_nodes) for action in _merge_actions(causes))
+    return join_with_and(dict.fromkeys(clauses))
+
+
+def _blame(clause: str, *, is_certain: bool) -> str:
+    return f"This is because {clause}." if is_certain else f"This is probably because {clause}."

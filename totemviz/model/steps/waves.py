@@ -1,0 +1,108 @@
+"""Waves, which collect the nodes that undergo the same change, so that they can share one step.
+
+The simulation doesn't run ahead of the cursor, so a wave has to guess from the past whether other nodes will follow.
+It waits for these candidates for at most the `spread` of its state, and only until a later change needs a step. After a
+wrong guess, the step comes late, and its headline gives the time of the change. A node that follows gets another step.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from totemviz.events.events import WORLD
+from totemviz.events.status import Part, State
+from totemviz.model.state.spans import Span, SpanLog
+from totemviz.model.steps.step import StepKind, get_change_ns
+
+
+@dataclass(eq=False)
+class Wave:
+    """A change that has no step yet.
+
+    Attributes:
+        kind: Whether the spans begin or end.
+        spans: The spans so far, which record the same fact.
+        previous: The span that preceded the first one in its part, if any.
+        is_closed: Whether the wave has stopped waiting for other nodes.
+    """
+
+    kind: StepKind
+    spans: list[Span] = field(default_factory=list)
+    previous: Span | None = None
+    is_closed: bool = False
+
+    def accepts(self, span: Span, kind: StepKind) -> bool:
+        """Return whether a change can join the wave."""
+        return not self.is_closed and (kind, span.fact) == (self.kind, self.spans[0].fact)
+
+    @property
+    def start_ns(self) -> int:
+        """The time of the first change."""
+        return get_change_ns(self.spans[0], self.kind)
+
+    def list_predecessors(self, waves: Sequence[Wave], now_ns: int) -> list[Wave]:
+        """Return the earlier waves whose steps must come first. One that isn't notable yet must be a cause."""
+        causes = self._list_causes(waves)
+        earlier = waves[: waves.index(self)]
+        return [wave for wave in earlier if wave in causes or min(wave._list_notable_times_ns()) <= now_ns]
+
+    def _list_causes(self, waves: Sequence[Wave]) -> list[Wave]:
+        causes = {cause for span in self.spans for cause in span.causes}
+        return [wave for wave in waves[: waves.index(self)] if any(span.id in causes for span in wave.spans)]
+
+    def _list_notable_times_ns(self) -> list[int]:
+        return [self.start_ns] if self.kind is StepKind.ENDS else [span.notable_ns for span in self.spans]
+
+    def find_due_ns(self, log: SpanLog, waves: Sequence[Wave]) -> int:
+        """Return when the wave gets its step if nothing else is reported."""
+        notable_ns = self._list_notable_times_ns()
+        if self.is_closed or not self._find_candidates(log, waves):
+            return max(notable_ns)
+        limit_ns = min(notable_ns) + self.spans[0].row.spread
+        # A state must have its step before its own timer ends it.
+        deadlines_ns = [span.status.deadline_ns for span in self.spans if span.end_ns is None]
+        return min([limit_ns, *(deadline_ns - 1 for deadline_ns in deadlines_ns if deadline_ns)])
+
+    def _find_candidates(self, log: SpanLog, waves: Sequence[Wave]) -> set[int]:
+        """Return the other nodes that are expected to undergo the same change."""
+        first = self.spans[0]
+        if not first.row.spread:
+            return set()
+        current = log.list_current()
+        if first.row.is_moment:  # It leaves no state behind that would tell who is next.
+            return set(map(_get_home, current))
+        if self.kind is StepKind.ENDS:
+            return {_get_home(other) for other in current if _is_alike(other, first, first.row.spread)}
+        nodeids = self._find_nodes_on_the_way(log, current)
+        for wave in self._list_causes(waves):
+            if wave.kind is StepKind.BEGINS:
+                nodeids |= wave._find_candidates(log, waves)
+        nodeids &= {_get_home(other) for other in current if _can_become(other, first)}
+        return nodeids - {WORLD, *map(_get_home, self.spans)}
+
+    def _find_nodes_on_the_way(self, log: SpanLog, current: Sequence[Span]) -> set[int]:
+        """Return the nodes that are in a state that has led the first node here."""
+        first = self.spans[0]
+        causes = [log[cause] for cause in first.causes if log[cause].state is not State.ACTION]
+        if any(_get_home(cause) == WORLD for cause in causes):  # Such a cause, as the QNetd host, affects all nodes.
+            return set(map(_get_home, current))
+        signs = [cause for cause in causes if _get_home(cause) == _get_home(first)]
+        if self.previous is not None and not self.previous.is_neutral:
+            signs.append(self.previous)
+        return {_get_home(other) for other in current for sign in signs if _is_alike(other, sign, first.row.spread)}
+
+
+def _get_home(span: Span) -> int:
+    """Return the node that a span is about. For a guest, that is the node on which it runs or last ran."""
+    return span.status.peers[0] if span.status.part is Part.GUEST and span.status.peers else span.node
+
+
+def _is_alike(span: Span, other: Span, spread_ns: int) -> bool:
+    """Return whether two spans are in the same state, and began close enough together to share a fate."""
+    return span.state is other.state and abs(span.start_ns - other.start_ns) <= max(spread_ns, span.row.spread)
+
+
+def _can_become(span: Span, other: Span) -> bool:
+    """Return whether a part is in use, is of the same kind as that of `other`, and is in a less serious state."""
+    return span.status.part is other.status.part and span.state is not State.INACTIVE and span.rank > other.rank
