@@ -101,9 +101,9 @@ def perform_action(session: Session, action: LessonAction, layers: frozenset[Lay
     elif isinstance(action, WaitAction):
         session.advance(action.duration)
     elif isinstance(action, StepForwardAction):
-        Stepper(session, layers, action.unit).forward()
+        Stepper(session, layers, action.unit, is_guided=True).forward()
     elif isinstance(action, StepBackAction):
-        Stepper(session, layers, action.unit).back()
+        Stepper(session, layers, action.unit, is_guided=True).back()
     elif not isinstance(session, Simulation):
         raise ValueError("A recording can't be changed.")
     elif isinstance(action, UndoAction):

@@ -71,7 +71,7 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
     run_job(wait_for_task_job(run, index))
     if not is_open():
         problems += _report_skipped_event(step, session.timeline, first_id, [*stops, session.cursor.position])
-        problems += _report_wrong_pace(step, Stepper(session.create_viewer(), layers), start)
+        problems += _report_wrong_pace(step, Stepper(session.create_viewer(), layers, is_guided=True), start)
     return problems
 
 

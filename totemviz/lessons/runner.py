@@ -110,7 +110,6 @@ class LessonRun:
         self._tracker: TaskTracker | None = None
         self._newly_completed: list[LessonStep] = []
         self._bookmark: Bookmark | None = None
-        self._furthest = (-1, 0)
         self.attach(session)
 
     @classmethod
@@ -148,8 +147,9 @@ class LessonRun:
             progress: The learner's progress at that event.
         """
         session = _open_recording(source) if isinstance(source, str) else Simulation(source, lesson.conf)
-        while isinstance(session, Simulation) and len(session.timeline) <= position and session.world.step():
-            pass
+        if isinstance(session, Simulation):
+            while len(session.timeline) <= position and session.world.step(by_stage=True):
+                pass
         session.cursor.move_to(position)
         run = cls(lesson, session)
         run.index = max(0, min(progress.step_index, len(lesson.steps)))
@@ -189,9 +189,14 @@ class LessonRun:
         """The layers that determine where the arrow keys and playback stop in the current lesson step."""
         return resolve_step_layers(self.lesson.get_shown_names(min(self.index, len(self.lesson.steps) - 1)))
 
+    @property
+    def stepper(self) -> Stepper:
+        """A stepper for the current lesson step."""
+        return Stepper(self.session, self.layers, is_guided=True)
+
     def create_pacer(self) -> Pacer:
         """Return a pacer that plays the current step from the cursor, until the lesson pauses it."""
-        return Pacer(Stepper(self.session, self.layers), self.step.speed if self.step else None, is_endless=True)
+        return Pacer(self.stepper, self.step.speed if self.step else None)
 
     @property
     def step_counter(self) -> tuple[int, int]:
@@ -354,8 +359,6 @@ class LessonRun:
         if self._newly_completed and self.has_performed_task:
             self._pause_on_link()
         session = self.session
-        if not self.in_free_play:
-            self._furthest = max(self._furthest, (session.cursor.position, session.cursor_time_ns))
         if self.is_paused and session.cursor.position > self._pause_event_id:
             session.cursor.move_to(self._pause_event_id)
         if self.is_paused and self.phase is Phase.PREDICT:
@@ -379,21 +382,16 @@ class LessonRun:
             self.session.show(link)
 
     def seek_for_intervention(self) -> None:
-        """Move the cursor to where the learner's next intervention, such as a fault or a write, should be applied.
+        """Move the cursor forward to the start of the open task, if the learner has stepped back further than that.
 
-        Normally this is the furthest point that the learner has seen, because a learner who stepped back only wanted to
-        look. If the task has failed, the learner can intervene in the past, but not before the start of the task.
-
-        This does nothing unless a task is open: not during a question, an explanation, or free play, and not after the
-        last step.
+        An earlier intervention wouldn't count toward the task. If the task asks for an intervention at a particular
+        moment, the cursor moves to that moment. This does nothing during a question, an explanation, or free play, or
+        after the last step.
         """
         if self.in_free_play or self.phase is not Phase.TASK or self.finished:
             return
-        current = (self.session.cursor.position, self.session.cursor_time_ns)
-        if self.has_failed:
-            self._seek_forward_to(self._task_start_id)
-        elif current < self._furthest:
-            self.session.seek(*self._furthest)
+        is_timed = self.awaited_intervention is not None and not self.has_failed
+        self._seek_forward_to(self._awaiting_since_id if is_timed else self._task_start_id)
 
     def answer(self, number: int) -> None:
         """Answer the open question, and continue with the next phase if the answer is accepted.
@@ -503,7 +501,7 @@ class LessonRun:
         awaited = self.awaited_intervention
         if awaited is None:
             return False
-        since_id = max((event.id for event in self.subtask_events), default=self._task_start_id)
+        since_id = self._awaiting_since_id
         cursor = self.session.cursor
         action = cursor.state.last_intervention
         if awaited.settle_ns and action is not None and action.id > since_id:  # Let the action take effect first.
@@ -564,7 +562,6 @@ class LessonRun:
             session.should_pause = self._should_pause
             session.undo_limit = lambda: -1 if self.in_free_play or self.finished else self._task_start_id
         self._timeline = session.timeline
-        self._furthest = (session.cursor.position, session.cursor_time_ns)
         self.completed_at = {}
         self.start_event_id = session.cursor.position
         self._enter_phase()
@@ -609,6 +606,10 @@ class LessonRun:
         return max(
             (event for index, event in self.completed_at.items() if index < self.index), default=self.start_event_id
         )
+
+    @property
+    def _awaiting_since_id(self) -> int:
+        return max((event.id for event in self.subtask_events), default=self._task_start_id)
 
     def _should_pause(self) -> bool:
         """Return whether the simulation must pause. This runs before every event, so it must be fast."""
@@ -695,7 +696,6 @@ class LessonRun:
         pairs = zip(old, new, strict=False)
         common = sum(1 for _ in takewhile(lambda pair: pair[0] is pair[1] or pair[0] == pair[1], pairs))
         self._timeline = new
-        self._furthest = (self.session.cursor.position, self.session.cursor_time_ns)
         undone_steps = [index for index, event in self.completed_at.items() if event >= common]
         self.completed_at = {index: event for index, event in self.completed_at.items() if event < common}
         self.start_event_id = min(self.start_event_id, common - 1)

@@ -5,8 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from totemviz.model.steps.layers import Layer
-from totemviz.model.steps.step import Step
-from totemviz.model.steps.text import describe_step
+from totemviz.model.steps.step import Step, StepKind
 from totemviz.session.jobs import Job
 from totemviz.session.stepper import Arrival, Stepper
 from totemviz.units import MS, SECOND, US
@@ -32,21 +31,32 @@ It is short enough to show packets moving on a LAN.
 """
 
 MIN_WAIT_FRAME_NS = 200 * MS
+BRIEF_WAIT_FRAME_NS = 40 * MS
+"""The same in a brief experiment, whose waits are short, such as that for a delayed token."""
 
 
 def get_hold_s(step: Step | None) -> float:
     """Return the reading time for a step, or for a general headline if `step` is None."""
-    if step is None or step.spans:
+    if step is None or step.spans or step.kind is StepKind.OUTCOME:
         return LINK_HOLD_S
     return ROUTINE_HOLD_S if step.is_routine else STAGE_HOLD_S
 
 
-def _choose_wait_frame_ns(waited_ns: int) -> int:
+def _choose_wait_frame_ns(stepper: Stepper, waited_ns: int) -> int:
     """Return the virtual duration of the next frame of a wait.
 
     Playback accelerates because the length of the wait isn't known in advance.
     """
-    return max(MIN_WAIT_FRAME_NS, waited_ns // 4)
+    experiment = stepper.session.cursor.state.experiment
+    is_brief = experiment is not None and experiment.is_brief
+    return max(BRIEF_WAIT_FRAME_NS if is_brief else MIN_WAIT_FRAME_NS, waited_ns // 4)
+
+
+def _continues_after_outcome(stepper: Stepper) -> bool:
+    """Return whether playback continues, as it does after a brief experiment and before a scheduled fault."""
+    step = stepper.step
+    is_brief = step is not None and step.experiment is not None and step.experiment.is_brief
+    return is_brief or stepper.session.cursor_time_ns < stepper.session.script_end_ns
 
 
 class Pacer:
@@ -55,7 +65,6 @@ class Pacer:
     Args:
         stepper: The session and the layers at the start.
         clock_speed: A lesson's fixed speed between steps, in virtual seconds per real second, or None.
-        is_endless: Whether playback continues after the outcome. Playback that starts at the outcome always continues.
 
     Attributes:
         step: The last step that was shown, or None.
@@ -63,13 +72,11 @@ class Pacer:
         is_time_lapse: Whether time passes too fast to follow the token.
     """
 
-    def __init__(self, stepper: Stepper, clock_speed: float | None = None, *, is_endless: bool = False) -> None:
+    def __init__(self, stepper: Stepper, clock_speed: float | None = None) -> None:
         self.step: Step | None = None
         self.headline = ""
         self.is_time_lapse = False
         self._clock_speed = clock_speed
-        self._is_endless = is_endless or stepper.is_at_outcome
-        self._is_past_outcome = False
         self._credit_s = 0.0
         """The unused playback time. It is negative while playback pauses at a step."""
         self._wait_start_ns = stepper.session.cursor_time_ns
@@ -91,13 +98,11 @@ class Pacer:
         pace = max(MIN_PACE, speed)
         self._credit_s = min(0.0, self._credit_s) + elapsed_s * pace
         while self._credit_s > 0:
-            stepper = replace(stepper, skips_idle_ring=True, stops_at_outcome=not self._is_past_outcome)
+            stepper = replace(stepper, skips_idle_ring=True, is_endless=True)
             frame_ns = self._spend_credit_ns(stepper, speed)
             arrival = yield from stepper.forward_job(stepper.session.cursor_time_ns + frame_ns)
-            if arrival is Arrival.STEP:
+            if arrival is Arrival.STEP or (arrival is Arrival.OUTCOME and _continues_after_outcome(stepper)):
                 self.hold(stepper)
-            elif arrival is Arrival.OUTCOME and self._is_endless:
-                self._is_past_outcome = True
             elif arrival is not Arrival.LIMIT:
                 return arrival
             yield 0.0
@@ -106,21 +111,20 @@ class Pacer:
     def wait_job(self, stepper: Stepper) -> Job[Arrival]:
         """Return a job that plays one frame of the wait for the next step."""
         now_ns = stepper.session.cursor_time_ns
-        return stepper.forward_job(now_ns + _choose_wait_frame_ns(now_ns - self._wait_start_ns))
+        return stepper.forward_job(now_ns + _choose_wait_frame_ns(stepper, now_ns - self._wait_start_ns))
 
     def _remember(self, stepper: Stepper) -> None:
         self.step = stepper.step
         self.is_time_lapse = False
         self._wait_start_ns = stepper.session.cursor_time_ns
-        sentences = describe_step(self.step, stepper.session.cursor.state, stepper.focus) if self.step else []
-        self.headline = next(iter(sentences), "")
+        self.headline = next(iter(stepper.headline), "") if self.step else ""
 
     def _spend_credit_ns(self, stepper: Stepper, speed: float) -> int:
         """Consume some playback time, and return the corresponding virtual time."""
         is_idle = stepper.is_idle
         if is_idle and self.step is not None and self.step.is_routine:
             self.headline = ""  # The token is no longer at that node.
-        if is_idle or self._is_past_outcome or self._clock_speed:
+        if is_idle or stepper.is_between_experiments or self._clock_speed:
             clock_speed = speed * (self._clock_speed or 1)
             elapsed_s = self._credit_s / max(MIN_PACE, speed)
             self._credit_s = 0.0
@@ -130,4 +134,4 @@ class Pacer:
         self._credit_s -= FRAME_S
         waited_ns = stepper.session.cursor_time_ns - self._wait_start_ns
         self.is_time_lapse = waited_ns >= FLIGHT_NS or Layer.MESSAGES not in stepper.layers
-        return _choose_wait_frame_ns(waited_ns) if self.is_time_lapse else FLIGHT_FRAME_NS
+        return _choose_wait_frame_ns(stepper, waited_ns) if self.is_time_lapse else FLIGHT_FRAME_NS

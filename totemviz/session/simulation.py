@@ -9,12 +9,14 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from totemviz.events.events import Event
+from totemviz.events.events import Event, Intervened
 from totemviz.events.timeline import Timeline
 from totemviz.model.debugger.breakpoints import PauseReason
 from totemviz.model.narration.formatting import format_nodes
 from totemviz.model.state.node import STARTUP_NS
-from totemviz.protocols.totem.effects import TokenReceived
+from totemviz.model.steps.stages import VISIT_STAGE_TYPES
+from totemviz.model.steps.step import Moment
+from totemviz.protocols.totem.effects import RetransmitChecked, TokenReceived
 from totemviz.session.branches import Branch, BranchTree
 from totemviz.session.jobs import Job, run_world_job
 from totemviz.session.session import Session
@@ -76,6 +78,7 @@ class Simulation(Session):
         self.branch_tree = BranchTree(Branch("main", self.conf, scenario, timeline=timeline))
         super().__init__(self.branch_tree.current.timeline)
         self.cursor = self.branch_tree.current.cursor
+        self.script_end_ns = max((each.at for each in scenario.interventions if _is_scheduled(each)), default=-1)
 
     @property
     def warning(self) -> str:
@@ -167,10 +170,14 @@ class Simulation(Session):
     def _next_event(self, limit_ns: int) -> Event | None:
         index = self.cursor.position + 1
         while index >= len(self.timeline):
-            if (next_ns := self.world.next_ns) is None or next_ns > limit_ns or not self.world.step():
+            if (next_ns := self.world.next_ns) is None or next_ns > limit_ns or not self.world.step(by_stage=True):
                 return None
         event: Event = self.timeline[index]
         return event
+
+    def peek_retransmit_check(self) -> RetransmitChecked | None:
+        checks = (output for output in self.world.rest_of_visit if isinstance(output, RetransmitChecked))
+        return super().peek_retransmit_check() or next(checks, None)
 
     def _check_paused(self) -> bool:
         """Set `pause_reason` if an event storm or a lesson stops the run, and return whether it is set."""
@@ -206,14 +213,20 @@ class Simulation(Session):
         Yields:
             The progress, from 0 to 1. The work happens only while the job is iterated.
         """
-        position = self.cursor.position
-        now_ns = self.cursor_time_ns
-        parent = self.branch_tree.current
-        branch = yield from Branch.fork_job(name, parent, self.world.get_scenario_until(position), position)
+        branch = yield from self._replay_job(name, self.moment)
+        self.switch_branch(branch)
+        return branch
+
+    def _replay_job(self, name: str, moment: Moment) -> Job[Branch]:
+        """Return a job that repeats the current branch up to a moment, and leaves out the user's later actions."""
+        now_ns, position = moment
+        scenario = self.world.get_scenario_until(position)
+        kept = tuple(each for each in scenario.interventions if _is_scheduled(each) or each.after_event < position)
+        scenario = msgspec.structs.replace(scenario, interventions=kept)
+        branch = yield from Branch.fork_job(name, self.branch, scenario, position)
         if now_ns > branch.cursor.state.time_ns and branch.cursor.at_end:
             branch.world.run_until(now_ns)
         branch.left_at_ns = now_ns
-        self.switch_branch(branch)
         return branch
 
     def _describe(self, intervention: AnyIntervention) -> str:
@@ -224,32 +237,69 @@ class Simulation(Session):
         problem = intervention.validate(world.conf)
         if problem is not None:
             return problem[1]
-        return intervention.explain_no_effect(world) if self.cursor.at_end else ""
+        if self._is_in_past(self._locate(intervention), intervention):
+            return ""  # Only a replay can tell whether it would have an effect there.
+        return intervention.explain_no_effect(world)
 
-    def intervene_job(self, intervention: AnyIntervention) -> Job[None]:
-        """Return a job that applies an intervention at the cursor.
+    def intervene_job(self, intervention: AnyIntervention, *, lead_ns: int = 0) -> Job[None]:
+        """Return a job that applies an intervention at the cursor, or `lead_ns` before it.
 
-        If the cursor is in the past, the job first creates a branch that is named after the intervention. An earlier
-        event with the current timestamp doesn't count as the past. If the branch is a fork with no interventions
-        of its own, such as the result of an undo, it is renamed after the intervention. However, a what-if branch keeps
-        its name. The job raises `ValueError` if the intervention isn't possible.
+        If the simulation is already past that moment, the job first replays the run up to there. Unless only the rest
+        of the current instant is discarded, the old run remains, and the new one becomes a branch that is named after
+        the intervention. If the branch is a fork with no interventions of its own, such as the result of an undo, it
+        is renamed after the intervention. However, a what-if branch keeps its name.
+
+        If the intervention isn't possible, the job raises `ValueError` and changes nothing.
 
         Yields:
             The progress, from 0 to 1. The work happens only while the job is iterated.
         """
-        world = self.world
         if problem := self.find_intervention_error(intervention):
             raise ValueError(problem)
-        # A packet that is in flight at the cursor can arrive later in the same instant.
-        has_moved_on = world.now_ns > self.cursor_time_ns or intervention.explain_no_effect(world)
-        if not self.cursor.at_end and has_moved_on:
-            branch = yield from self.fork_job(self._describe(intervention))
-            branch.created_by_intervention = True
+        moment = self._locate(intervention)
+        if lead_ns:
+            moment = Moment(moment.time_ns - lead_ns, self.timeline.position_at(moment.time_ns - lead_ns))
+        if self._is_in_past(moment, intervention):
+            yield from self._rewind_world_job(intervention, moment)
         elif self.branch.forked_at >= 0 and not (self.branch.has_own_intervention or self.branch.is_what_if):
             self.branch.name = self.branch_tree.make_unique_name(self._describe(intervention))
         self._redo_stack.clear()
         self.world.intervene(intervention)
         self.cursor.move_to(len(self.timeline) - 1)
+
+    def _locate(self, intervention: AnyIntervention) -> Moment:
+        """Return the moment for an intervention. For a token that is about to be passed on, that is after the visit."""
+        return Moment(self.cursor_time_ns, max(self.cursor.position, getattr(intervention, "sent_event", -1)))
+
+    def _is_in_past(self, moment: Moment, intervention: AnyIntervention) -> bool:
+        """Return whether the simulation has done something after a moment that an intervention has to precede.
+
+        That doesn't include the other direct results of the event at the moment, such as its status reports.
+        """
+        if self.world.now_ns > moment.time_ns:
+            return True
+        later = [event.body for event in self.timeline.iter_range(moment.event_id + 1, len(self.timeline))]
+        if later and getattr(intervention, "sent_event", 0) and intervention.explain_no_effect(self.world):
+            return True  # The packet arrives later in this instant.
+        return any(isinstance(body, (Intervened, *VISIT_STAGE_TYPES)) for body in later)
+
+    def _rewind_world_job(self, reason: AnyIntervention, moment: Moment) -> Job[None]:
+        old = self.branch
+        new = yield from self._replay_job(self._describe(reason), moment)
+        if problem := reason.explain_no_effect(new.world):
+            new.world.close_disks()
+            raise ValueError(problem)
+        has_later_action = any(each.intervention.after_event >= moment.event_id for each in old.world.applied)
+        is_shared = bool(self.branch_tree.children(old)) or moment.event_id < old.forked_at
+        if old.world.now_ns > self.cursor_time_ns or has_later_action or is_shared:
+            new.created_by_intervention = True
+            self.switch_branch(new)
+            return
+        old.world.close_disks()
+        old.world = new.world
+        self.timeline = old.timeline = new.timeline
+        self.cursor = old.cursor = new.cursor
+        self.seek(moment.event_id, moment.time_ns)
 
     def undo_job(self) -> Job[str]:
         """Return a job that undoes the user's last intervention before the cursor.
@@ -374,3 +424,8 @@ class Simulation(Session):
     def _make_scenario_for_model(self, model: HostModel) -> Scenario:
         interventions = tuple(action.without_position() for action in self.to_scenario().interventions)
         return msgspec.structs.replace(self.scenario, host_model=model, interventions=interventions)
+
+
+def _is_scheduled(intervention: AnyIntervention) -> bool:
+    """Return whether an intervention was planned before the run, unlike one that the user added during it."""
+    return intervention.scripted or intervention.after_event < 0

@@ -1,26 +1,35 @@
-"""Moves a session's cursor from step to step."""
+"""Moves a session's cursor from step to step.
+
+During an experiment, which runs from an action to its outcome, the token visits that do nothing aren't steps. Before
+and after it, every stage of every visit is one.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import Enum, auto
-from itertools import takewhile
+
+import msgspec
 
 from totemviz.events.events import Event
-from totemviz.events.state_table import Severity
 from totemviz.events.status import Status
 from totemviz.model.debugger.cursor import FINE_CHECKPOINT_INTERVAL
+from totemviz.model.state.experiment import Experiment
+from totemviz.model.state.experiment_event_handlers import find_outcome
+from totemviz.model.state.settling import SETTLING_CHECK_NS, find_next_check_ns
 from totemviz.model.steps.cascade import REPORT_TYPES
 from totemviz.model.steps.focus import Focus, get_focus
 from totemviz.model.steps.layers import SUBJECT_LAYERS, Layer, Subject
 from totemviz.model.steps.sizes import StepSize
-from totemviz.model.steps.stages import find_stage, is_ring_idle
+from totemviz.model.steps.stages import find_stage, has_work
 from totemviz.model.steps.step import Moment, Step, StepKind
+from totemviz.model.steps.text import narrate
 from totemviz.protocols.totem.effects import TokenReceived
+from totemviz.protocols.totem.states import RECOVERY
 from totemviz.session.jobs import Job, run_job
 from totemviz.session.session import Session
-from totemviz.session.settling import SETTLING_CHECK_NS, is_settled
+from totemviz.session.settling import is_settled
 from totemviz.session.simulation import Simulation
 
 NO_LIMIT_NS = 1 << 63
@@ -33,7 +42,8 @@ class Arrival(Enum):
         STEP: At the next step.
         LIMIT: At the time limit, on the way to the next step.
         PAUSE: At a breakpoint, or where a lesson waits. The session's `pause_reason` is set.
-        OUTCOME: Where a simulation has settled, so that no further step is expected.
+        OUTCOME: At the step that sums up an experiment.
+        IDLE: Where no further step is expected until the user acts.
         END: At the end of a demo or a recording.
     """
 
@@ -41,6 +51,7 @@ class Arrival(Enum):
     LIMIT = auto()
     PAUSE = auto()
     OUTCOME = auto()
+    IDLE = auto()
     END = auto()
 
 
@@ -52,8 +63,9 @@ class Stepper:
         session: The session whose cursor moves.
         layers: The visible layers.
         size: How far one move goes.
-        skips_idle_ring: Whether a move passes over the token visits of an idle ring, as playback does.
-        stops_at_outcome: Whether a move ends when a simulation has settled.
+        skips_idle_ring: Whether a move passes over idle token visits even outside an experiment, as playback does.
+        is_endless: Whether a move continues even if no further step is expected, as playback does.
+        is_guided: Whether a lesson tells the story. If so, only what the picture draws is a step, and an outcome isn't.
         lap_node: The node at which to end a forward lap that spans several jobs, or 0 for `visited_node`.
     """
 
@@ -61,7 +73,8 @@ class Stepper:
     layers: frozenset[Layer] = SUBJECT_LAYERS[Subject.TOKEN]
     size: StepSize = StepSize.STEP
     skips_idle_ring: bool = False
-    stops_at_outcome: bool = True
+    is_endless: bool = False
+    is_guided: bool = False
     lap_node: int = 0
 
     @property
@@ -74,10 +87,15 @@ class Stepper:
         """The step at the cursor, or None if the cursor is between two steps."""
         moment = self.session.moment
         link = self.session.cascade.find_at(moment)
-        if link is not None and self.focus.stops_at(link):
-            return replace(link, waited_ns=self._measure_wait_ns(link))
-        stage = find_stage(self.session.cursor.state, self.focus)
-        return stage if stage is not None and stage.moment == moment else None
+        step = link if link is not None and self._stops_at(link) else self._find_outcome() or self._find_stage()
+        if step is None or step.moment != moment:
+            return None
+        return self.session.trips.annotate(step, self.layers)
+
+    @property
+    def headline(self) -> list[str]:
+        """The sentences that describe the position of the cursor."""
+        return narrate(self.session.cursor.state, self.session.cursor_time_ns, self.focus, self.step)
 
     @property
     def visited_node(self) -> int:
@@ -87,25 +105,22 @@ class Stepper:
 
     @property
     def is_idle(self) -> bool:
-        """Whether the picture shows a ring with only routine activity."""
-        return is_ring_idle(self.session.cursor.state, self.focus)
+        """Whether the picture shows a ring on which the token circulates, outside an experiment."""
+        state = self.session.cursor.state
+        return self.focus.has_visits and state.token.is_live and (state.experiment is None or self.is_at_outcome)
+
+    @property
+    def is_between_experiments(self) -> bool:
+        """Whether a simulation has no experiment in progress, and none is scheduled."""
+        session = self.session
+        if not session.can_intervene or session.is_demo_unfinished or self.is_guided or self._awaits_script():
+            return False
+        return session.cursor.state.experiment is None or self.is_at_outcome
 
     @property
     def is_at_outcome(self) -> bool:
-        """Whether the cursor is at the end of a simulation that has settled, and the picture has no more steps."""
-        session = self.session
-        if not isinstance(session, Simulation) or session.is_demo_unfinished:
-            return False
-        if session.cursor_time_ns % SETTLING_CHECK_NS or session.cursor_time_ns < session.world.now_ns:
-            return False
-        focus = self.focus if self.size is StepSize.STEP else get_focus(frozenset())
-        return session.cursor.at_end and not is_ring_idle(session.cursor.state, focus) and is_settled(session)
-
-    def find_hidden_link(self, start: Moment) -> Step | None:
-        """Return the first cascade link between `start` and the cursor whose problem or recovery isn't visible."""
-        passed = takewhile(lambda link: link.moment <= self.session.moment, self.session.cascade.iter_after(start))
-        hidden = (link for link in passed if not self.focus.draws(link))
-        return next((link for link in hidden if link.spans[0].row.severity is not Severity.INFO), None)
+        """Whether the cursor is at the step that sums up an experiment, a demo, or a recording."""
+        return self._find_outcome() is not None
 
     # Forward
 
@@ -115,7 +130,7 @@ class Stepper:
 
     def iter_steps(self, limit_ns: int = NO_LIMIT_NS) -> Iterator[Step]:
         """Move to each step up to the virtual time `limit_ns`, and yield it."""
-        while self.forward(limit_ns) is Arrival.STEP and (step := self.step):
+        while self.forward(limit_ns) in (Arrival.STEP, Arrival.OUTCOME) and (step := self.step):
             yield step
 
     def forward_job(self, limit_ns: int = NO_LIMIT_NS) -> Job[Arrival]:
@@ -128,42 +143,89 @@ class Stepper:
             0.0 periodically, because the distance is unknown. The work happens only while the job is iterated.
         """
         session = self.session
+        session.pause_reason = None
+        session.trips.depart(session.moment)
+        try:
+            arrival = yield from self._move_job(limit_ns)
+        finally:
+            session.trips.interrupt(session.moment)
+        if arrival is not Arrival.LIMIT:
+            session.trips.finish(session.moment, self.layers)
+        return arrival
+
+    def _move_job(self, limit_ns: int) -> Job[Arrival]:
+        session = self.session
         start = session.moment
         lap_node = self.lap_node or self.visited_node
         end_ns = self._get_end_ns()
-        session.pause_reason = None
+        ended = session.cursor.state.ended_experiments
 
         def needs_look(event: Event) -> bool:
-            return type(event.body) in REPORT_TYPES or self._ends_stage(event, lap_node)
+            kind = type(event.body)
+            state = session.cursor.state
+            if kind is TokenReceived and state.nodes[event.node].state != RECOVERY:
+                session.trips.count_visit(event.node)
+            has_ended = state.ended_experiments is not ended
+            return kind in REPORT_TYPES or has_ended or self._ends_stage(event, lap_node)
 
-        while not (self.stops_at_outcome and self.is_at_outcome):
+        while not self._has_nothing_ahead():
             event = yield from session.walk_job(min(limit_ns, end_ns, *self._list_wake_times_ns()), needs_look)
+            ended = session.cursor.state.ended_experiments
             if reason := session.pause_reason:
                 if step := self.step:  # If a lesson's task ends on a cascade link, keep the later steps hidden.
                     session.show(step)
                     session.pause_reason = reason
                 return Arrival.PAUSE
-            if self._stop_at_link(start) or (event is not None and self._ends_stage(event, lap_node)):
+            if self._stop_at_link(start):
                 return Arrival.STEP
-            if event is None and session.cursor_time_ns >= min(limit_ns, end_ns):
-                return Arrival.END if end_ns <= limit_ns else Arrival.LIMIT
-        return Arrival.OUTCOME
+            if event is None and session.cursor_time_ns >= end_ns:
+                return Arrival.END
+            if self.size is StepSize.STEP and session.moment > start and self.is_at_outcome:
+                return Arrival.OUTCOME
+            if event is not None and self._ends_stage(event, lap_node):
+                return Arrival.STEP
+            if event is None and session.cursor_time_ns >= limit_ns:
+                return Arrival.LIMIT
+        return Arrival.IDLE
+
+    def _has_nothing_ahead(self) -> bool:
+        """Return whether a move would only make the clock of a simulation jump."""
+        session = self.session
+        if self.is_endless or not isinstance(session, Simulation) or session.is_demo_unfinished:
+            return False
+        if self.size is StepSize.EVENT and session.world.next_ns is not None:
+            return False
+        if (self.size is not StepSize.STEP or self.focus.has_visits) and self._has_token():
+            return False
+        if self.is_guided:  # A task can wait for something that isn't a step.
+            is_at_end = session.cursor.at_end and session.cursor_time_ns >= session.world.now_ns
+            return is_at_end and session.cursor_time_ns % SETTLING_CHECK_NS == 0 and is_settled(session)
+        if not self.is_between_experiments:
+            return False
+        cascade = session.cascade
+        cascade.read_until(session.now_ns)
+        return not any(cascade.iter_after(session.moment))
+
+    def _has_token(self) -> bool:
+        """Return whether the token will visit a node, because a ring has one or nothing keeps one from forming."""
+        state = self.session.cursor.state
+        return state.token.is_live or not state.spans.list_problems(self.session.cursor_time_ns)
 
     def _get_end_ns(self) -> int:
         session = self.session
         if session.is_demo_unfinished:
             return session.demo_end_ns
-        return NO_LIMIT_NS if session.can_intervene else max(session.now_ns, session.cursor_time_ns)
+        return NO_LIMIT_NS if session.can_intervene else max(session.end_ns, session.cursor_time_ns)
 
     def _list_wake_times_ns(self) -> list[int]:
         """Return the times at which a move might end without an event."""
         session = self.session
         cascade = session.cascade
-        times_ns = cascade.list_due_times_ns()
+        times_ns = [] if cascade.due_ns is None else [cascade.due_ns]
         if link := next(cascade.iter_after(session.moment), None):
             times_ns.append(link.moment.time_ns)
-        if session.can_intervene:
-            times_ns.append((session.cursor_time_ns // SETTLING_CHECK_NS + 1) * SETTLING_CHECK_NS)
+        if session.cursor.state.is_simulated:
+            times_ns.append(find_next_check_ns(session.cursor_time_ns))
         return times_ns
 
     def _stop_at_link(self, start: Moment) -> bool:
@@ -171,8 +233,8 @@ class Stepper:
         session = self.session
         if self._find_reached_link(start) is None:
             return False
-        if isinstance(session, Simulation):  # Other events with the same timestamp can add nodes to this step.
-            session.world.run_until(session.cursor_time_ns)
+        if isinstance(session, Simulation) and not session.world.rest_of_visit:
+            session.world.run_until(session.cursor_time_ns)  # Events with the same timestamp can add nodes to the step.
         if link := self._find_reached_link(start):
             session.show(link)
         return link is not None
@@ -183,18 +245,6 @@ class Stepper:
 
     # Backward
 
-    def return_to_first_step(self, since_id: int) -> None:
-        """Go back to the first step after the event `since_id` that has the cursor's timestamp, if there is one.
-
-        An action can topple several dominoes at once, and the user should see them one after another.
-        """
-        end = self.session.moment
-        viewer = self.session.create_viewer()
-        viewer.seek(since_id, 0)
-        steps = Stepper(viewer, self.layers).iter_steps(end.time_ns)
-        if first := next((step for step in steps if step.moment.time_ns == end.time_ns), None):
-            self.session.show(first)
-
     def back(self) -> bool:
         """Move to the previous step. This is the blocking form of `back_job`."""
         return run_job(self.back_job())
@@ -202,19 +252,40 @@ class Stepper:
     def back_job(self) -> Job[bool]:
         """Return a job that moves to the previous step. If there is none, the job returns False without moving.
 
+        From the first step of a picture without stages, it moves to the moment before that step.
+
         Yields:
             The progress, from 0 to 1. The work happens only while the job is iterated.
         """
         session = self.session
-        link = self._choose_link(session.cascade.iter_before(session.moment))
-        stage = None
+        steps = [self._choose_link(session.cascade.iter_before(session.moment)), self._find_previous_outcome()]
+        previous = max(filter(None, steps), key=lambda step: step.moment, default=None)
+        moment = None
         if self.size is not StepSize.STEP or self.focus.has_stages:
-            stage = yield from self._find_previous_stage_job(link.moment.event_id if link else -1)
-        if stage is not None:
-            session.seek(stage.event_id, stage.time_ns)
-        elif link is not None:
-            session.show(link)
-        return stage is not None or link is not None
+            moment = yield from self._find_previous_stage_job(previous.moment.event_id if previous else -1)
+        if moment is None and previous is None:
+            moment = self._find_healthy_moment()
+        if moment is not None:
+            session.seek(moment.event_id, moment.time_ns)
+        elif previous is not None:
+            session.show(previous)
+        return moment is not None or previous is not None
+
+    def _find_previous_outcome(self) -> Step | None:
+        session = self.session
+        if self.size is not StepSize.STEP:
+            return None
+        steps = map(self._create_outcome, reversed(session.cursor.state.ended_experiments))
+        return next((step for step in steps if step is not None and step.moment < session.moment), None)
+
+    def _find_healthy_moment(self) -> Moment | None:
+        """Return the moment just before the first cascade link, if the cursor is past that."""
+        session = self.session
+        first = next(iter(session.cascade.links), None)
+        if first is None or self.size is not StepSize.STEP or first.moment > session.moment:
+            return None
+        start = first.spans[0]
+        return Moment(start.start_ns, start.id - 1)
 
     def _find_previous_stage_job(self, after_id: int) -> Job[Moment | None]:
         """Find the last stage between an event and the cursor.
@@ -241,24 +312,59 @@ class Stepper:
 
     # Both directions
 
-    def _choose_link(self, links: Iterator[Step]) -> Step | None:
-        return next(filter(self.focus.stops_at, links), None) if self.size is StepSize.STEP else None
+    def _stops_at(self, link: Step) -> bool:
+        return self.focus.stops_at(link, only_if_drawn=self.is_guided)
 
-    def _measure_wait_ns(self, link: Step) -> int:
-        previous = self._choose_link(self.session.cascade.iter_before(link.moment))
-        if previous is None or self.focus.has_stages or link.kind is StepKind.ACTION:
-            return 0
-        return link.moment.time_ns - previous.moment.time_ns
+    def _choose_link(self, links: Iterator[Step]) -> Step | None:
+        return next(filter(self._stops_at, links), None) if self.size is StepSize.STEP else None
+
+    def _find_outcome(self) -> Step | None:
+        """Return the outcome at the cursor, or None. A demo and a recording have only one, at their end."""
+        session = self.session
+        state = session.cursor.state
+        if self.is_guided or session.is_growing:
+            return None
+        now_ns = session.cursor_time_ns
+        is_instant_over = session.cursor.position == session.timeline.position_at(now_ns)
+        if is_instant_over and now_ns == session.end_ns:
+            first = next(iter(state.ended_experiments), state.experiment)
+            whole = first and msgspec.structs.replace(first, is_brief=False)
+            return Step(session.moment, StepKind.OUTCOME, experiment=whole)
+        experiment = find_outcome(state, now_ns) if is_instant_over or state.experiment is None else None
+        return None if experiment is None else self._create_outcome(experiment)
+
+    def _create_outcome(self, experiment: Experiment) -> Step | None:
+        assert experiment.end_ns is not None
+        if self.is_guided or experiment.end_ns < self.session.demo_end_ns:
+            return None
+        return Step(Moment(experiment.end_ns, experiment.end_id), StepKind.OUTCOME, experiment=experiment)
+
+    def _find_stage(self) -> Step | None:
+        """Return the protocol stage at the cursor, unless it is skipped."""
+        session = self.session
+        state = session.cursor.state
+        stage = find_stage(state, self.focus)
+        if stage is None:
+            return None
+        if not (self.skips_idle_ring or state.experiment or state.is_recorded or self._awaits_script()):
+            return stage
+        if stage.is_routine and not has_work(state, self.layers, session.peek_retransmit_check):
+            return None
+        if state.experiment is not None and not self.is_guided:
+            link = next(session.cascade.iter_before(stage.moment), None)
+            return None if link is not None and link.hides_repeats else stage
+        return stage
+
+    def _awaits_script(self) -> bool:
+        return self.session.cursor_time_ns <= self.session.script_end_ns and not self.is_guided
 
     def _ends_stage(self, event: Event, lap_node: int) -> bool:
         """Return whether a move ends at `event` (the cursor position) for a reason other than a cascade link."""
-        state = self.session.cursor.state
         if self.size is StepSize.STEP:
-            stage = find_stage(state, self.focus)
-            return stage is not None and not (self.skips_idle_ring and stage.is_routine and self.is_idle)
+            return self._find_stage() is not None
         if self.size is StepSize.EVENT:
             return not isinstance(event.body, Status)
         if not isinstance(event.body, TokenReceived):
             return False
-        has_left = lap_node not in state.nodes[event.node].members
+        has_left = lap_node not in self.session.cursor.state.nodes[event.node].members
         return self.size is StepSize.HOP or event.node == lap_node or has_left

@@ -8,10 +8,10 @@ from totemviz.events.events import Intervened
 from totemviz.events.state_table import Severity
 from totemviz.events.status import State
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.durability import list_followed_writes
 from totemviz.model.state.guarantees import Guarantee, Status, check_guarantees
 from totemviz.model.steps.layers import Subject
 from totemviz.model.steps.step import Step
-from totemviz.model.steps.writes import list_followed_writes
 from totemviz.session.session import Session
 from totemviz.session.simulation import DISK_FAULT_ACTIONS, Simulation
 
@@ -45,7 +45,7 @@ def choose_subject_after_action(state: ClusterState, current: Subject, *, keeps_
     assert isinstance(action, Intervened)
     if action.action in (*_WRITE_ACTIONS, "send"):
         return _choose_for_action(action)
-    is_following_write = current is Subject.WRITE and bool(list_followed_writes(state, frozenset()))
+    is_following_write = current is Subject.WRITE and bool(list_followed_writes(state))
     if is_following_write or (keeps_subject and action.action not in DISK_FAULT_ACTIONS):
         return current
     return _choose_for_action(action)

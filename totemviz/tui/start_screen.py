@@ -29,7 +29,6 @@ from totemviz.tui.widgets.delayed_call import call_after_delay
 from totemviz.tui.widgets.dialogs import JobRunner, MenuItem, build_menu_options
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.messages import CommandRequested
-from totemviz.tui.widgets.narration_bar import narrate
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette
 
@@ -167,7 +166,7 @@ class StartScreen(Screen[None]):
         context = RenderContext(session, session.cursor_time_ns, step=step)
         self._picture.revealed = LAYERS
         self._picture.render_context = context
-        self._caption.update(Content(next(iter(narrate(context, LAYERS)), "")), layout=False)
+        self._caption.update(Content(Stepper(session, LAYERS).headline[0]), layout=False)
 
     @on(OptionList.OptionSelected)
     def run_entry(self, event: OptionList.OptionSelected) -> None:

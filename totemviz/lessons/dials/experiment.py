@@ -15,8 +15,9 @@ from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import Dial, Position, Value
 from totemviz.lessons.dials.dominoes import FENCING_STATES, DialRun, Domino, is_chain_decided, measure_run
 from totemviz.model.analysis.endings import Ending, classify_ending
+from totemviz.model.state.settling import QUIET_NS
 from totemviz.session.jobs import Job
-from totemviz.session.settling import QUIET_NS, find_faults_end_ns
+from totemviz.session.settling import find_faults_end_ns
 from totemviz.session.trials import Trial, run_trial_job, run_trials, vary_scenario
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario, convert_to_toml_table, dump_scenario

@@ -11,12 +11,12 @@ import msgspec
 
 from totemviz.events.actions import apply_to_nodes, describe_action
 from totemviz.model.narration.formatting import format_node, format_nodes
-from totemviz.model.narration.headline import find_refusal
+from totemviz.model.narration.situation import find_refusal
 from totemviz.model.narration.status_commands import describe_missing_response, render_ha_manager_status
-from totemviz.model.state.node import DaemonState
 from totemviz.model.state.token import InFlightPacket
 from totemviz.model.state.watched_values import find_watched_path
 from totemviz.protocols.corosync.vote_table import compute_majority
+from totemviz.session.actions import AppliedActions, apply_actions_job
 from totemviz.sim.interventions import (
     AnyIntervention,
     CutLinks,
@@ -33,7 +33,7 @@ from totemviz.tui.faults.catalog import (
     FAULT_GROUPS,
     QDEVICE_GROUP,
     FaultMenuEntry,
-    has_disk_fault,
+    choose_default_node,
     list_link_faults,
     list_packet_faults,
     parse_write_prompt,
@@ -73,23 +73,17 @@ class InterventionController:
         workspace.cancel_boot()
         old_branch = session.branch
 
-        def on_applied(_: None) -> None:
-            applied = [interventions[0]]
-            since_id = workspace.simulation.world.applied[-1].intervention.after_event
-            for other in interventions[1:]:  # The first intervention has already created a branch, if one was needed.
-                if not session.find_intervention_error(other):  # In the past, the menu couldn't check each node.
-                    session.intervene(msgspec.structs.replace(other, with_previous=True))
-                    applied.append(other)
-            session.advance(interventions[0].settle_ns)
-            workspace.show_action(since_id, keeps_subject=keeps_subject)
-            self._announce(applied, is_new_branch=session.branch is not old_branch)
+        def on_applied(actions: AppliedActions) -> None:
+            workspace.show_action(actions, keeps_subject=keeps_subject)
+            self._announce(actions, is_new_branch=session.branch is not old_branch)
 
-        workspace.run_job(session.intervene_job(interventions[0]), on_applied)
+        workspace.run_job(apply_actions_job(workspace.simulation, interventions), on_applied)
 
-    def _announce(self, applied: list[AnyIntervention], *, is_new_branch: bool) -> None:
+    def _announce(self, actions: AppliedActions, *, is_new_branch: bool) -> None:
         """Show a notice that explains how to continue. Include the applied actions unless the headline shows them."""
         workspace = self.workspace
         session = workspace.session
+        applied = actions.interventions
         is_write = isinstance(applied[0], WriteFile)
         state = session.cursor.state
         # A write isn't done yet. The narration describes its first stage, and why a command failed.
@@ -100,6 +94,8 @@ class InterventionController:
         sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
         if isinstance(applied[0], SendMessage) and state.nodes[applied[0].node].queue > 1:
             sentences = ["Corosync packs small messages that wait together into one."]
+        elif actions.held_stage:
+            sentences = [f"{format_node(state, state.token.node)} has queued the message in time for this visit."]
         if is_new_branch:
             sentences.append("This is a new branch.")
         if workspace.guiding_lesson is None and not (has_failed or workspace.clock.playing):
@@ -200,16 +196,9 @@ class InterventionController:
             needed = tuple(fault for fault in ALL_FAULTS if any(map(fault.matches, actions)))
             others = {name: tuple(fault for fault in group if fault not in needed) for name, group in groups.items()}
             groups = {"In this lesson": needed, **others}
-        nodeid = nodeid or self._last_nodeid or self._find_node_to_repair()
-        self._show_menu("Inject a fault", groups, nodeid, search)
-
-    def _find_node_to_repair(self) -> int:
-        """Return the ID of the first node that is down or has a faulty disk, or 0. During a lesson, return 0."""
-        nodes = self.workspace.nodes if self.workspace.guiding_lesson is None else []
-        for node in nodes:
-            if node.state == DaemonState.DOWN or has_disk_fault(self.workspace.state, node.info.nodeid):
-                return node.info.nodeid
-        return 0
+        if self.workspace.guiding_lesson is None:
+            nodeid = nodeid or self._last_nodeid or choose_default_node(self.workspace.state)
+        self._show_menu("Inject a fault", groups, nodeid or self._last_nodeid, search)
 
     def _show_menu(
         self, heading: str, groups: Mapping[str, Sequence[FaultMenuEntry]], nodeid: int = 0, search: str = ""

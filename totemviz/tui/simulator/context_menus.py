@@ -16,6 +16,7 @@ from totemviz.lessons.learner_actions import get_command_id
 from totemviz.model.narration.formatting import format_node
 from totemviz.model.state.token import InFlightPacket
 from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import DelayPacket, DropPacket, DropToken, Intervention
 from totemviz.tui.faults.catalog import choose_default_node, list_node_faults
 from totemviz.tui.pages.cluster import ClusterView
@@ -236,6 +237,8 @@ def _find_token_packet(session: Session, nodeid: int) -> int | None:
 
     A token visit takes no virtual time, so at any stage of a visit, the result refers to the outgoing token.
     """
+    if isinstance(session, Simulation) and session.world.rest_of_visit:
+        session.world.run_until(session.world.now_ns)
     last = session.timeline.position_at(session.cursor_time_ns)
     for event_id in range(last, max(-1, last - _MAX_SEARCHED_EVENTS), -1):
         body = session.timeline[event_id].body

@@ -230,7 +230,8 @@ class SimulatorScreen(WorkspaceScreen):
 
     def action_change_subject(self) -> None:
         if self._can_leave_lesson_path() and self._can_inspect():
-            self.workspace.change_subject(is_visible=self.page is Page.CLUSTER)
+            if self.page is Page.CLUSTER:
+                self.workspace.change_subject()
             self.action_show(Page.CLUSTER)
             names = (f"[{subject}]" if subject is self.workspace.subject else subject for subject in Subject)
             self.workspace.show_notice(f"Subject: {' · '.join(names)}")

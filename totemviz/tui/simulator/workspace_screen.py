@@ -289,6 +289,7 @@ class WorkspaceScreen(Screen[None]):
         self.narration.is_notice_optional = workspace.is_notice_optional
         self.narration.headline = workspace.headline
         self.narration.render_context = context if context.state.run and not context.hides_cause else None
+        self.narration.fit_outcome(self.size.width)
         self.set_class(len(context.state.nodes) + FRAME_HEIGHT > self.size.height, "-many-nodes")
         self._update_comparison()
         layers = revealed if context.in_lesson else SUBJECT_LAYERS[workspace.subject]

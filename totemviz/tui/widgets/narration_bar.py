@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from itertools import accumulate
 from textwrap import TextWrapper
 
 from textual.reactive import var
@@ -11,7 +12,8 @@ from textual.reactive import var
 from totemviz.formatting import wrap_around
 from totemviz.model.steps.focus import get_focus
 from totemviz.model.steps.layers import ALL_LAYERS, Layer
-from totemviz.model.steps.text import describe_situation, describe_step
+from totemviz.model.steps.step import StepKind
+from totemviz.model.steps.text import narrate
 from totemviz.sanitize import escape_controls
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 from totemviz.views.drawing.canvas import Canvas
@@ -22,17 +24,6 @@ _MIN_INDENTED_WIDTH = 60
 _FULL_WIDTH = 116
 """The length of the lines that the narration is written for, which a terminal with 120 columns provides."""
 _NUMBER_WITH_UNIT = re.compile(r"\d (?:[mµ]?s|min)\b")
-
-
-def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> list[str]:
-    """Return English sentences that say what is happening at the cursor, with the most important sentence first.
-
-    They mention only the parts of the cluster that `layers` makes visible.
-    """
-    focus = get_focus(layers)
-    if context.step is not None:
-        return describe_step(context.step, context.state, focus)
-    return describe_situation(context.state, context.now_ns, focus, is_moving=context.playing)
 
 
 def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tuple[str, int]]:
@@ -67,8 +58,15 @@ def _wrap(text: str, width: int, max_lines: int | None = None) -> list[str]:
     return wrap_around(_NUMBER_WITH_UNIT, text, TextWrapper(width, max_lines=max_lines, placeholder=" …"))
 
 
+def _get_room(width: int) -> int:
+    """Return the length of a line, without the indent and the right margin."""
+    return width - (4 if width >= _MIN_INDENTED_WIDTH else 2)
+
+
 class NarrationBar(CanvasWidget):
     """The two-line widget above the views that describes what is happening at the cursor.
+
+    An outcome is never cut short, so the widget can grow for it.
 
     Attributes:
         revealed: The layers that the narration can mention.
@@ -88,16 +86,42 @@ class NarrationBar(CanvasWidget):
     headline: var[str] = var("", init=False)
     notice: var[str] = var("", init=False)
     is_notice_optional = False
+    _outcome_line_count = 0
 
     @property
     def sentences(self) -> list[str]:
         """All sentences of the narration, even if they don't fit.
 
-        If `self.notice` is set, the list has only the first sentence, followed by the notice.
+        If `self.notice` is set, it replaces everything after the first sentence, or follows an outcome.
         """
-        sentences = narrate(self.render_context, self.revealed) if self.render_context else []
-        sentences = [self.headline] if self.headline else sentences
-        return [escape_controls(sentence) for sentence in ([*sentences[:1], self.notice] if self.notice else sentences)]
+        sentences = [self.headline] if self.headline else self._narrate()
+        if self.notice:
+            sentences = [*(sentences if self._shows_outcome else sentences[:1]), self.notice]
+        return list(map(escape_controls, sentences))
+
+    def _narrate(self) -> list[str]:
+        context = self.render_context
+        if context is None:
+            return []
+        return narrate(context.state, context.now_ns, get_focus(self.revealed), context.step, is_moving=context.playing)
+
+    @property
+    def _shows_outcome(self) -> bool:
+        step = self.render_context and self.render_context.step
+        return step is not None and step.kind is StepKind.OUTCOME
+
+    def fit_outcome(self, width: int) -> None:
+        """Grow by as many lines as an outcome needs on a screen of this width, or return to the usual height."""
+        line_count = len(self._wrap_outcome(_get_room(width))) if self._shows_outcome else 0
+        if line_count != self._outcome_line_count:
+            self._outcome_line_count = line_count
+            self.styles.min_height = line_count
+
+    def _wrap_outcome(self, room: int) -> list[tuple[str, int]]:
+        first, *rest = self.sentences
+        lines = _wrap(" ".join([first, *rest]), room)
+        starts = accumulate((len(line) + 1 for line in lines), initial=0)
+        return [(line, max(0, len(first) - start)) for line, start in zip(lines, starts, strict=False)]
 
     @property
     def text(self) -> str:
@@ -110,16 +134,19 @@ class NarrationBar(CanvasWidget):
     watch_headline = watch_notice = watch_revealed
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
-        indent = 3 if width >= _MIN_INDENTED_WIDTH else 1
-        room = width - indent - 1
+        room = _get_room(width)
+        lines = self._wrap_outcome(room) if self._shows_outcome else self._fit_lines(room, height)
+        canvas = Canvas(width, height)
+        tone = Tone.TEXT if self._shows_outcome else Tone.DATA if self.notice else Tone.DIM
+        for y, (text, length) in enumerate(lines):
+            canvas.put_line(width - room - 1, y, [(text[:length], Tone.HEAD), (text[length:], tone)])
+        return canvas
+
+    def _fit_lines(self, room: int, height: int) -> list[tuple[str, int]]:
         sentences = self.sentences
         lines = fit_sentences(sentences, room, height)
-        if self.notice and not " ".join(line for line, _ in lines).endswith(self.notice):
-            # If there isn't room for both, a required notice replaces the first sentence.
-            alone = [(line, 0) for line, _ in fit_sentences(sentences[-1:], room, height)]
-            lines = fit_sentences(sentences[:1], room, height) if self.is_notice_optional else alone
-        canvas = Canvas(width, height)
-        tone = Tone.DATA if self.notice else Tone.DIM
-        for y, (text, length) in enumerate(lines):
-            canvas.put_line(indent, y, [(text[:length], Tone.HEAD), (text[length:], tone)])
-        return canvas
+        if not self.notice or " ".join(line for line, _ in lines).endswith(self.notice):
+            return lines
+        if self.is_notice_optional:
+            return fit_sentences(sentences[:1], room, height)
+        return [(line, 0) for line, _ in fit_sentences(sentences[-1:], room, height)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -13,12 +13,12 @@ from textual.screen import Screen
 from textual.timer import Timer
 
 from totemviz.model.narration.formatting import format_sentence
-from totemviz.model.narration.headline import describe_result
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.steps.layers import SUBJECT_LAYERS, Layer, Subject
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import Moment, Step
+from totemviz.session.actions import AppliedActions, show_actions
 from totemviz.session.jobs import Job
 from totemviz.session.pacer import Pacer
 from totemviz.session.session import Session
@@ -30,7 +30,7 @@ from totemviz.tui.settings import Settings
 from totemviz.tui.widgets import dialogs
 from totemviz.tui.widgets.delayed_call import call_after_delay
 from totemviz.tui.widgets.dialogs import JobRunner, ProgressDialog, TextDialog
-from totemviz.tui.workspace.omissions import OmissionNotices
+from totemviz.tui.workspace.partial_capture import describe_partial_capture
 from totemviz.tui.workspace.playback_clock import (
     FRAME_BUDGET_S,
     FRAMES_PER_SECOND,
@@ -52,9 +52,13 @@ T = TypeVar("T")
 MAX_EVENTS_PER_PLAY = 2_000_000
 """Playback and "Go to" pause after this many new events, which take about half a gigabyte of memory."""
 
-MAX_UNPLAYED_WAIT_NS = SECOND // 10
+MAX_UNPLAYED_WAIT_NS = SECOND
 """A step that is at most this far away is shown immediately."""
 
+MAX_UNPLAYED_DELAY_NS = SECOND // 10
+"""The same while the token is in flight, so that the user sees the wait for a delayed token."""
+
+IDLE_NOTICE = "No further step is expected."
 BOOTING_NOTICE = "The cluster is starting."
 BOOT_BUDGET_S = 0.12
 BOOT_PAUSE_S = 0.005
@@ -123,10 +127,9 @@ class Workspace:
         self._saved_progress: object = None
         self.subject = Subject.TOKEN
         self.step_size = StepSize.STEP
-        self._omissions = OmissionNotices(self.keymap)
+        self._has_explained_capture = False
         self._queued_presses = 0
         self._lap_node = 0
-        self._outcome_at: object = None
         self._boot_job: Iterator[int] | None = None
         self._frame_timer: Timer | None = None
         self._event_count_at_start = 0
@@ -183,7 +186,7 @@ class Workspace:
     @property
     def stepper(self) -> Stepper:
         """A stepper for the current session and the visible layers."""
-        return Stepper(self.session, self.layers)
+        return Stepper(self.session, self.layers, is_guided=self.guiding_lesson is not None)
 
     @property
     def step(self) -> Step | None:
@@ -197,16 +200,14 @@ class Workspace:
     def headline(self) -> str:
         """The sentence that replaces the narration, or "".
 
-        While the cursor moves to a step, this is the previous step's headline. After a lesson's task or the last step,
+        While the cursor moves to a step, this is the previous step's headline. After a lesson's task or a dial's run,
         it describes the result.
         """
         if self.clock.pacer is not None and self.step is None:
             return self.clock.pacer.headline
         if self.guiding_lesson is not None:
             return self.guiding_lesson.headline
-        if self._outcome_at != (self.session.timeline, self.session.moment):
-            return ""
-        return self._get_conclusion() or describe_result(self.state, self.session.cursor_time_ns)
+        return self._get_conclusion()
 
     def _get_conclusion(self) -> str:
         if not self.conclusion or self.session.cursor_time_ns != self.session.demo_end_ns:
@@ -242,7 +243,7 @@ class Workspace:
         self.picked_event_id = -1
         self.subject = choose_opening_subject(session)
         self.step_size = StepSize.STEP
-        self._omissions = OmissionNotices(self.keymap)
+        self._has_explained_capture = False
         self.is_comparing = False
         self.conclusion = ""
         self.return_to_dial = None
@@ -275,9 +276,17 @@ class Workspace:
     def _show_start(self) -> None:
         session = self.session
         if session.is_demo_unfinished:
-            self.stepper.return_to_first_step(session.timeline.position_at(session.cursor_time_ns - 1))
+            self._return_to_first_step()
         pause = self.describe_pause()
         self.show_notice(pause or self.describe_demo_start(), is_optional=not pause)
+
+    def _return_to_first_step(self) -> None:
+        """If a fault has just toppled several dominoes at once, go back to the first one."""
+        now_ns = self.session.cursor_time_ns
+        links = self.session.cascade.iter_after(Moment(now_ns, -1))
+        first = next(filter(self.stepper.focus.stops_at, links), None)
+        if first is not None and first.moment.time_ns == now_ns:
+            self.session.show(first)
 
     def _read_in_background(self, session: Session) -> None:
         """Keep reading a large file, and show its diagnosis at the end."""
@@ -380,7 +389,6 @@ class Workspace:
 
     def show_notice(self, text: str, *, is_optional: bool = False) -> None:
         """Replace the one-line message to the user, or clear it if `text` is empty, and redraw the screen."""
-        self._omissions.offered_link = None
         self.notice = text
         self.is_notice_optional = is_optional
         self.refresh()
@@ -438,22 +446,24 @@ class Workspace:
 
     def _describe_arrival(self, arrival: Arrival) -> str:
         """Return the notice for the position where a move ended, or "" if none is needed."""
-        if arrival not in (Arrival.OUTCOME, Arrival.END):
-            return self.describe_pause()
         describe = self.keymap.describe
-        has_problem = bool(self.state.spans.list_problems(self.session.cursor_time_ns))
-        settled = "The steps end here." if has_problem else "The cluster is healthy now."
-        end = f"This is the end of the {self._name_demo()}." if arrival is Arrival.END else settled
+        if arrival not in (Arrival.IDLE, Arrival.END):
+            return self.describe_pause() or self._explain_capture()
+        end = f"This is the end of the {self._name_demo()}." if arrival is Arrival.END else IDLE_NOTICE
         if self.guiding_lesson is not None:
             return f"{end} Follow the instruction marked ▸."
+        if arrival is Arrival.IDLE:
+            return f"{end} Press {describe('fault')} to act, or {describe('play')} to let time pass."
         why = f"{describe('tab.why')} to see why it happened."
-        if arrival is Arrival.OUTCOME:
-            advice = f"Press {describe('fault')} to inject a fault or to repair one."
-        elif self.session.demo_end_ns < 0:
-            advice = f"Press {describe('start')} to rewind."
-        else:
-            advice = f"Press {why}"
+        advice = f"Press {describe('start')} to rewind." if self.session.demo_end_ns < 0 else f"Press {why}"
         return self._offer_comparison(f"{end} ", f", or {why}") or f"{end} {advice}"
+
+    def _explain_capture(self) -> str:
+        if self._has_explained_capture or self.guiding_lesson is not None or not self.stepper.focus.has_visits:
+            return ""
+        notice = describe_partial_capture(self.state)
+        self._has_explained_capture = bool(notice)
+        return notice
 
     def _name_demo(self) -> str:
         if self.return_to_dial is not None:
@@ -502,17 +512,17 @@ class Workspace:
 
     # The subject
 
-    def show_action(self, since_id: int, *, keeps_subject: bool = False) -> None:
-        """Choose a subject for the user's action, and show the action's first step after the event `since_id`.
+    def show_action(self, actions: AppliedActions, *, keeps_subject: bool = False) -> None:
+        """Choose a subject for the user's action, and show the action's first step.
 
         With `keeps_subject`, the subject changes only if it can't show the result.
         """
         self.subject = choose_subject_after_action(self.state, self.subject, keeps_subject=keeps_subject)
-        self._omissions.allow_offer()
-        if self.lesson is not None:
-            self.lesson.update()
-        if self.lesson is None or not self.lesson.is_paused:
-            self.stepper.return_to_first_step(since_id)
+        if self.guiding_lesson is not None:  # The task might be complete as soon as the action has taken effect.
+            self.session.advance(actions.interventions[0].settle_ns)
+            self.guiding_lesson.update()
+        if self.guiding_lesson is None or not self.guiding_lesson.is_paused:
+            show_actions(self.stepper, actions)
         if self.clock.motion is Motion.PLAYING:
             pacer = self._create_pacer()
             pacer.hold(self.stepper)
@@ -520,19 +530,10 @@ class Workspace:
         else:
             self.pause()
 
-    def change_subject(self, *, is_visible: bool) -> None:
-        """Show the step offered by the notice.
-
-        If there is none and `is_visible` is true, switch to the next subject.
-        """
-        if link := self._omissions.offered_link:
-            self.pause()
-            self.subject = Subject.FAULT
-            self.session.show(link)
-        elif is_visible:
-            subjects = list(Subject)
-            self.subject = subjects[(subjects.index(self.subject) + 1) % len(subjects)]
-        self._omissions.allow_offer()
+    def change_subject(self) -> None:
+        """Switch to the next subject."""
+        subjects = list(Subject)
+        self.subject = subjects[(subjects.index(self.subject) + 1) % len(subjects)]
         if self.clock.pacer is not None:
             self.clock.pacer = self._create_pacer()
 
@@ -550,22 +551,21 @@ class Workspace:
             self.pause()
             self._start(Motion.WAITING)
             self._lap_node = self.stepper.visited_node
-            limit_ns = self.session.cursor_time_ns + MAX_UNPLAYED_WAIT_NS
+            is_delayed = self.state.experiment is not None and self.state.token.status == "flying"
+            limit_ns = self.session.cursor_time_ns + (MAX_UNPLAYED_DELAY_NS if is_delayed else MAX_UNPLAYED_WAIT_NS)
         self._finish_frame(self.clock.run_within(self.sized_stepper.forward_job(limit_ns), PRESS_BUDGET_S))
 
     @property
     def sized_stepper(self) -> Stepper:
         """The stepper for the arrow keys, which uses the selected step size."""
         lacks_size = self.state.is_from_logs and self.step_size in (StepSize.HOP, StepSize.LAP)  # Logs have no token.
-        return Stepper(
-            self.session, self.layers, StepSize.STEP if lacks_size else self.step_size, lap_node=self._lap_node
-        )
+        return replace(self.stepper, size=StepSize.STEP if lacks_size else self.step_size, lap_node=self._lap_node)
 
     def play(self, *, backward: bool = False) -> None:
         """Start playback, forward or backward."""
         self.pause()
         self._start(Motion.REWINDING if backward else Motion.PLAYING)
-        has_ended = self.session.cursor.at_end and not (backward or self.session.can_intervene)
+        has_ended = not (backward or self.session.can_intervene) and self.stepper.is_at_outcome
         self._finish_frame(Arrival.END if has_ended else Arrival.LIMIT)
 
     def pose(self, moment: Moment, *, is_wait: bool) -> None:
@@ -581,9 +581,6 @@ class Workspace:
     def _start(self, motion: Motion) -> None:
         self.clock.start(motion, None if motion is Motion.REWINDING else self._create_pacer())
         self._event_count_at_start = len(self.session.timeline)
-        self._omissions.start = self.session.moment
-        self._omissions.offered_link = None
-        self._outcome_at = None
         self.is_notice_optional = True
         self.notice = ""
 
@@ -615,26 +612,17 @@ class Workspace:
 
     def _finish_frame(self, arrival: Arrival) -> None:
         """Show the current position, and then either schedule the next frame or pause."""
-        if arrival in (Arrival.OUTCOME, Arrival.END):
-            self._outcome_at = self.session.timeline, self.session.moment
         new_events = len(self.session.timeline) - self._event_count_at_start
         if arrival is Arrival.STEP and self._queued_presses:
             self._queued_presses -= 1
             self.clock.pacer = self._create_pacer()
         elif arrival is not Arrival.LIMIT:
             self.pause()
-            self.notice = self._describe_omission(arrival) or self._describe_arrival(arrival)
+            self.notice = self._describe_arrival(arrival)
             self.is_notice_optional = arrival is not Arrival.PAUSE
         elif self.session.can_intervene and new_events > MAX_EVENTS_PER_PLAY:
             self.pause()
             self.show_notice(self.describe_event_limit())
-        elif self.step is not None and self.session.moment != self._omissions.start:
-            self.notice = self._describe_omission(arrival)
         if self.clock.playing and self._frame_timer is None:
             self._frame_timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, self._play_frame)
         self.refresh()
-
-    def _describe_omission(self, arrival: Arrival) -> str:
-        self._omissions.offered_link = None
-        is_free = self.guiding_lesson is None and arrival not in (Arrival.PAUSE, Arrival.END)
-        return self._omissions.describe(self.stepper) if is_free else ""

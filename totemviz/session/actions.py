@@ -1,0 +1,88 @@
+"""Applies the user's actions at the moment on the screen, and shows their first step."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, NamedTuple
+
+import msgspec
+
+from totemviz.model.steps.step import Moment
+from totemviz.session.jobs import Job
+from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Arrival, Stepper
+
+if TYPE_CHECKING:
+    from totemviz.sim.interventions import AnyIntervention
+
+
+class AppliedActions(NamedTuple):
+    """The result of `apply_actions_job`.
+
+    Attributes:
+        interventions: The interventions that were possible.
+        start: The moment just before the first of them.
+        held_stage: The stage of the token visit that a message is in time for, or 0 if it has to wait for the token.
+    """
+
+    interventions: list[AnyIntervention]
+    start: Moment
+    held_stage: int
+
+
+def apply_actions_job(session: Simulation, interventions: Sequence[AnyIntervention]) -> Job[AppliedActions]:
+    """Return a job that applies interventions at the cursor, as one change that can be undone.
+
+    If the first intervention is impossible, the job raises `ValueError`. Any other impossible one is skipped.
+
+    Yields:
+        The progress, from 0 to 1. The work happens only while the job is iterated.
+    """
+    first, *others = interventions
+    held_stage = _find_held_stage(session, first)
+    yield from session.intervene_job(first, lead_ns=first.settle_ns + 1 if held_stage else 0)
+    applied = [first]
+    done = session.world.applied[-1].intervention
+    for other in others:
+        if not session.find_intervention_error(other):
+            session.intervene(msgspec.structs.replace(other, with_previous=True))
+            applied.append(other)
+    return AppliedActions(applied, Moment(done.at, done.after_event), held_stage)
+
+
+def _find_held_stage(session: Simulation, intervention: AnyIntervention) -> int:
+    """If the holder of the token is to send a message and hasn't multicast yet, return its stage, or else 0.
+
+    Corosync decides a whole visit when the token arrives, so the message must be queued just before that.
+    """
+    state = session.cursor.state
+    visit = state.visit
+    action = intervention.to_event_body()
+    if visit is None or (action.action, action.arguments.get("node")) != ("send", visit.node):
+        return 0
+    if visit.stage > 2 or visit.started_ns != session.cursor_time_ns:
+        return 0
+    queued_ns = visit.started_ns - intervention.settle_ns - 1
+    earliest_id = session.undo_limit() if session.undo_limit is not None else -1
+    is_possible = state.last_intervention_ns <= queued_ns and session.timeline.position_at(queued_ns) >= earliest_id
+    return visit.stage if is_possible else 0
+
+
+def show_actions(stepper: Stepper, actions: AppliedActions) -> None:
+    """Move the cursor to the first step of some actions that have just been applied.
+
+    An action can topple several dominoes at once, and the user should see them one after another.
+    """
+    session = stepper.session
+    end = session.moment
+    limit_ns = end.time_ns + actions.interventions[0].settle_ns
+    stepper = replace(stepper, is_endless=True)
+    session.seek(actions.start.event_id, actions.start.time_ns)
+    if not actions.held_stage:
+        stepper.forward(limit_ns)
+        return
+    while stepper.forward(limit_ns + 1) is Arrival.STEP:
+        visit = session.cursor.state.visit
+        if visit is not None and (visit.started_ns, visit.stage) == (limit_ns + 1, actions.held_stage):
+            return
