@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from tests.commands import run_totemviz
+from tests.headlines import read_headline
 from tests.session.explain.reading import open_logs
 from tests.tiers import mark_all_but
 from totemviz.events.events import GuestStopped
@@ -19,8 +20,6 @@ from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.outage_variants import STARTUP_NS
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.task_solver import complete_phase
-from totemviz.model.debugger.cursor import Cursor
-from totemviz.model.narration.headline import render_headline
 from totemviz.session.explain.report import build_explain_report
 from totemviz.session.export.logfiles import write_logs
 from totemviz.sim.interventions import RenameFile, RunHaManager, StartNode
@@ -63,10 +62,10 @@ def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Pat
     begins, ends = EXPECTED_CHAINS.get(name, ("", ""))
     assert begins in chain[0]
     assert ends in chain[-1]
-    cursor = Cursor(run.session.timeline)
+    viewer = run.session.create_viewer()
     event_id = variant.find_intervention_events(run.session.timeline)[0].id
-    cursor.move_to(event_id)  # The replay of the incident starts here.
-    assert " lock" not in render_headline(cursor.state)
+    viewer.seek(event_id, 0)  # The replay of the incident starts here.
+    assert " lock" not in read_headline(viewer)
     for end in variant.end:
         event_id = next(event.id for event in run.session.timeline[event_id:] if EventMatcher(end).matches(event)) + 1
     paths = write_logs(run.session.timeline, tmp_path, run.lesson.scenario.start.epoch_s, since_ns=STARTUP_NS)

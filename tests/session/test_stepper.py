@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from itertools import islice, pairwise
+from itertools import islice
 from pathlib import Path
-from typing import NamedTuple
 
 import pytest
 
+from tests.headlines import open_stepper
+from tests.session.tour import Tour, look
 from tests.views.cluster.situations import CUT, DROP, HANG, at, open_capture, simulate, start_write
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.status import State
@@ -27,63 +28,28 @@ from totemviz.session.subjects import choose_opening_subject
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import build_cluster_conf, load_scenario, make_default_scenario
-from totemviz.tui.faults.catalog import ALL_FAULTS, FaultMenuEntry
-from totemviz.tui.widgets.narration_bar import narrate
 from totemviz.units import SECOND
-from totemviz.views.cluster.highlight import MARKER
-from totemviz.views.cluster.scene_builder import build_scene
-from totemviz.views.cluster.scene_renderer import draw_scene
-from totemviz.views.drawing.context import RenderContext
 
 TOKEN = SUBJECT_LAYERS[Subject.TOKEN]
 WRITE = SUBJECT_LAYERS[Subject.WRITE]
 FAULT = SUBJECT_LAYERS[Subject.FAULT]
-VIEW_SIZES = ((80, 19), (120, 33))
 MAX_STEPS = 60
-
-
-class Frame(NamedTuple):
-    """What the user sees at a step. The pictures are plain text, so a difference in color doesn't count."""
-
-    step: Step
-    headline: list[str]
-    pictures: list[str]
-
-
-def look(stepper: Stepper) -> Frame:
-    context = RenderContext(stepper.session, stepper.session.cursor_time_ns, step=stepper.step)
-    scene = build_scene(context, stepper.layers)
-    canvases = [draw_scene(scene, *size) for size in VIEW_SIZES]
-    pictures = ["\n".join(map("".join, canvas._characters)) for canvas in canvases]
-    return Frame(stepper.step, narrate(context, stepper.layers), pictures)
 
 
 def check_steps(stepper: Stepper, limit_ns: int = NO_LIMIT_NS, count: int = MAX_STEPS) -> list[Step]:
     """Step forward and back again, check what every step promises, and return the steps."""
     session = stepper.session
-    frames = []
+    tour = Tour(stepper)
+    tour.frames = [tour.frames[0]._replace(step=None)]
     for step in islice(stepper.iter_steps(limit_ns), count):
-        frame = look(stepper)
-        frames.append(frame)
-        assert frame.headline
-        assert all((MARKER in picture) == bool(step.spans) for picture in frame.pictures), frame.headline
+        tour.frames.append(look(stepper))
         assert not isinstance(session, Simulation) or session.world.now_ns == step.moment.time_ns
-    for before, after in pairwise(frames):
-        assert set(before.pictures).isdisjoint(after.pictures), after.headline
-
-    session.show(frames[-1].step)
-    for frame in frames[-2::-1]:
-        assert stepper.back()
-        assert look(stepper) == frame
+    tour.check_way_back()
 
     in_one_pass = Cascade(session.timeline)
-    in_one_pass.read_until(frames[-1].step.moment.time_ns)
+    in_one_pass.read_until(tour.frames[-1].moment.time_ns)
     assert in_one_pass.links == session.cascade.links[: len(in_one_pass.links)]
-    return [frame.step for frame in frames]
-
-
-def open_stepper(session) -> Stepper:
-    return Stepper(session, SUBJECT_LAYERS[choose_opening_subject(session)])
+    return tour.steps
 
 
 @pytest.mark.slow
@@ -100,24 +66,6 @@ def test_steps_of_a_recording(recording: ExampleRecording) -> None:
     session = recording.open_session()
     session.seek(0, 0)
     check_steps(open_stepper(session))
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("fault", ALL_FAULTS, ids=lambda fault: fault.label)
-def test_steps_of_a_fault_from_the_menu(fault: FaultMenuEntry) -> None:
-    scenario = make_default_scenario()
-    session = Simulation(scenario, build_cluster_conf(scenario))
-    session.warm_up()
-    start = session.moment
-    nodes = list(session.cursor.state.nodes.values())
-    intervention = fault.build_intervention(3, fault.default.format(half="A"), nodes)
-    if session.find_intervention_error(intervention):  # A repair needs something to repair.
-        for damage in do.CutLinks(nodes=(3,)), do.InjectDiskFault(node=3, fault="stuck"), do.CutPower(node=3):
-            session.intervene(damage)
-    if not session.find_intervention_error(intervention):
-        session.intervene(intervention)
-    session.seek(start.event_id, start.time_ns)
-    check_steps(open_stepper(session), 80 * SECOND, count=20)
 
 
 def test_article_stall_topples_one_domino_per_step_and_explains_each() -> None:
@@ -140,10 +88,8 @@ def test_guest_stays_on_its_node_until_its_own_step() -> None:
     scenario = make_default_scenario()
     session = Simulation(scenario, build_cluster_conf(scenario))
     session.warm_up()
-    since_id = session.cursor.position
-    session.intervene(do.CutPower(node=3))
     stepper = Stepper(session, FAULT)
-    stepper.return_to_first_step(since_id)
+    Tour(stepper).act(do.CutPower(node=3))
     assert stepper.step.kind is StepKind.ACTION
     assert "130" in look(stepper).pictures[0]
     assert next(stepper.iter_steps()).spans[0].state is State.GUEST_DOWN
@@ -152,11 +98,10 @@ def test_guest_stays_on_its_node_until_its_own_step() -> None:
 def test_last_step_is_followed_by_the_outcome_where_a_fault_needs_no_branch() -> None:
     session = simulate(4.9, CUT)
     stepper = Stepper(session, FAULT)
-    *_, last = stepper.iter_steps()
-    outcome = session.moment
+    *_, last, outcome = stepper.iter_steps()
+    assert outcome.kind is StepKind.OUTCOME
     assert stepper.back() and stepper.step == last
-    for _ in range(2):
-        assert (stepper.forward(), session.moment) == (Arrival.OUTCOME, outcome)
+    assert [stepper.forward(), stepper.forward(), stepper.step] == [Arrival.OUTCOME, Arrival.IDLE, outcome]
     session.intervene(do.CutPower(node=1))
     assert len(session.branches) == 1
 

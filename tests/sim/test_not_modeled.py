@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.headlines import open_stepper
 from tests.sim.runs import find_events, run_cluster, run_faults
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.errors import UserError
 from totemviz.events.events import NotModeled
-from totemviz.model.narration.headline import render_headline
 from totemviz.sim.conf_edits import edit_conf_text
 from totemviz.sim.scenario import ClusterSpec, generate_proxmox_conf
 from totemviz.sim.world import World
@@ -90,7 +90,9 @@ def test_new_address_is_reported_if_it_arrives_indirectly() -> None:
 def test_outcome_and_headline_name_the_ignored_setting() -> None:
     simulation = create_simulation(*build_scenario(ClusterOptions(nodes=1, totem=("send_join=50",))))
     assert "send_join" in str(Run(simulation).advance("1s").outcome())
-    assert "send_join" in render_headline(simulation.cursor.state)
+    stepper = open_stepper(simulation)
+    assert "send_join" in stepper.headline[-1]
+    assert next(stepper.iter_steps()) and "send_join" in stepper.headline[-1]
 
 
 def test_keys_next_to_an_own_conf_are_refused() -> None:

@@ -5,15 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
+from tests.headlines import read_headline
 from tests.stories.player import Player
 from totemviz.api.arguments import check_event_kind
 from totemviz.events.events import WORLD
 from totemviz.events.status import State, Status
 from totemviz.model.analysis.why import Change, Reason, choose_topic, explain
-from totemviz.model.narration.headline import render_headline
 from totemviz.model.state.spans import Span
 from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
-from totemviz.model.steps.text import describe_step
 from totemviz.session import reruns
 from totemviz.session.export.transcript import TranscriptFilter, narrate_timeline
 from totemviz.session.jobs import run_job
@@ -24,7 +23,7 @@ from totemviz.units import SECOND
 
 
 def show_headline(player: Player) -> str:
-    return render_headline(player.session.cursor.state, player.session.cursor_time_ns)
+    return read_headline(player.session)
 
 
 def show_cards(player: Player) -> str:
@@ -65,11 +64,8 @@ def show_steps(player: Player, subject: str = "fault") -> str:
     viewer = player.session.create_viewer()
     viewer.seek(viewer.timeline.position_at(player.previous_ns), player.previous_ns)
     stepper = Stepper(viewer, SUBJECT_LAYERS[Subject(subject)], skips_idle_ring=True)
-    lines = []
-    for step in stepper.iter_steps(player.session.cursor_time_ns):
-        headline = describe_step(step, viewer.cursor.state, stepper.focus)[0]
-        lines.append(f"{step.moment.time_ns / SECOND:6.1f} s  {headline}")
-    return "\n".join(lines)
+    steps = stepper.iter_steps(player.session.cursor_time_ns)
+    return "\n".join(f"{step.moment.time_ns / SECOND:6.1f} s  {stepper.headline[0]}" for step in steps)
 
 
 OUTPUTS = {

@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from tests.headlines import open_stepper
 from tests.stories.player import Player
 from totemviz.events.actions import describe_past_action
 from totemviz.events.state_table import StateSubject
 from totemviz.model.analysis.cards import Edge, locate
 from totemviz.model.analysis.why import Change, explain
 from totemviz.model.narration.clauses import Phraser
-from totemviz.model.narration.headline import list_sentences
 from totemviz.model.narration.problem_text import describe_problems
 from totemviz.model.narration.summary import summarize
 from totemviz.model.state.periods import collect_roots, group_by_state, list_periods
@@ -31,7 +31,7 @@ def list_false_statements(player: Player) -> list[str]:
 
 def _find_placeholders(session: Session) -> Iterator[str]:
     history = session.history
-    texts = list_sentences(session.cursor.state, session.cursor_time_ns)
+    texts = open_stepper(session).headline
     for card in history.cards:
         texts.append(history.describe(card))
         reasons = explain(history, session.cursor, Change(card.span, card.edge))

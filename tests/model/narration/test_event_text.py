@@ -8,17 +8,19 @@ from typing import get_args
 import msgspec
 import pytest
 
+from tests.headlines import read_headline
 from tests.views.synthetic import B, Story, domino
 from totemviz.events.events import BODY_BY_KIND, WORLD, Event
 from totemviz.events.status import Part, State, Status
+from totemviz.events.timeline import Timeline
 from totemviz.formatting import format_duration
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.narration.event_text import describe_event
-from totemviz.model.narration.headline import render_headline
 from totemviz.model.state.cluster import ClusterState
 from totemviz.protocols.pmxcfs.effects import PmxcfsExited
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.export.transcript import TranscriptFilter, narrate_timeline
+from totemviz.session.session import Session
 
 MS = 1_000_000
 
@@ -85,7 +87,7 @@ def get_state_at(mark: str) -> tuple[ClusterState, Story]:
 
 
 def test_there_is_a_headline_before_the_first_event():
-    assert render_headline(ClusterState())
+    assert read_headline(Session(Timeline()))
 
 
 @pytest.mark.parametrize("count", [0, 1])

@@ -12,6 +12,7 @@ from itertools import product
 import pytest
 from rich.cells import cell_len
 
+from tests.headlines import read_headline
 from tests.tui.snapshots import TextSnapshot
 from tests.views.cluster.situations import (
     CUT,
@@ -28,7 +29,6 @@ from totemviz.events.state_table import get_row
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.model.narration.glossary import GLOSSARY
-from totemviz.model.narration.headline import list_sentences
 from totemviz.model.steps.layers import ALL_LAYERS, SHOW_NAMES, SUBJECT_LAYERS, Subject, resolve_layers
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.session import Session
@@ -289,7 +289,7 @@ def test_a_card_and_the_headline_agree_on_a_timer_and_nothing_is_unknown():
         session.advance(at(0.03))
         node = build_scene(RenderContext(session, session.cursor_time_ns)).nodes[1]
         labels = {label.kind: label.wordings[-1] for label in node.labels}
-        assert f" {labels['timeout']}" in " ".join(list_sentences(session.cursor.state, session.cursor_time_ns))
+        assert f" {labels['timeout']}" in read_headline(session)
         assert "unknown" not in labels
 
 

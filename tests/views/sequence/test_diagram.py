@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.headlines import read_headline
 from tests.recording.recordings import DATA
 from tests.tui.snapshots import TextSnapshot
 from tests.views import mechanism_runs
@@ -17,7 +18,6 @@ from tests.views.synthetic import B, Playable, Story, domino
 from tests.views.timeline.situations import read_files
 from totemviz.events import events as ev
 from totemviz.events.status import State
-from totemviz.model.narration.headline import render_headline
 from totemviz.model.state.cluster import ClusterState
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.export.transcript import narrate_timeline
@@ -290,7 +290,7 @@ def test_a_temporary_file_is_not_shown_as_the_file_that_it_will_replace(snapshot
     labels = [row.text.partition("  ")[2] for row in rows]
     assert labels[:3] == snapshot
     cut_ns = rows[1].event.time_ns + 2 * US
-    headline = render_headline(simulate(5.01, write, do.CutPower(at=Duration(cut_ns), node=1)).cursor.state, 5010 * MS)
+    headline = read_headline(simulate(5.01, write, do.CutPower(at=Duration(cut_ns), node=1)))
     assert headline == snapshot
 
 
@@ -305,7 +305,7 @@ def test_a_duplicate_token_is_shown_as_ignored(delay_ns, snapshot):
     assert [row.note[0] if row.note else row.text for row in rows if row.note or row.kind is RowKind.EVENT] == snapshot
     assert [line for line in narrate_timeline(session.timeline) if "duplicate" in line] == snapshot
     session.cursor.move_to(max(event.id for event in session.timeline if isinstance(event.body, totem.TokenIgnored)))
-    assert render_headline(session.cursor.state) == snapshot
+    assert read_headline(session) == snapshot
 
 
 def test_only_the_resend_that_replaces_a_lost_token_looks_like_a_hop():

@@ -1,0 +1,274 @@
+"""Every action happens at the moment on the screen, and leads to an outcome within a few presses."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import Phase, given, settings
+from hypothesis import strategies as st
+
+from tests.session.tour import Tour
+from tests.tiers import IS_NIGHTLY
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.events import events as ev
+from totemviz.events.status import State
+from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
+from totemviz.model.steps.step import StepKind
+from totemviz.protocols.totem import effects as totem
+from totemviz.session.serialize import restore_session, serialize_session
+from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Arrival, Stepper
+from totemviz.sim import interventions as do
+from totemviz.tui.faults.catalog import (
+    ALL_FAULTS,
+    FAULT_GROUPS,
+    QDEVICE_GROUP,
+    FaultMenuEntry,
+    list_link_faults,
+    list_node_faults,
+    list_packet_faults,
+)
+from totemviz.units import SECOND, Duration
+
+MAX_PRESSES = {Subject.FAULT: 25, Subject.TOKEN: 40, Subject.WRITE: 40}
+MAX_RANDOM_PRESSES = 50
+CARDS_AND_RING = pytest.mark.parametrize("subject", [Subject.FAULT, Subject.TOKEN])
+
+DAMAGE = {
+    do.StartNode: do.CutPower(node=3),
+    do.RepairDisk: do.InjectDiskFault(node=3, fault="stuck"),
+    do.RestoreLinks: do.CutLinks(nodes=(3,)),
+    do.RepairGuest: do.CrashGuest(node=3, can_start="nowhere"),
+}
+"""What each kind of repair needs to repair."""
+
+
+def start(subject: Subject = Subject.TOKEN, **options) -> Tour:
+    session = Simulation(*build_scenario(ClusterOptions(**options)))
+    session.warm_up()
+    return Tour(Stepper(session, SUBJECT_LAYERS[subject]))
+
+
+def build(tour: Tour, entry: FaultMenuEntry, nodeid: int) -> do.Intervention:
+    nodes = list(tour.session.cursor.state.nodes.values())
+    return entry.build_intervention(nodeid, entry.default.format(half="A"), nodes)
+
+
+def check_ending(tour: Tour, intervention: do.Intervention, subject: Subject) -> None:
+    tour.act(intervention)
+    tour.finish(MAX_RANDOM_PRESSES if intervention.is_random else MAX_PRESSES[subject])
+    tour.check_cascade()
+
+
+def step_to_stage(tour: Tour, stage: int) -> int:
+    """Step to a stage of the first visit, and return the ID of the holder."""
+    for _ in range(stage - 1):
+        tour.forward()
+    visit = tour.session.cursor.state.visit
+    assert visit.stage == stage
+    return visit.node
+
+
+# Every menu
+
+
+@pytest.mark.slow
+@CARDS_AND_RING
+@pytest.mark.parametrize("entry", [*ALL_FAULTS, *list_link_faults(3, 1, "the link")], ids=lambda entry: entry.label)
+def test_entry_of_the_fault_menu(entry: FaultMenuEntry, subject: Subject) -> None:
+    has_qdevice = entry in FAULT_GROUPS[QDEVICE_GROUP]
+    tour = start(subject, nodes=2 if has_qdevice else 3, qdevice=has_qdevice)
+    intervention = build(tour, entry, 2 if has_qdevice else 3)
+    is_qnetd_repair = intervention == do.SetQdevicePower(power="on")
+    damage = do.SetQdevicePower(power="off") if is_qnetd_repair else DAMAGE.get(entry.kind)
+    if damage is not None:
+        assert tour.session.find_intervention_error(intervention)
+        tour.act(damage)
+        tour.session.advance(30 * SECOND)
+        tour = Tour(tour.stepper)
+    check_ending(tour, intervention, subject)
+    if subject is Subject.FAULT and damage is None:
+        tour.check_way_back()
+        assert tour.stepper.back() and tour.session.moment == tour.frames[0].moment
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("entry", range(4))
+@pytest.mark.parametrize(("stage", "is_holder"), [(1, True), (2, True), (3, True), (4, True), (2, False), (5, True)])
+def test_entry_of_the_node_menu(entry: int, stage: int, is_holder: bool) -> None:
+    """Stage 5 stands for stage 1 after the user has stepped back to it."""
+    tour = start()
+    holder = step_to_stage(tour, min(stage, 4))
+    for _ in range(3 if stage == 5 else 0):
+        tour.back()
+    nodeid = holder if is_holder else holder % 3 + 1
+    intervention = build(tour, list_node_faults(tour.session.cursor.state, nodeid)[entry], nodeid)
+    check_ending(tour, intervention, Subject.TOKEN)
+    assert len(tour.session.branches) == 1
+
+
+@pytest.mark.parametrize("entry", range(4))
+@pytest.mark.parametrize("kind", ["mcast", "orf_token"])
+def test_entry_of_the_packet_menu(entry: int, kind: str) -> None:
+    tour = start()
+    tour.act(do.SendMessage(node=3))
+    packets = []
+    while not packets:
+        tour.forward()
+        in_flight = tour.session.cursor.state.packets_in_flight.values()
+        packets = [packet for packet in in_flight if packet.kind == kind]
+    check_ending(tour, build(tour, list_packet_faults(packets[0])[entry], 0), Subject.TOKEN)
+    assert tour.session.cursor_time_ns < 10 * SECOND
+    tour.check_way_back()
+
+
+# The moment on the screen
+
+
+def list_events_since(tour: Tour, event_id: int, *kinds: type) -> list[ev.Event]:
+    return [event for event in tour.session.timeline[event_id + 1 :] if isinstance(event.body, kinds)]
+
+
+@pytest.mark.parametrize("stage", [1, 2, 3])
+def test_holder_that_dies_takes_the_token_and_its_unsent_message_with_it(stage: int) -> None:
+    tour = start()
+    holder = step_to_stage(tour, 1)
+    tour.act(do.SendMessage(node=holder))
+    step_to_stage(tour, stage)
+    position = tour.session.cursor.position
+    tour.act(do.CutPower(node=holder))
+    assert tour.session.cursor.state.token.status == "lost"
+    tour.session.advance(SECOND)
+    assert not list_events_since(tour, position, totem.TokenReceived)
+    assert bool(list_events_since(tour, position, totem.PacketDelivered)) == (stage == 3)
+
+    restored = restore_session(serialize_session(tour.session), tour.session.conf)
+    assert not restored.warning
+    assert restored.timeline.digest() == tour.session.timeline.digest()
+
+
+@pytest.mark.parametrize("stage", [1, 2])
+def test_holder_sends_in_its_own_visit(stage: int) -> None:
+    tour = start()
+    holder = step_to_stage(tour, stage)
+    now_ns = tour.session.cursor_time_ns
+    tour.act(do.SendMessage(node=holder))
+    visit = tour.session.cursor.state.visit
+    assert (visit.node, visit.started_ns, visit.stage) == (holder, now_ns, stage)
+    for _ in range(3 - stage):
+        tour.forward()
+    assert tour.session.cursor.state.visit.multicast.count == 1
+    assert len(tour.session.branches) == 1
+
+
+def test_stepping_by_stage_changes_no_event() -> None:
+    tour = start(fault=("loss percent=20 at=4.7s",))
+    while tour.session.cursor_time_ns < 9 * SECOND:
+        tour.stepper.forward(9 * SECOND)
+    whole = Simulation(tour.session.scenario, tour.session.conf)
+    whole.advance(9 * SECOND)
+    assert whole.timeline.digest() == tour.session.timeline.digest()
+
+
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_action_does_not_come_back_after_a_step_back(is_restored: bool) -> None:
+    tour = start()
+    tour.act(do.CutPower(node=1))
+    if is_restored:
+        tour = Tour(Stepper(restore_session(serialize_session(tour.session), tour.session.conf)))
+    while tour.session.cursor.state.last_intervention is not None:
+        tour.back()
+    tour.act(do.CutPower(node=2))
+    tour.session.advance(SECOND)
+    assert [nodeid for nodeid, node in tour.session.cursor.state.nodes.items() if node.is_powered_off] == [2]
+
+
+@pytest.mark.parametrize("presses", [0, 3])
+@pytest.mark.parametrize(
+    "intervention", [do.SendMessage(node=1), do.CutPower(node=1), do.StartNode(node=2), do.RestoreLinks()], ids=repr
+)
+def test_impossible_action_is_refused_and_creates_no_branch(intervention: do.Intervention, presses: int) -> None:
+    tour = start()
+    tour.act(do.CutPower(node=1))
+    for move in [tour.forward] * presses + [tour.back] * presses:
+        move()
+    with pytest.raises(ValueError):
+        tour.act(intervention)
+    assert len(tour.session.branches) == len(tour.session.world.applied) == 1
+    assert tour.session.moment == tour.frames[-1].moment
+
+
+# Before and after an experiment
+
+
+def test_clock_stays_if_nothing_is_going_to_happen() -> None:
+    tour = start(Subject.FAULT)
+    assert (tour.forward(), len(tour.frames)) == (Arrival.IDLE, 1)
+    check_ending(tour, do.DropToken(), Subject.FAULT)
+    outcome = tour.session.moment
+    assert (tour.forward(), tour.session.moment) == (Arrival.IDLE, outcome)
+    assert outcome.time_ns < 6 * SECOND
+
+
+def test_every_stage_is_a_step_again_after_the_outcome() -> None:
+    tour = start()
+    check_ending(tour, do.DropMessage(target=1), Subject.TOKEN)
+    assert any(step.skipped_laps for step in tour.steps)
+    stages = [tour.session.cursor.state.visit.stage for _ in range(8) if tour.forward() is Arrival.STEP]
+    assert stages == [1, 2, 3, 4] * 2
+
+
+def test_saved_run_has_the_same_outcome() -> None:
+    tour = start()
+    check_ending(tour, do.DropToken(), Subject.TOKEN)
+    restored = restore_session(serialize_session(tour.session), tour.session.conf)
+    assert Stepper(restored).headline == tour.frames[-1].headline
+
+
+def test_new_action_gives_recurring_trouble_its_steps_again() -> None:
+    tour = start(Subject.FAULT, ha=False)
+    tour.act(do.FlapLink(node=3, duration=Duration(60 * SECOND)))
+    while tour.steps[-1].kind is not StepKind.RECURS:
+        tour.forward()
+    assert all(step.can_recur for step in tour.steps if step.kind is StepKind.ENDS)
+    count = len(tour.steps)
+    tour.act(do.SendMessage(node=1))
+    tour.finish(MAX_RANDOM_PRESSES)
+    assert State.TOKEN_LOST in {step.spans[0].state for step in tour.steps[count:] if step.spans}
+
+
+# Any two actions
+
+_PAIRED_ENTRIES = [entry for entry in ALL_FAULTS if entry not in FAULT_GROUPS[QDEVICE_GROUP]]
+
+
+@pytest.mark.slow
+@settings(max_examples=150 if IS_NIGHTLY else 12, phases=[Phase.generate])  # Shrinking would take hours.
+@given(data=st.data())
+def test_any_two_actions(data: st.DataObject) -> None:
+    node_count = data.draw(st.integers(2, 5), "nodes")
+    tour = start(data.draw(st.sampled_from([Subject.FAULT, Subject.TOKEN])), nodes=node_count)
+    session = tour.session
+    expected = []
+    for _ in range(2):
+        for _ in range(data.draw(st.integers(0, 8), "presses")):
+            tour.forward()
+        if data.draw(st.booleans(), "steps back") and len(tour.frames) > 1:
+            tour.back()
+        entry = data.draw(st.sampled_from(_PAIRED_ENTRIES))
+        intervention = build(tour, entry, data.draw(st.integers(1, node_count), "node"))
+        seen = session.moment
+        branch_count = len(session.branches)
+        try:
+            tour.act(intervention)
+        except ValueError:
+            assert (session.moment, len(session.branches)) == (seen, branch_count)
+            continue
+        action = session.world.applied[-1].intervention
+        assert action.at == seen.time_ns
+        unseen = session.timeline[seen.event_id + 1 : action.after_event + 1]
+        assert not any(isinstance(event.body, totem.MessagesMulticast | totem.TokenPassed) for event in unseen)
+        expected = [*(each for each in expected if each.after_event < seen.event_id), action]
+        assert [applied.intervention for applied in session.world.applied] == expected
+    if session.cursor.state.experiment is not None and not tour.stepper.is_at_outcome:
+        tour.finish(3 * MAX_RANDOM_PRESSES)
+        tour.check_cascade()

@@ -1,0 +1,173 @@
+"""Steps through a run as a user does, and checks what the steps promise."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from tests.stories.statements import PLACEHOLDER
+from totemviz.events.status import Part, State
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.narration.formatting import format_clock
+from totemviz.model.state.periods import is_part_of, list_periods
+from totemviz.model.state.spans import Span
+from totemviz.model.steps.step import Moment, Step, StepKind
+from totemviz.session.actions import apply_actions_job, show_actions
+from totemviz.session.jobs import run_job
+from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Arrival, Stepper
+from totemviz.sim.interventions import Intervention
+from totemviz.units import MS
+from totemviz.views.cluster.highlight import MARKER
+from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.cluster.scene_renderer import draw_scene
+from totemviz.views.drawing.context import RenderContext
+
+VIEW_SIZES = ((80, 19), (120, 33))
+MAX_UNDATED_NS = 500 * MS
+
+
+class Frame(NamedTuple):
+    """What the user sees. The pictures are plain text, so a difference in color doesn't count."""
+
+    moment: Moment
+    step: Step | None
+    headline: list[str]
+    highlighted: list[int]
+    pictures: list[str]
+
+
+def look(stepper: Stepper) -> Frame:
+    """Return what the user sees at the cursor, and check it against the state of the cluster."""
+    session = stepper.session
+    step = stepper.step
+    scene = build_scene(RenderContext(session, session.cursor_time_ns, step=step), stepper.layers)
+    canvases = [draw_scene(scene, *size) for size in VIEW_SIZES]
+    pictures = ["\n".join(map("".join, canvas._characters)) for canvas in canvases]
+    highlighted = sorted(nodeid for nodeid, node in scene.nodes.items() if node.highlight)
+    frame = Frame(session.moment, step, stepper.headline, highlighted, pictures)
+    assert frame.headline and not any(map(PLACEHOLDER.search, frame.headline)), frame.headline
+    assert all((MARKER in picture) == bool(step and step.spans) for picture in pictures), frame.headline
+    if step is not None and step.spans and step.kind is not StepKind.ACTION:
+        _check_change(stepper, frame, step)
+    return frame
+
+
+def _check_change(stepper: Stepper, frame: Frame, step: Step) -> None:
+    """Check that a step states a true fact with its true time, for exactly the highlighted nodes."""
+    state = stepper.session.cursor.state
+    sentence = frame.headline[0]
+    is_end = step.kind is StepKind.ENDS
+    for span in step.spans:
+        if is_end or span.end_ns is None:
+            assert (state.spans.get_state(*span.key) is span.state) != is_end, sentence
+    if nodeids := sorted({span.node for span in step.spans} - {0}):
+        assert frame.highlighted == nodeids, sentence
+        if "{who}" in (step.spans[0].row.end_text if is_end else step.spans[0].row.text):
+            who = Phraser.with_labels(state, step.moment.time_ns).name_nodes(nodeids)
+            assert re.search(rf"\b{re.escape(who)}\b", sentence, re.IGNORECASE), sentence
+    first_ns = min(span.end_ns if is_end else span.start_ns for span in step.spans)
+    if step.moment.time_ns - first_ns > MAX_UNDATED_NS and state.has_times:
+        assert format_clock(state, first_ns) in sentence
+
+
+class Tour:
+    """The frames that a user has seen in one picture, beginning with the current one."""
+
+    def __init__(self, stepper: Stepper) -> None:
+        self.stepper = stepper
+        self.session = stepper.session
+        self.frames = [look(stepper)]
+
+    @property
+    def steps(self) -> list[Step]:
+        return [frame.step for frame in self.frames[1:] if frame.step is not None]
+
+    def act(self, intervention: Intervention) -> None:
+        assert isinstance(self.session, Simulation)
+        show_actions(self.stepper, run_job(apply_actions_job(self.session, [intervention])))
+        self.frames.append(look(self.stepper))
+
+    def forward(self) -> Arrival:
+        arrival = self.stepper.forward()
+        if self.session.moment != self.frames[-1].moment:
+            self.frames.append(look(self.stepper))
+        return arrival
+
+    def back(self) -> None:
+        assert self.stepper.back()
+        self.frames = [frame for frame in self.frames if frame.moment < self.session.moment]
+        self.frames.append(look(self.stepper))
+
+    def finish(self, max_presses: int) -> None:
+        """Step to the outcome."""
+        for _ in range(max_presses):
+            if self.forward() is not Arrival.STEP:
+                break
+        assert self.stepper.is_at_outcome, "\n".join(frame.headline[0] for frame in self.frames)
+
+    def check_way_back(self) -> None:
+        """Check that each step has changed the picture, and that the other arrow key retraces all steps."""
+        frames = [frame for frame in self.frames if frame.step is not None]
+        for before, after in pairwise(frames):
+            if after.step.kind is not StepKind.OUTCOME:
+                assert set(before.pictures).isdisjoint(after.pictures), after.headline
+        self.session.show(frames[-1].step)
+        for frame in frames[-2::-1]:
+            assert self.stepper.back()
+            assert look(self.stepper) == frame
+
+    def check_cascade(self) -> None:
+        """Check the cascade links up to the cursor against everything that the parts have reported."""
+        session = self.session
+        links = [link for link in session.cascade.links if link.moment <= session.moment]
+        problems = [*_find_late_causes(links), *_find_omissions(session, links), *_find_stale_alarms(session, links)]
+        assert not problems, "\n".join([*problems, *(frame.headline[0] for frame in self.frames)])
+
+
+def _name(span: Span) -> str:
+    return f"{span.state} on {span.node or span.status.name} at {span.start_ns / 1e9:.3f} s"
+
+
+def _find_late_causes(links: Sequence[Step]) -> Iterator[str]:
+    causes = set()
+    for link in links:
+        if link.kind is not StepKind.ENDS:
+            yield from (f"{_name(span)} follows its effect" for span in link.spans if span.id in causes)
+            causes.update(cause for span in link.spans for cause in span.causes)
+
+
+def _find_omissions(session: Simulation, links: Sequence[Step]) -> Iterator[str]:
+    """Find the lasting problems without a step. Only a repeat can lack one, after a step has said that they recur."""
+    shown = [span for link in links for span in (*link.spans, *link.effects)]
+    has_recurred = any(link.kind is StepKind.RECURS for link in links)
+    for period in list_periods(session.cursor.state.spans, session.cursor_time_ns):
+        is_due = period.start_ns + period.row.after + period.row.spread < session.cursor_time_ns
+        if not period.row.card or period.row.is_moment or period.end_ns == period.start_ns or not is_due:
+            continue
+        earlier = [span for span in shown if (span.state, span.key) == (period.state, period.key)]
+        is_relapse = any(period.start_ns - span.start_ns >= 0 for span in earlier) and period.row.spread
+        if not any(is_part_of(span, period) for span in earlier) and not (earlier and (has_recurred or is_relapse)):
+            yield f"{_name(period)} has no step"
+
+
+def _find_stale_alarms(session: Simulation, links: Sequence[Step]) -> Iterator[str]:
+    """Find the problems that were announced and have ended well, but that the user must believe to be open."""
+    alarms = {}
+    for link in links:
+        for span in (*link.spans, *link.effects):
+            if link.kind is StepKind.RECURS or span.end_ns is not None:
+                alarms.pop(span.key, None)
+            elif span.row.card or span.row.end_text:
+                alarms[span.key] = span
+    log = session.cursor.state.spans
+    for key, alarm in alarms.items():
+        span = log[alarm.id]
+        while span.next_state is span.state:
+            span = log[span.end_id]
+        is_settled = span.has_recovered and span.end_ns + span.row.spread < session.cursor_time_ns
+        is_over = is_settled and log.get_state(*key) is State.OK and span.status.part is not Part.CLIENT
+        if is_over and span.row.end_text:
+            yield f"{_name(span)} is never withdrawn"
