@@ -16,6 +16,7 @@ from tests.recording.timelines import collect_spans
 from tests.recording.wire_tap import WireTap, write_packets
 from tests.views.timeline.situations import read_files
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.events.events import WORLD
 from totemviz.events.status import Part, State
 from totemviz.model.state.spans import Span
 from totemviz.recording.capture_loader import load_recording
@@ -97,6 +98,8 @@ def has_occurred(claim: Span, time_ns: int, truth: list[Span]) -> bool:
 
 
 def confirms(actual: Span, claim: Span) -> bool:
+    if claim.node == WORLD:  # A capture can show that the token was lost, but not on which hop.
+        return actual.state is claim.state
     if actual.node != claim.node:
         # A capture can't tell whether the nodes on the other side are still running.
         return (claim.state, actual.state) == (State.SEPARATED, State.REMOVED) and actual.node in claim.status.peers

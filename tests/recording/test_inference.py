@@ -312,9 +312,9 @@ def test_visit_with_retransmits_and_new_messages_is_inferred(tmp_path: Path) -> 
         event for event in recording.timeline if isinstance(event.body, DatagramSent) and event.body.kind == "mcast"
     ]
     assert [type(recording.timeline[event.cause].body) for event in mcasts] == [
+        TokenReceived,
         RetransmitChecked,
-        MessagesMulticast,
-        MessagesMulticast,
+        RetransmitChecked,
     ]
 
 

@@ -56,12 +56,13 @@ def check_timeline(recording: Recording) -> None:
         body = event.body
         if isinstance(body, MessagesMulticast):
             # The token's message count must equal the number of multicasts during the visit.
-            assert new_by_cause[event.id] == body.count
+            assert new_by_cause[event.cause] == body.count
+            assert not body.count or isinstance(timeline[event.id - 1].body, DatagramSent)
             checked = timeline[event.cause]
             received = timeline[checked.cause]
             assert isinstance(checked.body, RetransmitChecked)
             assert isinstance(received.body, TokenReceived)
-            assert new_by_cause[checked.id] == len(checked.body.resent)
+            assert new_by_cause[received.id] == len(checked.body.resent)
         elif isinstance(body, TokenPassed) and event.cause >= 0:
             received = timeline[timeline[timeline[event.cause].cause].cause].body
             assert body.token_seq == received.token_seq + 1

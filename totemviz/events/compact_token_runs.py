@@ -7,11 +7,10 @@ are generated only when they are read.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import islice
 
 import msgspec
 
-from totemviz.events.events import NO_CAUSE, UNKNOWN, Body, DatagramReceived, DatagramSent, Event
+from totemviz.events.events import NO_CAUSE, UNKNOWN, DatagramReceived, DatagramSent, Event
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import MessagesMulticast, RetransmitChecked, TokenPassed, TokenReceived
 from totemviz.protocols.totem.token import get_token_event_fields
@@ -95,31 +94,31 @@ class CompactTokenRun(msgspec.Struct, gc=False):
         """Yield the events that this run stands for, in order, with consecutive IDs that start at `id`."""
         node = self.node
         event_id = self.id
-        cause = NO_CAUSE
+        checked_id = NO_CAUSE
+        previous_ns = self.time_ns
         tokens = (wire.decode_token(data) for data in self.datagrams if data[3] == wire.ORF_TOKEN)
-        steps: Iterator[Body] = iter(())
         for time_ns, source, data in zip(self.times_ns, self.sources, self.datagrams, strict=True):
             is_token = data[3] == wire.ORF_TOKEN
             kind = wire.TYPE_NAMES[data[3]]
-            if source == node:
-                if is_token:
-                    yield Event(event_id, time_ns, node, cause, next(steps), inferred=True)
-                    cause = event_id
-                    event_id = event_id + 1
-                sent = DatagramSent(node, self.target if is_token else 0, kind, data)
-                yield Event(event_id, time_ns, node, cause, sent)
-                event_id += 1
-                continue
-            sent = DatagramSent(source, node if is_token else 0, kind, data)
-            yield Event(event_id, time_ns, source, NO_CAUSE, sent, inferred=True)
-            yield Event(event_id + 1, time_ns, node, event_id, DatagramReceived(source, event_id, kind))
-            event_id += 2
-            if is_token:
+            if source != node:
+                sent = DatagramSent(source, node if is_token else 0, kind, data)
+                yield Event(event_id, time_ns, source, NO_CAUSE, sent, inferred=True)
+                yield Event(event_id + 1, time_ns, node, event_id, DatagramReceived(source, event_id, kind))
+                event_id += 2
+            if source != node and is_token:
                 incoming = next(tokens)
-                outgoing = next(tokens)
                 received = TokenReceived(incoming.ring_id, *get_token_event_fields(incoming), UNKNOWN, UNKNOWN)
-                steps = iter((received, *infer_token_stages(incoming, outgoing, node, self.target)))
-                for body in islice(steps, 3):
-                    yield Event(event_id, time_ns, node, event_id - 1, body, inferred=True)
-                    event_id += 1
-                cause = event_id - 1
+                checked, multicast, passed = infer_token_stages(incoming, next(tokens), node, self.target)
+                yield Event(event_id, time_ns, node, event_id - 1, received, inferred=True)
+                yield Event(event_id + 1, time_ns, node, event_id, checked, inferred=True)
+                checked_id = event_id + 1
+                event_id += 2
+            elif is_token:  # As in a simulation, stage 3 ends after the packets that it sends.
+                yield Event(event_id, previous_ns, node, checked_id, multicast, inferred=True)
+                yield Event(event_id + 1, time_ns, node, event_id, passed, inferred=True)
+                yield Event(event_id + 2, time_ns, node, event_id + 1, DatagramSent(node, self.target, kind, data))
+                event_id += 3
+            elif source == node:
+                yield Event(event_id, time_ns, node, checked_id, DatagramSent(node, 0, kind, data))
+                event_id += 1
+            previous_ns = time_ns

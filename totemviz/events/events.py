@@ -210,6 +210,9 @@ MANUAL_DROP_REASON = "dropped by hand"
 KNET_LINK_DOWN_REASON = "the knet link is down"
 """The `DatagramDropped.reason` of a packet that knet discarded, because no link to the other node was up."""
 
+UNKNOWN_LOSS_REASON = "the capture doesn't show why"
+"""The `DatagramDropped.reason` of every packet in a recording."""
+
 
 class DatagramDropped(Observation, frozen=True, gc=False, tag="datagram_dropped", omit_defaults=True):
     """A copy of a datagram never reached `target`.

@@ -1,4 +1,4 @@
-"""The bodies of the events that occur only in recordings, which mark the gaps in the data.
+"""The bodies of the events that occur only in recordings, such as the gaps in the data.
 
 `totemviz.events.events` registers them and makes them available with all other events.
 """
@@ -19,6 +19,15 @@ class CaptureGap(Observation, frozen=True, gc=False, tag="not_recorded", omit_de
     """A gap in a capture: `lasted_ns` of traffic is missing, because tcpdump, its node, or its NIC was down.
 
     `lasted_ns` is `UNKNOWN` at the end of a capture whose timeline continues with logs.
+    """
+
+    lasted_ns: int
+
+
+class StallEnded(Observation, frozen=True, gc=False, tag="stall_ended"):
+    """The token moves again after a node waited `lasted_ns` for it, which is longer than in any earlier lap of its ring.
+
+    A wait counts only if it reaches the retransmit timeout, so the pauses of an idle ring aren't stalls.
     """
 
     lasted_ns: int

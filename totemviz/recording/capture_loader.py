@@ -10,7 +10,7 @@ captures are synchronized by `clock_sync`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from pathlib import Path
 
@@ -35,10 +35,11 @@ from totemviz.recording.observers.node_identity import NodeIdentities
 from totemviz.recording.observers.pending_events import PendingEventBuffer
 from totemviz.recording.observers.quorum import QuorumObserver
 from totemviz.recording.observers.restarts import find_knet_starts
-from totemviz.recording.observers.retransmits import find_late_tokens, find_lost_messages
+from totemviz.recording.observers.retransmits import find_lossy_periods, find_lost_messages
 from totemviz.recording.observers.silences import find_silences
+from totemviz.recording.observers.token_stalls import find_token_stalls
 from totemviz.recording.observers.token_timeout import estimate_token_ms, find_reload
-from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
+from totemviz.recording.observers.traffic import FOREVER_NS, Drop, Inference, Traffic
 from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.observers.writes import find_writes
 from totemviz.recording.packets.clock_sync import synchronize_clocks
@@ -292,21 +293,27 @@ def _estimate_config(collected: TrafficCollector, identities: NodeIdentities, tr
     return TotemConfig.derive(default.node_count, settings, transport=transport)
 
 
-def _list_scans(traffic: Traffic, coverage: Coverage) -> list[Iterable[Inference]]:
+def _list_scans(traffic: Traffic, coverage: Coverage) -> list[Iterable[Inference | Drop]]:
     """Return the results of the observers. Most of them read the packets only when they are iterated."""
     resets = [*coverage.iter_interruptions(), *find_knet_starts(traffic)]
     reload = find_reload(traffic)
-    reload_ns = FOREVER_NS if reload is None else reload.time_ns
+    reload_ns = FOREVER_NS if reload is None else reload.time_ns  # A reload can change the timeouts.
     return [
         resets,
         [] if reload is None else [reload],
         find_silences(traffic, coverage),
         find_link_changes(traffic, resets),
-        find_lost_messages(traffic),
+        _find_losses(traffic, coverage, reload_ns),
         find_blocked_corosync(traffic),
         find_blocked_pmxcfs(traffic),
         find_writes(traffic),
-        # These two depend on the timeouts, which a reload can change.
         find_isolations(traffic, coverage, reload_ns),
-        find_late_tokens(traffic, coverage, reload_ns),
     ]
+
+
+def _find_losses(traffic: Traffic, coverage: Coverage, reload_ns: int) -> Iterator[Inference | Drop]:
+    losses = [*find_lost_messages(traffic, coverage), *find_token_stalls(traffic, coverage, reload_ns)]
+    reports = [loss for loss in losses if isinstance(loss, Inference)]
+    yield from (loss for loss in losses if isinstance(loss, Drop))
+    yield from find_lossy_periods(reports)  # A cause must be reported before its effects.
+    yield from reports

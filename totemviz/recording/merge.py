@@ -286,7 +286,7 @@ class _Merger:
 
     def _adapt(self, body: ev.Body, lead_ns: int) -> ev.Body:
         """Return an event body with its event IDs and times converted to the merged timeline."""
-        if isinstance(body, ev.DatagramReceived) and body.sent != ev.UNKNOWN:
+        if isinstance(body, ev.DatagramReceived | ev.DatagramDropped) and body.sent != ev.UNKNOWN:
             return replace(body, sent=self._new_ids[body.sent])
         if isinstance(body, Status) and body.since_ns is not None:
             deadline_ns = None if body.deadline_ns is None else body.deadline_ns + lead_ns

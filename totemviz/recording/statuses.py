@@ -166,6 +166,9 @@ class StatusWriter:
             ev.HostLinkChanged: self._on_link,
             ev.SourceEnded: self._on_source_ended,
             ev.CaptureGap: self._on_capture_gap,
+            # These change no status, but are notable because the outcome depends on them.
+            ev.StallEnded: lambda *_: None,
+            ev.TimeoutsChanged: lambda *_: None,
         }
 
     def append(

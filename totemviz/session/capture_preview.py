@@ -15,6 +15,7 @@ from totemviz.fileio.input_streams import InputSource, ignore_progress
 from totemviz.recording.capture_loader import CaptureLoader, Recording
 from totemviz.recording.merge import MergedRecording
 from totemviz.session.explain.incidents import RecordedIncidents
+from totemviz.session.first_message import find_start_of_loss
 from totemviz.session.session import Session
 from totemviz.units import SECOND
 
@@ -54,7 +55,7 @@ class CapturePreviewSession(Session):
         self._full_session: Session | None = None
         self._error = ""
         self._is_complete = False
-        self.cursor.move_to(_find_first_problem(partial))
+        self.cursor.move_to(find_start_of_loss(partial.timeline, _find_first_problem(partial)))
         self._opened_at = self.cursor.position
         loader.on_progress = ignore_progress  # Disable progress reports, because the progress bar is gone.
         self._reader = Thread(target=self._read_rest, name="reading", daemon=True)

@@ -10,7 +10,9 @@ from msgspec import to_builtins
 
 from totemviz.events.events import RunStarted
 from totemviz.events.summary import collect_memberships, summarize_run
+from totemviz.events.timeline import CompressedTimeline
 from totemviz.fileio.filetypes import FileType
+from totemviz.model.steps.layers import Subject
 from totemviz.recording.capture_loader import CaptureLoader, Recording
 from totemviz.recording.inputs import Inputs
 from totemviz.report.renderers import render_json
@@ -18,6 +20,7 @@ from totemviz.session.capture_preview import CapturePreviewSession, read_to_firs
 from totemviz.session.explain.clock import to_datetime
 from totemviz.session.explain.incidents import RecordedIncidents
 from totemviz.session.explain.report import build_explain_report
+from totemviz.session.first_message import find_start_of_loss, find_start_of_traffic
 from totemviz.session.serialize import restore_session
 from totemviz.session.session import Session
 from totemviz.sim.scenario import load_scenario, make_default_scenario
@@ -26,7 +29,7 @@ from totemviz.sim.scenario import load_scenario, make_default_scenario
 def open_session(inputs: Inputs, *, load_fully: bool = False) -> Session:
     """Open a session: a recording at the start of its worst incident, or a simulation with the cluster running.
 
-    A large capture opens before it is fully read, unless `load_fully` is true.
+    A capture without an incident opens just before its first message. A large capture opens before it is fully read, unless `load_fully` is true.
 
     Raises:
         UserError: The inputs are invalid, or are of a type that can't be shown.
@@ -60,7 +63,14 @@ def _open_recording(inputs: Inputs, capture: Recording | None) -> Session:
     inputs.capture = capture
     session = Session(inputs.timeline)
     session.build_report = partial(build_explain_report, inputs)
-    session.cursor.move_to(RecordedIncidents(inputs.merged).first_problem_id)
+    problem_id = RecordedIncidents(inputs.merged).first_problem_id
+    if capture is not None and not problem_id:
+        assert isinstance(session.timeline, CompressedTimeline)
+        session.cursor.move_to(find_start_of_traffic(session.timeline))
+        if not any(warning.is_damage for warning in inputs.warnings):
+            session.panel = Subject.TOKEN
+        return session
+    session.cursor.move_to(find_start_of_loss(session.timeline, problem_id))
     links = (link for link in session.cascade.links if link.is_about(session.cursor.position))
     if link := next(links, None):
         session.show(link)

@@ -276,6 +276,8 @@ def _get_state_entered_style(body: totem.StateEntered) -> EventStyle:
 
 
 def _describe_membership_installed(body: totem.MembershipInstalled, node: str, state: ClusterState) -> str:
+    if body.is_preexisting:
+        return f"{node} is already in membership {body.ring_id} with {formatting.format_nodes(state, body.members)}"
     text = f"{node} installs membership {body.ring_id}" if body.ring_id.seq else f"{node} installs a membership"
     joined = set(body.joined)
     if len(body.members) == 1:

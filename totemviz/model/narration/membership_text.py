@@ -67,7 +67,9 @@ def describe_new_membership(state: ClusterState, nodeid: int) -> list[str]:
     members = state.nodes[nodeid].members
     missing = sorted(state.nodes.keys() - members)
     without = f", without {format_nodes(state, missing)}" if missing and len(members) > 1 else ""
-    return [f"{format_node(state, nodeid)} is now in {_name_membership(state, members)}{without}."]
+    is_known_to_be_old = state.latest_membership is not None and state.latest_membership.is_preexisting
+    verb = "is" if is_known_to_be_old else "is now"
+    return [f"{format_node(state, nodeid)} {verb} in {_name_membership(state, members)}{without}."]
 
 
 def _name_membership(state: ClusterState, members: tuple[int, ...]) -> str:
@@ -99,6 +101,8 @@ def describe_file_sync(state: ClusterState, now_ns: int) -> list[str]:
 def describe_latest_membership(state: ClusterState) -> list[str]:
     """Name the members of the newest membership. This is all that logs show of a healthy ring."""
     nodes = [node for node in state.nodes.values() if node.members]
+    if not nodes and state.is_recorded and not state.is_from_logs:
+        return ["The recording doesn't show the token at this point."]
     if not nodes:
         return ["No membership is known at this point."]
     latest = max(nodes, key=lambda node: node.state_since_ns)

@@ -40,6 +40,8 @@ class ClusterData:
     """Whether the state was read from logs alone, which show neither the token nor the messages."""
     are_timeouts_assumed: bool = False
     """Whether the recording doesn't state the timeouts in `run`."""
+    longest_stall_ns: int = 0
+    """The longest time that a node in a capture has waited for a token that finally came, or 0 without a stall."""
     not_modeled: tuple[str, ...] = ()
     """The settings and changes that the simulation has ignored so far."""
     missing_rules: tuple[ProtocolRule, ...] = ()

@@ -396,7 +396,7 @@ class MulticastTracker:
         to that node, or was waiting in its socket.
         """
         message = self._by_event.get(send_event_id)
-        if message is not None and self.simulated and target in message.recipients - message.received:
+        if message is not None and target in message.recipients - message.received:
             message.in_flight -= {target}
             message.lost |= {target}
             message.missed_by |= {target}
@@ -410,6 +410,11 @@ class MulticastTracker:
             if ring_id is not None and (message := self.messages.get((ring_id, seq))) is not None:
                 message.requested_by |= {nodeid}
                 message.missed_by |= {nodeid}
+
+    def record_gap(self, nodeid: int, ring_id: RingId | None, seq: int) -> None:
+        """Record that a captured node has noticed that it lacks a message, although no capture shows the loss."""
+        if ring_id is not None and (message := self.messages.get((ring_id, seq))) is not None:
+            message.missed_by |= {nodeid}
 
     def record_delivered(self, nodeid: int, ring_id: RingId, seq: int, *, is_ordered: bool = True) -> None:
         """Record that Totem delivered the message `seq` of a ring on a node.

@@ -47,6 +47,8 @@ def on_retransmit_checked(state: ClusterData, event: ev.Event, body: totem.Retra
     """Record stage 2 of a token visit in `state.visit`, and the retransmissions that the event's node requested."""
     if body.requested:
         state.multicasts.record_retransmit_request(event.node, state.get_or_add_node(event).ring_id, body.requested)
+    if body.missing and not state.is_simulated:
+        state.multicasts.record_gap(event.node, state.get_or_add_node(event).ring_id, body.missing[0][0])
     if visit := _get_current_visit(state, event):
         visit.checked = body
         visit.stage = 2
@@ -225,7 +227,12 @@ def _is_token_in_flight(state: ClusterData, source: int, target: int) -> bool:
     return position.status == "flying" and position.target == target
 
 
-# The limits of a recording
+# Recordings
+
+
+def on_stall_ended(state: ClusterData, event: ev.Event, body: ev.StallEnded) -> None:
+    """Record the stall if it is the longest of any ring."""
+    state.longest_stall_ns = max(state.longest_stall_ns, body.lasted_ns)
 
 
 def on_capture_gap(state: ClusterData, event: ev.Event, body: ev.CaptureGap) -> None:

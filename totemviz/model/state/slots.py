@@ -7,8 +7,11 @@ from enum import Enum, auto
 from itertools import islice
 from typing import NamedTuple
 
+from totemviz.events.events import UNKNOWN
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.deliveries import Message
+from totemviz.model.state.multicasts import MulticastProgress
+from totemviz.model.state.node import NodeSnapshot
 from totemviz.protocols.totem.effects import RingId
 
 
@@ -79,6 +82,14 @@ def _iter_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator[
         yield Slot(status, seq, state.deliveries.find_message(ring_id, seq))
 
 
+def _is_known_to_lack(node: NodeSnapshot, message: MulticastProgress) -> bool:
+    """Return whether a recorded node lacks a message. Only its own capture shows whether a resend has reached it."""
+    nodeid = node.info.nodeid
+    if node.seq == UNKNOWN:
+        return nodeid in message.lost
+    return nodeid in message.missed_by - message.received
+
+
 def _infer_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator[Slot]:
     """Yield the slots for captured messages that aren't in a node's delivery log yet.
 
@@ -90,10 +101,9 @@ def _infer_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator
     seqs = {seq for ring, seq in messages if ring == ring_id and seq > logged_seq}
     node = state.nodes[nodeid]
     token = node.last_token if node.ring_id == ring_id else None
-    missing = {seq for seq in seqs if nodeid in messages[ring_id, seq].requested_by}
+    missing = {seq for seq in seqs if _is_known_to_lack(node, messages[ring_id, seq])}
     if token and token.aru_addr == nodeid and aru <= token.aru < token.seq:
-        # The node lowered the aru for a message that is also missing from the capture.
-        missing |= {token.aru + 1} - seqs
+        missing.add(token.aru + 1)  # The node has lowered the aru, and hasn't received the message since.
     for seq in sorted(seqs | missing):
         progress = messages.get((ring_id, seq))
         if seq <= aru:

@@ -341,6 +341,7 @@ class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_in
         left: The nodes of the previous ring that didn't move to the new one with this node. A node that has restarted
             is in both `left` and `joined`.
         unannounced: The nodes in `left` that didn't send a leave message.
+        is_preexisting: Whether the membership formed earlier, at a time that a capture doesn't cover.
     """
 
     ring_id: RingId
@@ -348,6 +349,7 @@ class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_in
     joined: tuple[int, ...]
     left: tuple[int, ...]
     unannounced: tuple[int, ...]
+    is_preexisting: bool = False
 
 
 class MessageSubmitted(Observation, frozen=True, gc=False, tag="message_submitted"):

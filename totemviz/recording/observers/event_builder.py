@@ -27,7 +27,7 @@ from totemviz.recording.observers.node_state import NodeObserver
 from totemviz.recording.observers.pending_events import PendingEvent, PendingEventBuffer
 from totemviz.recording.observers.quorum import QuorumObserver
 from totemviz.recording.observers.token_runs import find_token_run
-from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Route, Traffic
+from totemviz.recording.observers.traffic import FOREVER_NS, Drop, Inference, Route, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 from totemviz.units import MS
@@ -79,6 +79,8 @@ class EventBuilder:
         nodes = traffic.identities.nodes
         self._observers = {node: NodeObserver(node, traffic, pending, self._count_votes) for node in nodes}
         self._in_transit: dict[_MessageKey, list[_Transmission]] = {}
+        self._drops: set[tuple[int, int, bytes]] = set()
+        """The (Unix time, receiver, bytes) of each lost copy."""
         self._agenda: list[tuple[int, int, Callable[[], None]]] = [(FOREVER_NS, 0, lambda: None)]
         self._agenda_order = count()
         self._only_captured_node = next(iter(coverage.periods)) if len(coverage.periods) == 1 else None
@@ -87,13 +89,16 @@ class EventBuilder:
                 # Another capture can show the node's first packet slightly earlier.
                 self._call_at(period.since_ns - MAX_TRANSIT_NS, partial(self._begin_capture, node))
 
-    def schedule(self, inferences: Iterable[Inference]) -> None:
+    def schedule(self, findings: Iterable[Inference | Drop]) -> None:
         """Add events that will be placed between those of the packets. They can come in any order."""
-        for inference in inferences:
-            # Any other ID comes from a corrupt message.
-            is_known_node = inference.node in self._observers or inference.node == ev.WORLD
-            if is_known_node:
-                self._call_at(inference.time_ns, partial(self._add_inference, inference))
+        for finding in findings:
+            # An ID without an observer comes from a corrupt message.
+            if isinstance(finding, Drop):
+                if finding.source in self._observers and finding.target in self._observers:
+                    self._call_at(finding.time_ns, partial(self._expect_drop, finding))
+                    self._call_at(finding.time_ns + 1, partial(self._add_drop, finding))
+            elif finding.node in self._observers or finding.node == ev.WORLD:
+                self._call_at(finding.time_ns, partial(self._add_inference, finding))
 
     def _call_at(self, time_ns: int, action: Callable[[], None]) -> None:
         heapq.heappush(self._agenda, (time_ns, next(self._agenda_order), action))
@@ -168,6 +173,18 @@ class EventBuilder:
                 self._observers[node].handle_isolation(body, event)
             case Status(part=Part.COROSYNC, state=State.OK):
                 self._observers[node].doubt_state()
+
+    def _expect_drop(self, drop: Drop) -> None:
+        self._drops.add((drop.time_ns, drop.target, drop.data))
+
+    def _add_drop(self, drop: Drop) -> None:
+        """Add the loss of a packet. If no capture has the packet, also add that it was sent."""
+        key = (drop.source, drop.knet_seq, drop.data)
+        sent = next(self._iter_transmissions(drop.time_ns, key), None) or self._add_transmission(drop.time_ns, key, 0)
+        sent.reached.add(drop.target)  # A later arrival belongs to another transmission.
+        kind = wire.TYPE_NAMES[drop.data[3]]
+        body = ev.DatagramDropped(drop.source, drop.target, ev.UNKNOWN, kind, ev.UNKNOWN_LOSS_REASON)
+        self._pending.add(drop.time_ns + 1, drop.target, body, sent.event, Rule.RING)
 
     # Uneventful token visits
 
@@ -245,19 +262,21 @@ class EventBuilder:
             if knet_seq or is_next_copy:
                 break
         else:
-            sent = self._add_transmission(time_ns, key, route)
+            sent = self._add_transmission(time_ns, key, route.target)
         sent.sent_to.add(route.target_ip)
         sent.event.rule = None
 
     def _add_arrival(self, time_ns: int, key: _MessageKey, route: Route, node: int) -> None:
         _, knet_seq, data = key
+        if (time_ns, node, data) in self._drops:
+            return  # The packet was seen on its way.
         for sent in self._iter_transmissions(time_ns, key):
             if node not in sent.reached:
                 break
             if knet_seq:
                 return  # knet drops a packet that has already arrived over another link.
         else:
-            sent = self._add_transmission(time_ns, key, route)
+            sent = self._add_transmission(time_ns, key, route.target)
         sent.reached.add(node)
         message = _decode_cached(data)
         if route.is_on_wire and not self._is_arrival_evident(time_ns, message, node):
@@ -278,11 +297,11 @@ class EventBuilder:
             return False  # A duplicate has no effect, whether or not it arrives.
         return ring.forwarded_ns.get(node, 0) >= time_ns
 
-    def _add_transmission(self, time_ns: int, key: _MessageKey, route: Route) -> _Transmission:
+    def _add_transmission(self, time_ns: int, key: _MessageKey, receiver: int) -> _Transmission:
         """Add a `DatagramSent`, which counts as inferred until a capture shows the departure."""
         source, _, data = key
         message = _decode_cached(data)
-        target = route.target if isinstance(message, wire.Token | wire.CommitToken) else 0
+        target = receiver if isinstance(message, wire.Token | wire.CommitToken) else 0
         body = ev.DatagramSent(source, target, wire.TYPE_NAMES[data[3]], data)
         sent = _Transmission(self._pending.add(time_ns, source, body, rule=Rule.PACKET_HEADERS))
         self._in_transit.setdefault(key, []).append(sent)

@@ -26,11 +26,15 @@ RECOVERY_REASON = "it forwards the commit token for the second time"
 RECOVERED_REASON = "the tokens that it sent show that recovery is complete"
 OWN_MESSAGE_REASON = "it sends a message that only an operational member can send"
 PEER_MESSAGE_REASON = "another member sends a message that requires an operational ring"
+RUNNING_RING_REASON = "it has the token of a ring that formed earlier"
 ALONE_REASON = "a later message shows that it formed a single-node ring"
 ISOLATION_REASON = f"{ALONE_REASON}, and the time is estimated from the timeouts"
 
 MAX_REACTION_NS = 5 * MS
 """The longest time between a received message and the join message that it triggers."""
+
+_MAX_RECOVERY_LAPS = 8
+"""A recovery without messages to resend takes four laps."""
 
 _JOIN_REASONS: dict[MembershipState | None, GatherReason | None] = {
     None: None,
@@ -153,9 +157,20 @@ class NodeObserver:
         if self._state in (GATHER, COMMIT):
             self._pending.add_after(event, TokenIgnored(token.ring_id, token.token_seq, "gathering"), event)
         elif self._adopt_ring(token.ring_id):
+            self._note_running_ring(token, event)
             self.visits.handle_arrival(token, event)
         else:
             self._pending.add_after(event, TokenIgnored(token.ring_id, token.token_seq, "other ring"), event)
+
+    def _note_running_ring(self, token: wire.Token, event: PendingEvent) -> None:
+        """Report a membership at the first captured token, if its ring has clearly been operational for a while."""
+        is_first = self._state is None and self.visits.passed is None and self._rings.predates_capture(token.ring_id)
+        if not is_first or token.retrans_flg or token.aru != token.seq:
+            return
+        ring = self._rings.by_id[token.ring_id]
+        keeps_moving = max(ring.last_token_seqs.values()) - token.token_seq >= ring.size > 0
+        if keeps_moving and token.token_seq > _MAX_RECOVERY_LAPS * ring.size:
+            self._enter_operational(token.ring_id, RUNNING_RING_REASON, event)
 
     def _adopt_ring(self, ring: RingId) -> bool:
         """Adopt `ring` if the node's ring is unknown, and return whether the node is in `ring`.
@@ -193,6 +208,7 @@ class NodeObserver:
                 self._handle_commit_sent(message, event)
 
     def _handle_token_sent(self, token: wire.Token, event: PendingEvent, target: int) -> None:
+        self._note_running_ring(token, event)
         is_recovering = self._state is RECOVERY
         can_hold = token.ring_id.rep == self._node and not is_recovering
         ends_visit = self.visits.handle_departure(token, event, target, can_hold=can_hold)
@@ -327,7 +343,7 @@ class NodeObserver:
         """Work out who joined and who left, as corosync does (`memb_state_operational_enter`)."""
         has_outlasted_gap = ring == self._reported_ring and not self._is_new_process
         if has_outlasted_gap or self._rings.predates_capture(ring):
-            return MembershipInstalled(ring, members, (), (), ())
+            return MembershipInstalled(ring, members, (), (), (), is_preexisting=True)
         if self._is_new_process:
             return MembershipInstalled(ring, members, members, (), ())
         old_members, stayed = self._find_origin(ring)

@@ -13,7 +13,7 @@ from operator import attrgetter
 import msgspec
 
 from totemviz.events.compact_token_runs import CompactTokenRun
-from totemviz.events.events import NO_CAUSE, Body, DatagramReceived
+from totemviz.events.events import NO_CAUSE, Body, DatagramDropped, DatagramReceived
 from totemviz.events.timeline import CompressedTimeline
 from totemviz.recording.rules import Rule
 from totemviz.recording.statuses import StatusWriter
@@ -118,6 +118,8 @@ class PendingEventBuffer:
             cause = NO_CAUSE if event.cause is None else event.cause.event_id
             if isinstance(body, DatagramReceived):
                 body = DatagramReceived(body.source, cause, body.kind)
+            elif isinstance(body, DatagramDropped):
+                body = msgspec.structs.replace(body, sent=cause)
             time_ns = event.time_ns - self.epoch_ns
             event.event_id = self.writer.append(time_ns, event.node, cause, body, event.rule is not None, event.rule)
             event.cause = None  # Otherwise, each event would keep its entire chain of causes in memory.

@@ -1,28 +1,32 @@
-"""Rule C2: lost messages and late tokens in a ring that keeps working (`totemsrp.c: orf_token_rtr`)."""
+"""Rule C2: lost messages in a ring that keeps working (`totemsrp.c: orf_token_rtr`).
+
+A request is usually on the token for only one hop, so most captures miss it. However, a node that lacks a message also
+keeps its ID in the token's `aru_addr`, and every node receives the second copy. A loss is dated when the message was
+sent, although it becomes evident only several laps later.
+"""
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterator
+from collections import OrderedDict, defaultdict
+from collections.abc import Iterable, Iterator
 from itertools import pairwise
-from typing import NamedTuple
+from operator import attrgetter
+
+import msgspec
 
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
-from totemviz.protocols.totem.seq import seq_lt
-from totemviz.recording.logs.stalls import LATE_FRACTION
+from totemviz.protocols.totem.seq import U32_MASK, seq_lt
 from totemviz.recording.observers.coverage import Coverage
-from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
+from totemviz.recording.observers.traffic import FOREVER_NS, Drop, Inference, Route, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
 REPORT_INTERVAL_NS = SECOND
-"""The interval between reports of a node's repeated requests for the same message."""
-
 MAX_SINGLE_REPORTS = 100
-"""After this many reports for a node, `REPORT_INTERVAL_NS` applies to new messages too, to limit the cost."""
+"""After this many losses or resends on a node, one is reported per `REPORT_INTERVAL_NS`, to limit the cost."""
 
 MIN_LOSSES = 3
 """The number of reported losses in a series that shows a lossy network."""
@@ -30,80 +34,224 @@ MIN_LOSSES = 3
 MAX_LOSS_INTERVAL_NS = 10 * SECOND
 """The longest time between two losses of a series."""
 
+_MAX_FOLLOWED_MESSAGES = 2048
 
-class _Loss(NamedTuple):
-    """A request (`State.MESSAGE_LOST`) or retransmission of message `seq` by `node`. The time is a Unix time."""
+
+class _Transmission(msgspec.Struct, gc=False):
+    """The latest multicast of one message.
+
+    Attributes:
+        time_ns: The Unix time of its first packet. If it wasn't captured, this is the earliest possible time.
+        token_seq: The number of the token's latest hop at that time.
+        source: The ID of the sender, or 0 if it wasn't captured.
+        knet_seq: The knet sequence number of its packets, or 0.
+        routes: The routes on which it was captured.
+        has_message: The IDs of the nodes that are known to have this copy or an earlier one.
+        lagging_node: The ID of the last node whose aru stayed just below the message, or 0.
+        requesters: The IDs of the nodes that have requested the message since then.
+        is_requested: Whether a token has had a request for it, even if the requesting node is unknown.
+    """
 
     time_ns: int
-    node: int
-    ring_id: RingId
-    state: State
-    seq: int
+    token_seq: int
+    source: int = 0
+    knet_seq: int = 0
+    data: bytes = b""
+    routes: list[Route] = []
+    has_message: tuple[int, ...] = ()
+    lagging_node: int = 0
+    requesters: tuple[int, ...] = ()
+    is_requested: bool = False
 
 
-def find_lost_messages(traffic: Traffic) -> Iterator[Inference]:
-    """Yield a status when a node requests or resends a message, and for each period in which it keeps missing some."""
-    reported_ns: defaultdict[tuple[int, RingId, State], list[int]] = defaultdict(list)
-    last_seqs: dict[tuple[int, RingId, State], int] = {}
-    for loss in _iter_losses(traffic):
-        key = loss.node, loss.ring_id, loss.state
-        times_ns = reported_ns[key]
-        is_new = last_seqs.get(key) != loss.seq and len(times_ns) < MAX_SINGLE_REPORTS
-        last_seqs[key] = loss.seq
-        if is_new or loss.time_ns - times_ns[-1] >= REPORT_INTERVAL_NS:
-            times_ns.append(loss.time_ns)
-    for (node, _, state), times_ns in reported_ns.items():
-        if state is State.MESSAGE_LOST:
-            yield from _find_lossy_periods(node, times_ns)
-        for time_ns in times_ns:
-            yield Inference(time_ns, node, Status(Part.TOKEN, state), Rule.RING)
-
-
-def _find_lossy_periods(node: int, losses_ns: list[int]) -> Iterator[Inference]:
-    series_ns: list[int] = []
-    for time_ns, next_ns in pairwise([*losses_ns, FOREVER_NS]):
-        series_ns.append(time_ns)
-        if next_ns - time_ns <= MAX_LOSS_INTERVAL_NS:
+def find_lost_messages(traffic: Traffic, coverage: Coverage) -> Iterator[Inference | Drop]:
+    """Yield each lost copy of a message and its status, and a status for each visit that resends messages."""
+    observers: dict[RingId, _RingObserver] = {}
+    for row, (time_ns, route, data) in enumerate(traffic):
+        if data[0] == knet.VERSION or data[3] not in (wire.ORF_TOKEN, wire.MCAST, wire.HOLD_CANCEL):
             continue
-        if len(series_ns) >= MIN_LOSSES:
-            yield Inference(series_ns[0], node, Status(Part.NETWORK, State.LOSSY, detail="some"), Rule.RING)
-            yield Inference(time_ns + 1, node, Status(Part.NETWORK, State.UNKNOWN), Rule.RING)
-        series_ns.clear()
+        message = wire.decode_token(data) if data[3] == wire.ORF_TOKEN else wire.decode(data)
+        assert not isinstance(message, wire.Join)
+        observer = observers.get(message.ring_id)
+        if observer is None:
+            observer = observers[message.ring_id] = _RingObserver(traffic, coverage, message.ring_id)
+        if isinstance(message, wire.Token):
+            observer.read_token(time_ns, message)
+        elif isinstance(message, wire.Mcast):
+            observer.read_multicast(row, message)
+        else:
+            observer.active_ns = time_ns
+    for observer in observers.values():
+        observer.read_end()
+        yield from observer.drops
+        yield from _thin_out(observer.reports)
 
 
-def _iter_losses(traffic: Traffic) -> Iterator[_Loss]:
-    requested: set[tuple[RingId, int]] = set()
-    for time_ns, route, data in traffic:
-        if data[3] == wire.ORF_TOKEN and len(data) > wire.TOKEN_SIZE:
-            token = wire.decode_token(data)
-            requested = set(token.rtr)
-            if token.aru_addr and (token.ring_id, token.aru + 1) in requested:  # That node has lowered aru.
-                yield _Loss(time_ns, token.aru_addr, token.ring_id, State.MESSAGE_LOST, token.aru + 1)
-        elif requested and data[3] == wire.MCAST and data[0] != knet.VERSION:
-            message = wire.decode(data)
-            assert isinstance(message, wire.Mcast)
-            if (message.ring_id, message.seq) in requested:
-                requested.clear()
-                yield _Loss(time_ns, route.source, message.ring_id, State.MESSAGE_RESENT, message.seq)
+def _thin_out(reports: list[Inference]) -> Iterator[Inference]:
+    reported_ns: defaultdict[tuple[int, State], list[int]] = defaultdict(list)
+    for report in sorted(reports, key=attrgetter("time_ns")):
+        assert isinstance(report.body, Status)
+        times_ns = reported_ns[report.node, report.body.state]
+        if len(times_ns) < MAX_SINGLE_REPORTS or report.time_ns - times_ns[-1] >= REPORT_INTERVAL_NS:
+            times_ns.append(report.time_ns)
+            yield report
 
 
-def find_late_tokens(traffic: Traffic, coverage: Coverage, until_ns: int) -> Iterator[Inference]:
-    """Yield the statuses for each token that almost timed out, but moved on before the Unix time `until_ns`."""
-    last_hops: dict[bytes, tuple[int, int]] = {}
-    warning_ns = round(LATE_FRACTION * traffic.token_ns)
-    for time_ns, _, data in traffic:
-        if data[3] != wire.ORF_TOKEN or data[0] == knet.VERSION or time_ns > until_ns:
-            continue
-        token_seq, ring = wire.peek_token_identity(data)
-        last_seq, last_ns = last_hops.setdefault(ring, (token_seq, time_ns))
-        if not seq_lt(last_seq, token_seq):
-            continue
-        last_hops[ring] = (token_seq, time_ns)
-        if not warning_ns < time_ns - last_ns < traffic.token_ns:
-            continue
-        members = traffic.rings.get_members(wire.decode_ring_id(ring))
-        late = Status(Part.TOKEN, State.TOKEN_LATE, peers=members)
-        for node in members:
-            if coverage.covers(node, last_ns, time_ns):
-                yield Inference(last_ns + warning_ns, node, late, Rule.RING)
-                yield Inference(time_ns, node, Status(Part.TOKEN, State.OK), Rule.RING)
+def find_lossy_periods(reports: Iterable[Inference]) -> Iterator[Inference]:
+    """Yield the statuses for each period in which a node keeps missing messages or tokens, according to `reports`."""
+    losses_ns: defaultdict[int, list[int]] = defaultdict(list)
+    for report in reports:
+        match report.body:
+            case Status(state=State.MESSAGE_LOST | State.TOKEN_LOST) if report.node:
+                losses_ns[report.node].append(report.time_ns)
+    for node, times_ns in losses_ns.items():
+        series_ns: list[int] = []
+        for time_ns, next_ns in pairwise([*sorted(times_ns), FOREVER_NS]):
+            series_ns.append(time_ns)
+            if next_ns - time_ns <= MAX_LOSS_INTERVAL_NS:
+                continue
+            if len(series_ns) >= MIN_LOSSES:
+                yield Inference(series_ns[0], node, Status(Part.NETWORK, State.LOSSY, detail="some"), Rule.RING)
+                yield Inference(time_ns + 1, node, Status(Part.NETWORK, State.UNKNOWN), Rule.RING)
+            series_ns.clear()
+
+
+class _RingObserver:
+    """Follows the messages of one ring.
+
+    Attributes:
+        drops: The lost copies whose bytes are known.
+        reports: The statuses of the losses and the resends.
+        active_ns: The Unix time of the last new hop, new message, or request to release the token.
+    """
+
+    def __init__(self, traffic: Traffic, coverage: Coverage, ring_id: RingId) -> None:
+        self.drops: list[Drop] = []
+        self.reports: list[Inference] = []
+        self.active_ns = 0
+        self._traffic = traffic
+        self._coverage = coverage
+        self._ring_size = traffic.rings.by_id[ring_id].size
+        self._token: wire.Token | None = None
+        self._highest_seq = 0
+        self._transmissions: OrderedDict[int, _Transmission] = OrderedDict()
+        self._last_resend = (0, 0)
+
+    def read_token(self, time_ns: int, token: wire.Token) -> None:
+        previous = self._token
+        if previous is not None and not seq_lt(previous.token_seq, token.token_seq):
+            return
+        hop_count = 0 if previous is None else (token.token_seq - previous.token_seq) & U32_MASK
+        if not 0 < hop_count <= self._ring_size:  # The capture begins here, or has missed a visit.
+            self._transmissions.clear()
+            self._highest_seq = token.seq
+        self._token = token
+        self._note_unseen_messages(token.seq)
+        self.active_ns = time_ns
+        if token.aru_addr:
+            self._read_aru(token)
+        for entry in token.rtr:
+            is_new = hop_count == 1 and previous is not None and entry not in previous.rtr
+            self._read_request(time_ns, token, entry[1], token.nodeid if is_new else 0)
+
+    def _note_unseen_messages(self, seq: int) -> None:
+        """Note that all messages up to `seq` have been sent, although the capture might lack the last ones."""
+        if not seq_lt(self._highest_seq, seq):
+            return
+        assert self._token is not None
+        count = (seq - self._highest_seq) & U32_MASK
+        for offset in range(1, min(count, _MAX_FOLLOWED_MESSAGES) + 1):
+            unseen = _Transmission(self.active_ns + offset, self._token.token_seq)
+            self._store((self._highest_seq + offset) & U32_MASK, unseen)
+        self._highest_seq = seq
+
+    def _store(self, seq: int, transmission: _Transmission) -> None:
+        self._transmissions[seq] = transmission
+        if len(self._transmissions) > _MAX_FOLLOWED_MESSAGES:
+            self._report_losses(self._transmissions.popitem(last=False)[1])
+
+    def _has_made_lap(self, transmission: _Transmission) -> bool:
+        """Return whether the token has visited every node since a transmission."""
+        assert self._token is not None
+        return (self._token.token_seq - transmission.token_seq) & U32_MASK >= self._ring_size
+
+    def _read_aru(self, token: wire.Token) -> None:
+        transmission = self._transmissions.get((token.aru + 1) & U32_MASK)
+        if transmission is not None and self._has_made_lap(transmission):
+            transmission.lagging_node = token.aru_addr
+
+    def _read_request(self, time_ns: int, token: wire.Token, seq: int, requester: int) -> None:
+        """Read an entry of the rtr list. `requester` is the ID of the node that has just added it, or 0."""
+        if seq not in self._transmissions:  # The message was sent while nothing was captured.
+            self._store(seq, _Transmission(time_ns, token.token_seq))
+        transmission = self._transmissions[seq]
+        transmission.is_requested = True
+        if requester and requester not in transmission.requesters:
+            transmission.requesters += (requester,)
+
+    def read_multicast(self, row: int, message: wire.Mcast) -> None:
+        if self._token is None:
+            return
+        packets = self._traffic.messages
+        route = self._traffic.routes[row]
+        time_ns = packets.times_ns[row]
+        if seq_lt(self._highest_seq, message.seq):
+            self._note_unseen_messages((message.seq - 1) & U32_MASK)
+            self._highest_seq = message.seq
+            self.active_ns = time_ns
+        latest = self._transmissions.get(message.seq)
+        is_resend = latest is not None and self._is_resend(latest, route, packets.seqs[row], message)
+        if latest is None or is_resend or not latest.source:
+            sent = _Transmission(time_ns, self._token.token_seq, route.source, packets.seqs[row], packets.data[row])
+            sent.has_message = (message.system_from, route.source)
+            if latest is not None and is_resend:
+                self._read_resend(latest, sent, message.system_from)
+            self._store(message.seq, sent)
+            latest = sent
+        latest.routes.append(route)
+        if not route.is_on_wire:
+            latest.has_message += route.reached
+
+    def _is_resend(self, latest: _Transmission, route: Route, knet_seq: int, message: wire.Mcast) -> bool:
+        """Return whether a packet begins another transmission, as opposed to being a late or parallel copy."""
+        if not latest.source:
+            return latest.is_requested or route.source != message.system_from
+        if (route.source, knet_seq) != (latest.source, latest.knet_seq):
+            return self._has_made_lap(latest) or latest.is_requested
+        return not knet_seq and route in latest.routes and self._has_made_lap(latest)
+
+    def _read_resend(self, lost: _Transmission, resend: _Transmission, origin: int) -> None:
+        if not lost.source:  # A resent message has the same bytes as the original.
+            lost.source = origin
+            lost.data = resend.data
+        resend.has_message += lost.has_message
+        lost.is_requested = True
+        lost.requesters += tuple(self._list_unreached_nodes(lost, resend))
+        self._report_losses(lost)
+        if self._last_resend != (resend.source, resend.token_seq):
+            self._last_resend = (resend.source, resend.token_seq)
+            status = Status(Part.TOKEN, State.MESSAGE_RESENT)
+            self.reports.append(Inference(resend.time_ns + 1, resend.source, status, Rule.RING))
+
+    def _list_unreached_nodes(self, lost: _Transmission, resend: _Transmission) -> list[int]:
+        """Return the nodes whose own captures lack a message. Only the first of them appears on the token."""
+        assert self._token is not None
+        members = self._traffic.rings.get_members(self._token.ring_id)
+        captured = set().union(*self._traffic.identities.capturing_nodes.values()).intersection(members)
+        unreached = sorted(captured - {lost.source, *resend.has_message})
+        return [node for node in unreached if self._coverage.covers(node, lost.time_ns, resend.time_ns)]
+
+    def _report_losses(self, lost: _Transmission) -> None:
+        """Report the nodes that have requested a message, or that lacked it when it was resent."""
+        if not lost.is_requested:
+            return
+        status = Status(Part.TOKEN, State.MESSAGE_LOST, peers=(lost.source,) if lost.source else ())
+        for node in sorted({*lost.requesters, lost.lagging_node} - {0, lost.source}):
+            if lost.data:
+                self.drops.append(Drop(lost.time_ns, lost.source, node, lost.knet_seq, lost.data))
+            self.reports.append(Inference(lost.time_ns + 1, node, status, Rule.RING))
+
+    def read_end(self) -> None:
+        """Report the messages that were requested, but never resent."""
+        for transmission in self._transmissions.values():
+            self._report_losses(transmission)

@@ -125,12 +125,14 @@ class TokenVisits:
         is_idle = not visit.sent and outgoing.seq == incoming.seq
         has_waited = event.time_ns - visit.start.time_ns >= self._hold_ns // 2 or visit.canceled is not None
         held = can_hold and is_idle and has_waited
-        resent = tuple(seq for seq, _ in visit.sent if seq_lte(seq, incoming.seq))
+        resends = [(seq, sent) for seq, sent in visit.sent if seq_lte(seq, incoming.seq)]
+        resent = tuple(seq for seq, _ in resends)
         check, send, passing = infer_token_stages(incoming, outgoing, self._node, target, resent, held=held)
-        checked = self._pending.add_after(visit.start, check, visit.start)
-        multicast = self._pending.add_after(visit.start, send, checked)
+        # As in a simulation, a stage ends after the packets that it sends.
+        checked = self._pending.add_after(resends[-1][1] if resends else visit.start, check, visit.start)
+        multicast = self._pending.add_after(visit.sent[-1][1] if visit.sent else visit.start, send, checked)
         for seq, sent in visit.sent:
-            sent.set_cause(checked if seq in resent else multicast)
+            sent.set_cause(visit.start if seq in resent else checked)
         if not held:
             self._pass(event, passing, multicast)
             return

@@ -35,6 +35,19 @@ class Inference(NamedTuple):
     rule: Rule
 
 
+class Drop(NamedTuple):
+    """A copy of a message that `source` sent at the Unix time `time_ns`, and that never reached `target`.
+
+    `knet_seq` is the knet sequence number of its packet, or 0 if it has none or wasn't captured.
+    """
+
+    time_ns: int
+    source: int
+    target: int
+    knet_seq: int
+    data: bytes
+
+
 class Route(msgspec.Struct, frozen=True):
     """The sender and the receiver of a packet, and how much of its way the capture shows.
 
@@ -81,6 +94,7 @@ class Traffic:
         self.routes = self._list_routes(collected.flows)
         self.end_ns = self.messages.times_ns[-1]
         self.token_ns = timeouts_ms["token"] * MS
+        self.retransmit_ns = timeouts_ms["token_retransmit"] * MS
         self.hold_ns = timeouts_ms["hold"] * MS
         self.consensus_ns = timeouts_ms["consensus"] * MS
 

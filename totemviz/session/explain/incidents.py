@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from totemviz.events.events import NodeAdded, RunStarted
+from totemviz.events.events import NodeAdded, RunStarted, StallEnded, TimeoutsChanged
 from totemviz.events.state_table import get_rank
 from totemviz.events.status import Part, State, Status
 from totemviz.model.analysis.cards import Card, Edge, Incident, list_incidents, list_outcomes, locate
@@ -50,7 +50,7 @@ class RecordedIncidents:
         self._recording = recording
         self.state = ClusterState()
         for event in recording.notable_events:
-            if isinstance(event.body, RunStarted | NodeAdded | Status):
+            if isinstance(event.body, RunStarted | NodeAdded | Status | StallEnded | TimeoutsChanged):
                 self.state.apply(event)
         self.end_ns: int = recording.timeline[-1].time_ns
         self._epoch_ns: int = recording.timeline[0].body.epoch_ns

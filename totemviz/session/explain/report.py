@@ -15,6 +15,7 @@ from totemviz.events.logcatalog.rows import LogEvent, Message
 from totemviz.fileio.filetypes import FileType
 from totemviz.formatting import format_count, join_with_and
 from totemviz.model.analysis.outcome import Outcome, build_outcome
+from totemviz.model.narration.stall_text import describe_longest_stall
 from totemviz.recording.inputs import Inputs
 from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
 from totemviz.recording.logs.parser import LogLine
@@ -44,9 +45,7 @@ _UNEVENTFUL_LOG_HINT = (
     "A crash, a power loss, or a reset can end a log without any message. If a node went down, export its log "
     f"again so that it includes the next boot, and add the logs of the other nodes: `{JOURNALCTL_COMMAND}`"
 )
-_UNEVENTFUL_CAPTURE_HINT = (
-    "Check that the capture covers the time of the problem. To step through its packets, run `totemviz replay`."
-)
+_UNEVENTFUL_CAPTURE_HINT = "Check that the capture covers the time of the problem."
 
 
 def build_explain_report(inputs: Inputs) -> Report:
@@ -58,6 +57,8 @@ def build_explain_report(inputs: Inputs) -> Report:
     """
     incidents = RecordedIncidents(inputs.merged)
     headline, sections = _describe_incidents(inputs, incidents) if incidents.ranked else _describe_lines(inputs)
+    if stall := describe_longest_stall(incidents.state):
+        headline += f" {stall}"
     return Report(
         headline=headline,
         sections=(*sections, make_bullet_section("About the input", _describe_input(inputs), "notes")),

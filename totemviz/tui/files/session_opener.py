@@ -61,7 +61,8 @@ class SessionOpener:
     ) -> None:
         """Show a session in the workspace, and then its diagnosis if it has one.
 
-        A recording with a problem opens in the Timeline view. For a simulation of the user's corosync.conf, a dialog
+        A recording with a problem opens in the Timeline view. A session that has already chosen its view, as a healthy
+        capture does, opens without the diagnosis. For a simulation of the user's corosync.conf, a dialog
         asks whether the cluster uses HA.
 
         Args:
@@ -87,12 +88,13 @@ class SessionOpener:
             return
         if session.cursor.position < 0 and not session.can_intervene:
             session.cursor.move_to(0)
-        if not session.can_intervene and len(session.timeline):
+        has_chosen_view = bool(session.panel)
+        if not session.can_intervene and len(session.timeline) and not has_chosen_view:
             _open_on_timeline_if_troubled(session)
         workspace.open(session)
         if session.example_name:
             introduce_recording(workspace)
-        else:
+        elif not has_chosen_view:
             workspace.show_report(docked=session.panel == Page.TIMELINE)
         if isinstance(session, Simulation) and session.scenario == make_default_scenario(session.conf):
             self._ask_about_ha(session.conf)

@@ -43,7 +43,7 @@ def get_tick_glyph(event: Event) -> str:
     match event.body:
         case ev.Intervened(is_scripted=False):
             return "▲"
-        case totem.MembershipInstalled():
+        case totem.MembershipInstalled(is_preexisting=False):
             return "╂"
         case ev.Intervened() | Status(state=State.TOKEN_LOST | State.MESSAGE_LOST):
             return "✖"

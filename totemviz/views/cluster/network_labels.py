@@ -57,7 +57,7 @@ def _list_multicasts(state: ClusterState, now_ns: int, layers: Collection[Layer]
         age_ns = now_ns - message.sent_ns
         recipients = message.in_flight
         if not state.multicasts.simulated and age_ns < MS and state.multicasts.count_hops_since_sent(message) == 0:
-            recipients = message.recipients  # A capture doesn't show the arrivals.
+            recipients = message.recipients - message.lost  # A capture doesn't show the arrivals.
         targets = tuple(sorted(recipients & state.nodes.keys() - {message.source}))
         is_drawable = targets and message.send_event_ids and message.source in state.nodes
         if is_drawable and (label := _label_message(state, message, layers)):

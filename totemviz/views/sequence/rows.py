@@ -514,7 +514,7 @@ def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
     match event.body:
         case totem.MembershipInstalled(ring_id=ring_id) if not ring_id.seq:  # A log can merely list the members.
             return "membership", Tone.HEAD
-        case totem.MembershipInstalled(ring_id=ring_id, joined=(), left=()) if event.inferred:  # It might be older.
+        case totem.MembershipInstalled(ring_id=ring_id, is_preexisting=True):
             return f"in membership {ring_id}", Tone.HEAD
         case totem.MembershipInstalled(ring_id=ring_id, members=members):
             text = f"new membership {ring_id}"

@@ -1,0 +1,207 @@
+"""Rule C2: tokens that were lost or late (`totemsrp.c: timer_function_token_retransmit_timeout`).
+
+While the token doesn't come back, every node resends the last one that it passed on, so a second copy alone proves
+nothing. A token was lost if its receiver did nothing until a later copy, and then continued immediately. If no capture
+shows both ends of the hop, the only sign is a ring that continues exactly when a retransmit timer expires.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgspec
+
+from totemviz.events.events import WORLD, StallEnded
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import RingId
+from totemviz.protocols.totem.seq import U32_MASK, seq_lt
+from totemviz.recording.logs.stalls import LATE_FRACTION
+from totemviz.recording.observers.coverage import Coverage
+from totemviz.recording.observers.token_visits import TIMER_TOLERANCE_NS
+from totemviz.recording.observers.traffic import FOREVER_NS, Drop, Inference, Route, Traffic
+from totemviz.recording.packets import knet
+from totemviz.recording.rules import Rule
+from totemviz.units import MS
+
+MAX_RESUME_NS = 10 * MS
+"""How soon after a resend the ring must continue. A larger value would mistake more paused nodes for lost tokens."""
+
+_EARLY_TIMER_NS = MS
+"""Corosync rounds its timers to milliseconds, and starts them just before the packet leaves."""
+
+
+class _Hop(msgspec.Struct, gc=False):
+    """One pass of the token to the next node. All times are Unix times.
+
+    Attributes:
+        route: The route on which the token was first seen.
+        first_ns: When it was first seen.
+        active_ns: The last time at which the token is known to have been moving, or was asked to move.
+        departures: The row of each copy that was seen leaving the sender.
+        has_arrived: Whether a capture on the receiver has shown a copy.
+        resent_ns: When a later copy arrived in place of a lost one, or 0.
+    """
+
+    token_seq: int
+    route: Route
+    first_ns: int
+    active_ns: int
+    departures: list[int]
+    has_arrived: bool = False
+    resent_ns: int = 0
+
+
+def find_token_stalls(traffic: Traffic, coverage: Coverage, until_ns: int) -> Iterator[Inference | Drop]:
+    """Yield each lost token and its resend, each token that almost timed out, and each stall that is the longest yet.
+
+    The timeouts are trusted only before the Unix time `until_ns`.
+    """
+    observers: dict[bytes, _RingObserver] = {}
+    for row, (time_ns, route, data) in enumerate(traffic):
+        if data[0] == knet.VERSION:
+            continue
+        if data[3] == wire.ORF_TOKEN:
+            token_seq, ring = wire.peek_token_identity(data)
+            if ring not in observers:
+                observers[ring] = _RingObserver(traffic, coverage, wire.decode_ring_id(ring), until_ns)
+            observers[ring].read_token(row, time_ns, route, token_seq)
+        elif data[3] == wire.HOLD_CANCEL:
+            for observer in observers.values():
+                observer.read_hold_cancel(time_ns)
+    for observer in observers.values():
+        observer.read_end()
+        yield from observer.findings
+
+
+class _RingObserver:
+    """Follows the token of one ring, and collects the results in `findings`."""
+
+    def __init__(self, traffic: Traffic, coverage: Coverage, ring_id: RingId, until_ns: int) -> None:
+        self.findings: list[Inference | Drop] = []
+        self._traffic = traffic
+        self._coverage = coverage
+        self._ring_id = ring_id
+        self._ring = traffic.rings.by_id[ring_id]
+        self._until_ns = until_ns
+        self._hop: _Hop | None = None
+        self._hops_by_target: dict[int, _Hop] = {}
+        self._longest_wait_ns = traffic.retransmit_ns - _EARLY_TIMER_NS
+
+    def read_hold_cancel(self, time_ns: int) -> None:
+        if self._hop is not None:
+            self._hop.active_ns = time_ns
+
+    def read_token(self, row: int, time_ns: int, route: Route, token_seq: int) -> None:
+        hop = self._hop
+        if hop is None or seq_lt(hop.token_seq, token_seq):
+            previous = hop
+            hop = self._hop = _Hop(token_seq, route, time_ns, time_ns, [])
+            self._measure_wait(hop)
+            if previous is not None and time_ns - previous.first_ns > TIMER_TOLERANCE_NS:
+                self._explain_stall(previous, hop)
+                self._check_lateness(previous.first_ns, time_ns)
+        elif token_seq != hop.token_seq:
+            return
+        if route.shows_departure:
+            hop.departures.append(row)
+        if route.reached and not route.is_on_wire and not hop.has_arrived:
+            hop.has_arrived = True
+            self._check_resend(hop, time_ns)
+
+    def read_end(self) -> None:
+        """Report a last token that was sent repeatedly, but is missing from the running capture of its receiver."""
+        hop = self._hop
+        if hop is None or hop.has_arrived or hop.route.is_on_wire or len(hop.departures) < 2:
+            return
+        target = hop.route.target
+        last_ns = self._traffic.messages.times_ns[hop.departures[-1]]
+        was_frozen = any(node == target for node, _ in self._coverage.outages)
+        if self._coverage.covers(target, hop.first_ns, last_ns + MAX_RESUME_NS) and not was_frozen:
+            self._report_drops(hop, FOREVER_NS)
+
+    # Lost tokens
+
+    def _explain_stall(self, before: _Hop, after: _Hop) -> None:
+        """Report a lost token and its resend, if that is why no hop was seen between `before` and `after`."""
+        hop_count = (after.token_seq - before.token_seq) & U32_MASK
+        is_next = hop_count == 1 and after.route.shows_departure and not self._is_direction_unknown(after.route)
+        if is_next and before.route.is_on_wire:
+            self._check_resend(before, after.first_ns)
+            if before.route.target == self._ring_id.rep and not before.resent_ns:
+                self._check_resend(before, after.first_ns - self._traffic.hold_ns)
+        if before.resent_ns and after.first_ns - before.resent_ns <= self._traffic.hold_ns + TIMER_TOLERANCE_NS:
+            self._report(before.resent_ns, before.route.source, State.TOKEN_RESENT)
+        elif before.resent_ns:  # While a link is down, knet also discards packets that a capture shows.
+            self._report(after.first_ns, WORLD, State.TOKEN_RESENT)
+        elif not is_next and hop_count < self._ring.size and after.first_ns <= self._until_ns:
+            self._check_timer(before, after)
+
+    def _is_direction_unknown(self, route: Route) -> bool:
+        """Return whether a capture could have been made at either end of a hop, as in a cluster of two nodes."""
+        return route.is_on_wire and len(self._traffic.identities.nodes) == 2
+
+    def _check_resend(self, hop: _Hop, arrived_ns: int) -> None:
+        """Report a lost token if the first copy to arrive, at `arrived_ns`, is one that was sent much later."""
+        for row in hop.departures[1:]:
+            resent_ns = self._traffic.messages.times_ns[row]
+            is_trigger = -_EARLY_TIMER_NS <= arrived_ns - resent_ns <= MAX_RESUME_NS
+            if is_trigger and resent_ns - hop.first_ns > TIMER_TOLERANCE_NS:
+                self._report_drops(hop, resent_ns)
+                hop.resent_ns = max(arrived_ns, resent_ns)
+                return
+
+    def _check_timer(self, before: _Hop, after: _Hop) -> None:
+        """Report a token that was lost out of sight, if the stall lasted a whole number of retransmit timeouts.
+
+        The loss is dated when the token was last seen, so it can be early by the time for which an idle token is held.
+        """
+        stall_ns = after.first_ns - before.active_ns
+        # The representative's timer runs while it holds the token. If another timer counts, the hold adds to the stall.
+        hold_ns = self._traffic.hold_ns
+        timer_ns = stall_ns + hold_ns if before.route.source == self._ring_id.rep else stall_ns - hold_ns
+        if self._is_timer_due(stall_ns) or self._is_timer_due(timer_ns):
+            self._report(before.active_ns, WORLD, State.TOKEN_LOST, self._ring.members)
+            self._report(after.first_ns, WORLD, State.TOKEN_RESENT)
+
+    def _is_timer_due(self, elapsed_ns: int) -> bool:
+        """Return whether a retransmit timer that started `elapsed_ns` ago has just expired."""
+        resends, excess_ns = divmod(elapsed_ns + _EARLY_TIMER_NS, self._traffic.retransmit_ns)
+        return resends > 0 and excess_ns <= MAX_RESUME_NS
+
+    def _report_drops(self, hop: _Hop, until_ns: int) -> None:
+        """Report that all copies that were sent before a Unix time were lost."""
+        messages = self._traffic.messages
+        source = hop.route.source
+        target = hop.route.target
+        for row in hop.departures:
+            if messages.times_ns[row] < until_ns:
+                drop = Drop(messages.times_ns[row], source, target, messages.seqs[row], messages.data[row])
+                self.findings.append(drop)
+        self._report(hop.first_ns, target, State.TOKEN_LOST, (source,))
+
+    def _report(self, packet_ns: int, node: int, state: State, peers: tuple[int, ...] = ()) -> None:
+        self.findings.append(Inference(packet_ns + 1, node, Status(Part.TOKEN, state, peers=peers), Rule.RING))
+
+    # Long waits
+
+    def _measure_wait(self, hop: _Hop) -> None:
+        """Report the time since the same hop of the previous lap, if no earlier lap took as long."""
+        previous = self._hops_by_target.get(hop.route.target)
+        self._hops_by_target[hop.route.target] = hop
+        if previous is None or hop.first_ns - previous.first_ns <= self._longest_wait_ns:
+            return
+        is_next_lap = (hop.token_seq - previous.token_seq) & U32_MASK == self._ring.size
+        if is_next_lap:
+            self._longest_wait_ns = hop.first_ns - previous.first_ns
+            self.findings.append(Inference(hop.first_ns, WORLD, StallEnded(self._longest_wait_ns), Rule.RING))
+
+    def _check_lateness(self, since_ns: int, moved_ns: int) -> None:
+        warning_ns = round(LATE_FRACTION * self._traffic.token_ns)
+        if not warning_ns < moved_ns - since_ns < self._traffic.token_ns or moved_ns > self._until_ns:
+            return
+        late = Status(Part.TOKEN, State.TOKEN_LATE, peers=self._ring.members)
+        for node in self._ring.members:
+            if self._coverage.covers(node, since_ns, moved_ns):
+                self.findings.append(Inference(since_ns + warning_ns, node, late, Rule.RING))
+                self.findings.append(Inference(moved_ns, node, Status(Part.TOKEN, State.OK), Rule.RING))

@@ -1,0 +1,79 @@
+"""Finds the point just before a message of a capture is sent, at which a replay can begin."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+
+from totemviz.events.compact_token_runs import CompactTokenRun
+from totemviz.events.events import DatagramDropped, DatagramSent, Event
+from totemviz.events.message_contents import ContentReader, Purpose
+from totemviz.events.timeline import CompressedTimeline, Timeline
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import TokenPassed, TokenReceived
+
+MAX_SEARCHED_MESSAGES = 2000
+"""How many messages are searched for one that isn't background traffic, so that a large capture opens quickly."""
+
+_MAX_VISIT_EVENTS = 500
+
+_FOREGROUND = frozenset({Purpose.FILE_CHANGE, Purpose.TEST_MESSAGE, Purpose.OTHER_PROGRAM})
+_BACKGROUND = frozenset(
+    {Purpose.LOCK, Purpose.HA_LOCK, Purpose.HA_STATUS, Purpose.NODE_STATUS, Purpose.CLUSTER_LOG, Purpose.CHECKSUM}
+)
+
+
+def find_start_of_traffic(timeline: CompressedTimeline) -> int:
+    """Return the ID of the event before the first message that is sent on a known ring.
+
+    Background messages count only if there are no others, and synchronization messages never count. Without any
+    message, the result is the first token pass, or 0 if there is none either.
+    """
+    first_pass = next((event.id for event in timeline if isinstance(event.body, TokenPassed)), None)
+    if first_pass is None:
+        return 0
+    reader = ContentReader()
+    background = None
+    for item, data in islice(_iter_multicasts(timeline, first_pass), MAX_SEARCHED_MESSAGES):
+        message = wire.decode(data)
+        assert isinstance(message, wire.Mcast)
+        purposes = {content.purpose for content in reader.read(message)}
+        if purposes & _FOREGROUND:
+            return _find_start_of_visit(timeline, _find_send(item, data))
+        if background is None and purposes & _BACKGROUND:
+            background = _find_send(item, data)
+    return first_pass if background is None else _find_start_of_visit(timeline, background)
+
+
+def find_start_of_loss(timeline: Timeline, problem_id: int) -> int:
+    """If the problem that an event reports begins with a lost message, return the ID of the event before it is sent.
+
+    Otherwise, return `problem_id`.
+    """
+    time_ns = timeline[problem_id].time_ns
+    for event in timeline.iter_range(timeline.position_at(time_ns - 1) + 1, timeline.position_at(time_ns) + 1):
+        if isinstance(event.body, DatagramDropped) and event.body.kind == "mcast":
+            return _find_start_of_visit(timeline, timeline[event.body.sent])
+    return problem_id
+
+
+def _iter_multicasts(timeline: CompressedTimeline, first_id: int) -> Iterator[tuple[Event | CompactTokenRun, bytes]]:
+    """Yield the bytes of each multicast from an event ID on, with the item that stores it."""
+    for item in timeline.iter_stored():
+        if isinstance(item, CompactTokenRun):
+            yield from ((item, data) for data in item.datagrams if data[3] == wire.MCAST)
+        elif item.id > first_id and isinstance(item.body, DatagramSent) and item.body.kind == "mcast":
+            yield item, item.body.data
+
+
+def _find_send(item: Event | CompactTokenRun, data: bytes) -> Event:
+    events = item.expand() if isinstance(item, CompactTokenRun) else [item]
+    return next(event for event in events if isinstance(event.body, DatagramSent) and event.body.data == data)
+
+
+def _find_start_of_visit(timeline: Timeline, sent: Event) -> int:
+    """Return the ID of the event before the sender receives the token or, if that wasn't captured, before `sent`."""
+    earlier = timeline.iter_range(max(0, sent.id - _MAX_VISIT_EVENTS), sent.id)
+    stages = [event for event in earlier if isinstance(event.body, TokenReceived | TokenPassed)]
+    is_in_visit = stages and stages[-1].node == sent.node and isinstance(stages[-1].body, TokenReceived)
+    return (stages[-1] if is_in_visit else sent).id - 1
