@@ -25,6 +25,7 @@ from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.config import TotemConfig, Transport
 from totemviz.recording.capture_problems import explain_missing_messages, iter_warnings
+from totemviz.recording.node_labels import label_nodes
 from totemviz.recording.observers.blocked_corosync import find_blocked_corosync
 from totemviz.recording.observers.blocked_pmxcfs import PMXCFS_GROUPS, find_blocked_pmxcfs
 from totemviz.recording.observers.coverage import Coverage
@@ -255,7 +256,7 @@ class CaptureLoader:
         started = RunStarted(
             world="recorded",
             title=", ".join(Path(capture.file).name for capture in self._captures if capture.file != STDIN),
-            nodes=tuple(nodes),
+            nodes=label_nodes(nodes),
             timeouts_ms=dict(config.timeouts_ms),
             transport=str(transport),
             epoch_ns=epoch_ns,

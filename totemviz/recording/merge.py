@@ -32,6 +32,7 @@ from totemviz.recording.logs.logged_event import LoggedEvent
 from totemviz.recording.logs.node_ids import identify_nodes
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.logs.restarts import date_restarts
+from totemviz.recording.node_labels import label_nodes
 from totemviz.recording.statuses import StatusWriter, is_derived
 from totemviz.units import SECOND
 
@@ -76,7 +77,7 @@ def merge_sources(logs: Logs, capture: Recording | None, conf: CorosyncConf | No
     shift_ns = 0
     if capture is None:
         has_pmxcfs = any(line.program.startswith(("pmxcfs", "pve", "watchdog-mux")) for line in logs.iter_lines())
-        started = ev.RunStarted("recorded", title, tuple(nodes), timeouts_ms, has_pmxcfs=has_pmxcfs)
+        started = ev.RunStarted("recorded", title, label_nodes(nodes), timeouts_ms, has_pmxcfs=has_pmxcfs)
         merger = _Merger(started, events, events[0].time_ns, are_timeouts_known=bool(timeouts_ms))
     else:
         shift_ns = find_capture_shift_ns(capture, logs)
@@ -139,7 +140,7 @@ def _find_logged_timeouts_ms(logs: Logs) -> dict[str, int]:
 
 def _describe_cluster(captured: ev.RunStarted, nodes: list[ev.NodeInfo], timeouts_ms: dict[str, int]) -> ev.RunStarted:
     title = f"{captured.title} and logs"
-    return replace(captured, title=title, nodes=tuple(nodes), timeouts_ms=timeouts_ms or captured.timeouts_ms)
+    return replace(captured, title=title, nodes=label_nodes(nodes), timeouts_ms=timeouts_ms or captured.timeouts_ms)
 
 
 def _check_overlap(events: list[LoggedEvent], begin_ns: int, capture: Recording, title: str) -> list[InputWarning]:

@@ -10,7 +10,8 @@ from itertools import product
 import pytest
 
 from tests.model.state.test_multicasts import get_buffered_seqs
-from tests.views.cluster.mechanism_situations import open_recording
+from tests.recording.recordings import SHIPPED
+from tests.views.cluster.mechanism_situations import open_files
 from tests.views.cluster.situations import at, seek, simulate
 from totemviz.model.state.slots import SlotStatus, list_slots
 from totemviz.model.steps.layers import resolve_layers
@@ -169,9 +170,16 @@ def test_steps_of_a_power_loss_show_their_highlight_and_the_join_messages():
 
 
 @pytest.mark.slow
-def test_capture_from_one_node_shows_its_gap_and_leaves_the_other_nodes_unknown():
-    session = seek(open_recording("packet-loss"), totem.RetransmitChecked, lambda body: body.requested)
-    event = session.cursor.event
-    for nodeid in session.cursor.state.nodes:
-        statuses = [slot.status for slot in list_slots(session.cursor.state, nodeid, 2)]
-        assert statuses == ([SlotStatus.MISSING, SlotStatus.HELD] if nodeid == event.node else [SlotStatus.UNKNOWN] * 2)
+def test_capture_from_one_node_shows_its_gap_and_leaves_a_bystander_unknown():
+    directory = SHIPPED / "packet-loss"
+    session = seek(
+        open_files(directory / "pve3.pcap.gz", directory / "authkey"),
+        totem.RetransmitChecked,
+        lambda body: body.requested,
+    )
+    sender, bystander, requester = (
+        [slot.status for slot in list_slots(session.cursor.state, nodeid, 2)] for nodeid in (1, 2, 3)
+    )
+    assert sender == [SlotStatus.DELIVERED] * 2
+    assert bystander == [SlotStatus.UNKNOWN] * 2
+    assert requester == [SlotStatus.MISSING, SlotStatus.HELD]

@@ -6,7 +6,7 @@ For complete descriptions of events, see `totemviz.model.narration.event_text`.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 
 from totemviz.events.events import UNKNOWN
 from totemviz.formatting import (
@@ -26,6 +26,8 @@ DEFAULT_WINDOW_SIZE = TOTEM_KEYS["window_size"].default or 50
 ALL_NODES = 0
 MAX_LISTED_NODES = 5
 """Maximum number of nodes that are listed individually. Longer lists use ranges."""
+
+MAX_UNSHORTENED_SEQ = 999
 
 MAX_NAMED_GUESTS = 2
 """The maximum number of guests that are listed by name. Larger groups are counted."""
@@ -131,7 +133,12 @@ def format_nodes(state: ClusterState, nodeids: Collection[int]) -> str:
     return join_with_and([*named, f"nodes {numbers}"])
 
 
-def format_seqs(seqs: Iterable[int]) -> str:
+def shorten_seq(seq: int) -> str:
+    """Format a sequence number for a picture, in which a long one shows only its last digits, as in `…45`."""
+    return str(seq) if seq <= MAX_UNSHORTENED_SEQ else f"…{seq % 100:02}"
+
+
+def format_seqs(seqs: Iterable[int], format_seq: Callable[[int], str] = str) -> str:
     """Format ascending sequence numbers, as in `39`, `39 and 41`, or `39–44`. Return `none` if there are none."""
     runs: list[list[int]] = []
     for seq in seqs:
@@ -139,12 +146,13 @@ def format_seqs(seqs: Iterable[int]) -> str:
             runs[-1][1] = seq
         else:
             runs.append([seq, seq])
-    return join_with_and((str(first) if first == last else f"{first}–{last}" for first, last in runs), if_empty="none")
+    ranges = ("–".join(map(format_seq, sorted({first, last}))) for first, last in runs)
+    return join_with_and(ranges, if_empty="none")
 
 
-def format_aru(aru: int) -> str:
+def format_aru(aru: int, format_seq: Callable[[int], str] = str) -> str:
     """Format a token's aru (all received up to) as a number, or as `none` for `NO_ARU` in a ring's first token."""
-    return "none" if aru == NO_ARU else str(aru)
+    return "none" if aru == NO_ARU else format_seq(aru)
 
 
 def format_votes(status: NodeSnapshot | QuorumChanged) -> str:

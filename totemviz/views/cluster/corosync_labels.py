@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 
 from totemviz.events.status import Part
 from totemviz.formatting import format_count, format_countdown, pluralize
-from totemviz.model.narration.formatting import format_seqs, get_window_size
+from totemviz.model.narration.formatting import format_seqs, get_window_size, shorten_seq
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import NO_ARU
 from totemviz.model.state.node import FORMING_STATES, DaemonState, NodeSnapshot
@@ -133,7 +133,7 @@ class CorosyncLabels:
             resent = self._state.multicasts.list_recovery_resends(self._nodeid, node.ring_id)
             if not resent:
                 return NO_LABEL
-            seqs = format_seqs(resent)
+            seqs = format_seqs(resent, shorten_seq)
             return create_label("recovers", tone, f"resends old message {seqs}", f"resends {seqs}")
         if timer and node.unanswered and self._now_ns > node.state_since_ns:
             return timer
@@ -150,9 +150,10 @@ class CorosyncLabels:
         missing, held = self._state.multicasts.find_gaps(self._nodeid)
         if not missing:
             return NO_LABEL
-        wordings = [f"missing {format_seqs(missing)}"]
+        gap = format_seqs(missing, shorten_seq)
+        wordings = [f"missing {gap}"]
         if held:
-            wordings.insert(0, f"{format_seqs(held)} {pluralize(held, 'waits', 'wait')} for {format_seqs(missing)}")
+            wordings.insert(0, f"{format_seqs(held, shorten_seq)} {pluralize(held, 'waits', 'wait')} for {gap}")
         return create_label("missing", Tone.PROBLEM, *wordings, term="total order")
 
     def _label_between_visits(self) -> Label:
@@ -178,12 +179,14 @@ def label_token_fields(state: ClusterState, ring: RingGroup, layers: Collection[
     visit = state.visit
     if visit and visit.received and token is visit.received:
         token = visit.apply_stages(visit.received)
-    fields = [create_label("seq", Tone.TOKEN, f"seq {token.seq}", term="seq")]
+    fields = [create_label("seq", Tone.TOKEN, f"seq {shorten_seq(token.seq)}", term="seq")]
     if Layer.ARU in layers and token.aru != NO_ARU:
-        fields.append(create_label("aru", Tone.TOKEN, f"aru {token.aru}", term="aru"))
+        fields.append(create_label("aru", Tone.TOKEN, f"aru {shorten_seq(token.aru)}", term="aru"))
     if token.rtr:
-        first = f"rtr {token.rtr[0]}{'…' if token.rtr[1:] else ''}"
-        fields.append(create_label("rtr", Tone.PROBLEM, f"rtr {format_seqs(token.rtr)}", first, term="rtr"))
+        first = f"rtr {shorten_seq(token.rtr[0])}{'…' if token.rtr[1:] else ''}"
+        fields.append(
+            create_label("rtr", Tone.PROBLEM, f"rtr {format_seqs(token.rtr, shorten_seq)}", first, term="rtr")
+        )
     return tuple(fields)
 
 

@@ -7,6 +7,7 @@ from itertools import pairwise, product
 
 from totemviz.events.events import NORMAL_DELAY_NS
 from totemviz.events.status import Part, State
+from totemviz.model.narration.formatting import shorten_seq
 from totemviz.model.narration.message_text import label_message
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import MulticastProgress
@@ -49,7 +50,8 @@ def iter_lost_packets(state: ClusterState, layers: Collection[Layer]) -> Iterato
 
 
 def _label_loss(message: MulticastProgress) -> Label:
-    return create_label("packet_lost", Tone.PROBLEM, f"✕ message {message.seq} lost", f"✕ {message.seq} lost")
+    seq = shorten_seq(message.seq)
+    return create_label("packet_lost", Tone.PROBLEM, f"✕ message {seq} lost", f"✕ {seq} lost")
 
 
 def _list_multicasts(state: ClusterState, now_ns: int, layers: Collection[Layer]) -> Iterator[PacketScene]:
@@ -72,8 +74,9 @@ def _label_message(state: ClusterState, progress: MulticastProgress, layers: Col
     if is_about_writes and message and not message.file_changes:
         return NO_LABEL
     contents = label_message(state, message.contents) if message else ()
-    number = f"{progress.seq} again" if len(progress.send_event_ids) > 1 else str(progress.seq)
-    wordings = *(f"{number}: {content}" for content in contents), f"message {number}", number, str(progress.seq)
+    seq = shorten_seq(progress.seq)
+    number = f"{seq} again" if len(progress.send_event_ids) > 1 else seq
+    wordings = *(f"{number}: {content}" for content in contents), f"message {number}", number, seq
     if layers == VALUE_ONLY and contents:
         wordings = *contents, *list_line_wordings(contents[-1])
     tone = choose_message_tone(state, message) if Layer.SLOTS in layers or Layer.ARRIVALS in layers else Tone.DATA

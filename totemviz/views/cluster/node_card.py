@@ -53,7 +53,8 @@ def _draw_title(card: Card, is_selected: bool) -> None:
     else:
         end = canvas.put(card.x, y, f" {name} ", Tone.HEAD, bold=True)
     if node.host_name != node.short_name:
-        canvas.put(end, y, choose_fitting_wording(right - end - len(status) - 2, f"{node.host_name} ", ""), Tone.DIM)
+        host_name = card.scene.shorten_host_name(node, right - end - len(status) - 3)
+        canvas.put(end, y, host_name and f"{host_name} ", Tone.DIM)
     if status and label.solid:
         canvas.put_chip(right - len(status) - 2, y, status, label.tone)
     elif status:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from totemviz.model.narration.formatting import format_node
+from totemviz.model.narration.formatting import format_node, shorten_seq
 from totemviz.model.narration.message_text import describe_message
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.slots import Slot, SlotStatus, list_slots
 from totemviz.model.steps.layers import NODE_DETAIL_LAYERS, Layer
 from totemviz.protocols.totem.states import GATHER
+from totemviz.short_names import shorten_names
 from totemviz.views.cluster.parts import draw_timeout_bar
 from totemviz.views.cluster.scene import ClusterScene, NodeScene
 from totemviz.views.cluster.value_labels import choose_message_tone
@@ -81,7 +82,8 @@ def _draw_title(canvas: Canvas, scene: ClusterScene, node: NodeScene, box: Regio
     if is_acting:
         for y in range(box.y, title.bottom + title.y - box.y):
             canvas.put(box.x, y, " " * box.width, Tone.INK, phase.tone if node.is_forming else Tone.TOKEN)
-    name = choose_fitting_wording(title.width - 4, node.short_name, f"node {node.nodeid}", str(node.nodeid))
+    names = shorten_names([each.short_name for each in scene.nodes.values()], title.width - 4)
+    name = choose_fitting_wording(title.width - 4, names.get(node.short_name, node.short_name), str(node.nodeid))
     x = canvas.put(title.x + 1, title.y, name, name_tone, bold=True) + 1
     if is_selected:
         x = canvas.put(title.x, title.y, f"[{name}] ", name_tone, bold=True)
@@ -92,7 +94,7 @@ def _draw_title(canvas: Canvas, scene: ClusterScene, node: NodeScene, box: Regio
         end -= len(text) + 1
     has_bar = Layer.TIMERS in scene.layers and box.height < 3
     if node.host_name != node.short_name and not has_bar:
-        canvas.put(x, title.y, choose_label([node.host_name], end - x), host_tone)
+        canvas.put(x, title.y, scene.shorten_host_name(node, end - x), host_tone)
     return Region() if is_acting else Region(x, title.y, end - x, 1)
 
 
@@ -113,7 +115,7 @@ def _draw_agreement(canvas: Canvas, scene: ClusterScene, node: NodeSnapshot, lin
 
 
 def _draw_slots(canvas: Canvas, scene: ClusterScene, nodeid: int, line: Region) -> None:
-    widths = (len(f"({slot.seq})") for slot in list_slots(scene.state, nodeid, MAX_SLOTS))
+    widths = (len(f"({shorten_seq(slot.seq)})") for slot in list_slots(scene.state, nodeid, MAX_SLOTS))
     width = max((len("(10)"), *widths))
     gap = 1 if _GOOD_SLOT_COUNT * (width + 1) <= line.width + 1 else 0
     count = min(MAX_SLOTS, (line.width + gap) // (width + gap))
@@ -122,8 +124,9 @@ def _draw_slots(canvas: Canvas, scene: ClusterScene, nodeid: int, line: Region) 
 
 
 def _draw_slot(canvas: Canvas, scene: ClusterScene, slot: Slot, region: Region, *, is_tight: bool) -> None:
-    text, tooltip = (template.format(slot.seq) for template in _SLOT_TEXTS[slot.status])
-    text = text.center(region.width)
+    text, tooltip = _SLOT_TEXTS[slot.status]
+    text = text.format(shorten_seq(slot.seq)).center(region.width)
+    tooltip = tooltip.format(slot.seq)
     tone = _SLOT_TONES.get(slot.status) or choose_message_tone(scene.state, slot.message)
     x, y = region.offset
     if slot.status is SlotStatus.DELIVERED:

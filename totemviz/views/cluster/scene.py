@@ -13,10 +13,13 @@ from totemviz.model.state.rings import RingStatus
 from totemviz.model.state.watched_line import WatchedLine
 from totemviz.model.state.writes import WriteProgress
 from totemviz.model.steps.layers import VALUE_ONLY, Layer
+from totemviz.short_names import shorten_names
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.drawing.text import choose_fitting_wording
+from totemviz.views.drawing.text import choose_fitting_wording, choose_label
+
+MIN_SHORTENED_NAME = 6
 
 
 class Label(NamedTuple):
@@ -318,6 +321,12 @@ class ClusterScene:
     def shows_ring(self) -> bool:
         """Whether the ring and the token are drawn. A lesson can hide them to show the problem that they solve."""
         return self.layers != VALUE_ONLY
+
+    def shorten_host_name(self, node: NodeScene, width: int) -> str:
+        """Return the host name that follows a node's letter, in at most `width` cells, or "" if there is no room."""
+        is_worth_shortening = width >= MIN_SHORTENED_NAME and len(node.short_name) == 1
+        names = shorten_names([each.host_name for each in self.nodes.values()], width) if is_worth_shortening else {}
+        return choose_label([names.get(node.host_name, node.host_name)], width)
 
     def get_sender_tone(self, nodeid: int) -> Tone:
         """Return the color of the data that a node has written."""

@@ -9,8 +9,14 @@ from collections.abc import Collection, Iterator, Sequence
 
 from totemviz.events.events import UNKNOWN
 from totemviz.formatting import format_count, pluralize
-from totemviz.model.narration.formatting import format_aru, format_node, format_nodes, format_seqs, get_miss_count
-from totemviz.model.narration.token_text import name_messages
+from totemviz.model.narration.formatting import (
+    format_aru,
+    format_node,
+    format_nodes,
+    format_seqs,
+    get_miss_count,
+    shorten_seq,
+)
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.token import TokenVisit
@@ -39,14 +45,15 @@ def label_stages(state: ClusterState, visit: TokenVisit, layers: Collection[Laye
 
 
 def _label_messages(kind: str, tone: Tone, verb: str, seqs: Sequence[int]) -> Label:
-    return create_label(kind, tone, f"{verb} {name_messages(seqs)}", f"{verb} {format_seqs(seqs)}")
+    numbers = format_seqs(seqs, shorten_seq)
+    return create_label(kind, tone, f"{verb} {pluralize(seqs, 'message', 'messages')} {numbers}", f"{verb} {numbers}")
 
 
 def _label_receive(token: totem.TokenReceived) -> Iterator[Label]:
-    aru = token.my_aru
+    aru = shorten_seq(token.my_aru)
     if token.is_behind:
         yield create_label("sees_gap", Tone.PROBLEM, f"sees a gap after {aru}", "sees a gap")
-    elif aru > 0:
+    elif token.my_aru > 0:
         yield create_label(
             "reads_token", Tone.TEXT, f"has everything up to {aru}", f"has all up to {aru}", f"has up to {aru}"
         )
@@ -72,7 +79,7 @@ def _label_retransmit_check(state: ClusterState, check: totem.RetransmitChecked)
 def _label_multicast(state: ClusterState, nodeid: int, multicast: totem.MessagesMulticast) -> Iterator[Label]:
     if seqs := multicast.seqs:
         yield _label_messages("sends", Tone.DATA, "sends", seqs)
-        yield create_label("raises_seq", Tone.TEXT, f"seq {seqs[0] - 1} → {seqs[-1]}")
+        yield create_label("raises_seq", Tone.TEXT, f"seq {shorten_seq(seqs[0] - 1)} → {shorten_seq(seqs[-1])}")
     elif multicast.queued > 0:
         yield create_label("window_full", Tone.TEXT, "can't send: the window is full", "window is full")
     # The message was queued too late for this visit.
@@ -86,12 +93,13 @@ def _label_pass(
     state: ClusterState, visit: TokenVisit, token: totem.TokenPassed, layers: Collection[Layer]
 ) -> Iterator[Label]:
     if Layer.ARU in layers and visit.received:
+        aru = shorten_seq(token.aru)
         if token.aru != visit.received.aru:
-            yield create_label("changes_aru", Tone.TEXT, f"aru {format_aru(visit.received.aru)} → {token.aru}")
+            yield create_label("changes_aru", Tone.TEXT, f"aru {format_aru(visit.received.aru, shorten_seq)} → {aru}")
         elif token.aru < token.seq:
-            yield create_label("keeps_aru", Tone.TEXT, f"aru stays {token.aru}")
+            yield create_label("keeps_aru", Tone.TEXT, f"aru stays {aru}")
         if token.aru < token.seq and token.aru_addr == visit.node:
-            lacks = f"lacks {token.aru + 1}"
+            lacks = f"lacks {shorten_seq(token.aru + 1)}"
             yield create_label("limits_aru", Tone.PROBLEM, f"because it {lacks}", lacks)
             return
     if token.held and state.token.status in ("at", "held"):

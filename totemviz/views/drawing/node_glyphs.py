@@ -30,7 +30,8 @@ def format_node_set(state: ClusterState, nodeids: Collection[int]) -> str:
 def get_short_label(state: ClusterState, nodeid: int) -> str:
     """Return the letter of a node or, if it has none, its node ID."""
     node = state.nodes.get(nodeid)
-    return (node is not None and node.info.letter) or str(nodeid)
+    letter = "" if node is None or state.is_recorded else node.info.letter  # A recorded node's label can be long.
+    return letter or str(nodeid)
 
 
 def draw_state_name(node: NodeSnapshot) -> Span:

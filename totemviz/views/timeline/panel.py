@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from totemviz.events.status import Part, State
 from totemviz.model.analysis.cards import Card
+from totemviz.short_names import shorten_names
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import truncate
@@ -132,6 +133,7 @@ class Panel:
                 names = surface.history.abbreviate_nodes(lane.nodes, width)
                 if not names and lane.part is not Part.GUEST:
                     names = "all"
+                names = shorten_names(surface.history.names.values(), width).get(names, names)
                 surface.canvas.put(1, y, truncate(names, width), Tone.HEAD, bold=True)
             previous_nodes = lane.nodes
             draw_lane(surface, y, lane)

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from rich.cells import cell_len
 
-from totemviz.model.narration.formatting import format_node
+from totemviz.model.narration.formatting import format_node, shorten_seq
 from totemviz.model.narration.message_text import describe_message, label_message
 from totemviz.model.state.deliveries import Configuration, Message
 from totemviz.model.state.order_table import (
@@ -237,7 +237,8 @@ class _BlockPainter:
         canvas.put(column.x - len(column.skip), y, column.skip, Tone.FAINT if column.skip == _SKIP else Tone.MEMBERSHIP)
         if isinstance(column.item, Message):
             self._explain_message(column.item, Region(column.x, y, column.width, 1 + self._line_count))
-            canvas.put(column.x + 1, y, str(column.item.seq), Tone.DIM if column.item.file_changes else Tone.FAINT)
+            seq = shorten_seq(column.item.seq)
+            canvas.put(column.x + 1, y, seq, Tone.DIM if column.item.file_changes else Tone.FAINT)
             return
         name = fit_text(f" {self._name_configuration(column.item)}", column.width)
         canvas.put(column.x, y, name, Tone.MEMBERSHIP)

@@ -1,0 +1,35 @@
+"""Short forms of host names that keep the part in which the names differ."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from os.path import commonprefix
+
+
+def shorten_names(names: Collection[str], width: int) -> dict[str, str]:
+    """Return a distinct form of at most `width` characters for each name, or {} if there are no such forms.
+
+    For example, `pve-frankfurt-01.example.com` can become `…furt-01`. A name that fits stays as it is.
+    """
+    stems = _remove_common_ending(names, width)
+    for head in (0, width - 1, (width - 1) // 2):
+        forms = {name: name if len(name) <= width else _cut(stems[name], width, head) for name in names}
+        if len(set(forms.values())) == len(forms):
+            return forms
+    return {}
+
+
+def _remove_common_ending(names: Collection[str], width: int) -> dict[str, str]:
+    """Remove the whole words with which all long names end, such as their domain."""
+    ending = commonprefix([name[::-1] for name in names if len(name) > width])[::-1]  # noqa: RUF071 - not paths
+    words = re.search(r"\..*", ending) or re.search(r"[-_]\D*$", ending)
+    return {name: name.removesuffix(words[0]) or name if words else name for name in names}
+
+
+def _cut(text: str, width: int, head: int) -> str:
+    """Replace the middle of a text that is too long with an ellipsis, and keep `head` characters before it."""
+    if len(text) <= width:
+        return text
+    tail = width - head - 1
+    return f"{text[:head]}…{text[len(text) - tail :]}"
