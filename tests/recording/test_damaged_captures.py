@@ -138,7 +138,9 @@ def load_with_extra_capture(example: str, extra: str) -> Recording:
 
 
 def test_lost_token_is_not_blamed_on_a_node_when_captures_are_combined() -> None:
-    events = load_with_extra_capture("packet-loss", "packet-loss-pve1.pcap.gz").notable_events
+    directory = RECORDINGS / "packet-loss"
+    captures = [directory / "pve1.pcap.gz", directory / "pve3.pcap.gz"]
+    events = load_recording(captures, Keyring.load([directory / "authkey"])).notable_events
     states = {span.state for span in collect_spans(events)}
     assert State.LOSSY in states
     assert State.SILENT not in states

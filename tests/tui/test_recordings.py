@@ -28,7 +28,7 @@ async def test_recording_is_two_selections_from_the_start_screen() -> None:
         await user.command("about")
         assert "HA isn't running." in user.text
         await user.press("escape")
-        assert "18:52:17." in user.lines[0], "the cursor is just before the first write"
+        assert "18:52:18.00" in user.lines[0], "the cursor is just before the first write"
 
 
 @pytest.mark.slow
@@ -106,6 +106,7 @@ async def test_first_recording_steps_through_the_three_messages_of_each_write() 
         await user.press("enter")
         await user.wait_until(lambda: user.workspace.session.example_name)
         await user.settle()
+        await user.press("v")  # The recording opens on the ring, and the next subject is the write.
         for file_name in ("100.conf", "101.conf"):
             await user.press("right")
             await user.press(*["right"] * 5)

@@ -141,6 +141,7 @@ class State(StrEnum):
     TOKEN_RESENT = auto()
     MESSAGE_RESENT = auto()
     WRITE_RECOVERED = auto()
+    WRITE_MISSED = auto()
     CAUGHT_UP = auto()
     FILE_WRITTEN = auto()
     GUEST_MIGRATED = auto()

@@ -36,7 +36,6 @@ class ExampleRecording:
         fault_time: When that was done, with a time zone. The logs and captures don't contain this time.
         limitations: Sentences about how the recording differs from one of a production cluster.
         starts_with_write: Whether the first thing that was done is a write, which a capture does show.
-        simulation_remark: A sentence that explains why the cards of the simulation differ, or "".
     """
 
     name: str
@@ -46,7 +45,6 @@ class ExampleRecording:
     fault_time: datetime
     limitations: tuple[str, ...]
     starts_with_write: bool = False
-    simulation_remark: str = ""
 
     @property
     def directory(self) -> Path:

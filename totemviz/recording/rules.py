@@ -10,7 +10,7 @@ from enum import Enum
 
 
 class Rule(Enum):
-    """An inference from logs (L1 to L9) or from packet captures (C1 to C7).
+    """An inference from logs (L1 to L10) or from packet captures (C1 to C7).
 
     Attributes:
         label: The short name that status reports and the manual use, such as `C4`.
@@ -68,6 +68,11 @@ class Rule(Enum):
         "its guests are assumed to have gone down when another node first missed the host.",
         "`watchdog-mux.c`",
     )
+    ISOLATION = (
+        "L10",
+        "If a node is silent in a capture while it logs that it has no link to any other node, it is isolated.",
+        "The `partition` recording",
+    )
     PACKET_HEADERS = (
         "C1",
         "Packet headers identify the nodes. Packets that appear in several captures are used to align their clocks. "
@@ -76,7 +81,8 @@ class Rule(Enum):
     )
     RING = (
         "C2",
-        "Tokens and join messages show token visits, packet loss, protocol states, timeouts, and memberships.",
+        "Tokens and join messages show token visits, packet loss, protocol states, timeouts, and memberships. If no "
+        "capture shows the hop, a token counts as lost when the ring continues just as a retransmit timer expires.",
         "`totemsrp.c`",
     )
     VOTES = (

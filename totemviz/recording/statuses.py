@@ -107,6 +107,13 @@ class _Board:
             self._reports[node][key] = _Report(status, {self.source})
         return self.write(node, replace(status, rule=self._rule))
 
+    def infer(self, node: int, status: Status, rule: Rule) -> None:
+        """Report a status that follows from the current event only by another rule."""
+        current_rule = self._rule
+        self._rule = rule.label
+        self.report(node, status)
+        self._rule = current_rule
+
     def set_all(self, node: int, parts: Collection[Part], state: State) -> None:
         """Put those of a node's parts that have ever reported into one state."""
         for status in self.list_statuses(node, parts):
@@ -395,7 +402,20 @@ class StatusWriter:
             status = Status(Part.KNET, State.OK)
         else:
             return self._board.cause  # The links to the other nodes might be down.
+        self._report_isolation(node)
         return self._board.report(node, status)
+
+    def _report_isolation(self, node: int) -> None:
+        """Report a silent node as isolated if its log shows that it is running without links, and report the end."""
+        board = self._board
+        if board.source is not _Source.LOG:
+            return
+        peers = sorted(set(self._nodes) - {node})
+        has_no_links = self._unreachable[node].issuperset(peers)
+        if has_no_links and board.get_state(node, Part.COROSYNC) is State.SILENT:
+            board.infer(node, Status(Part.NETWORK, State.ISOLATED, peers=tuple(peers)), Rule.ISOLATION)
+        elif not has_no_links and board.get_state(node, Part.NETWORK) is State.ISOLATED:
+            board.infer(node, Status(Part.NETWORK, State.OK), Rule.ISOLATION)
 
     def _forget_links(self, node: int) -> None:
         self._links[node].clear()

@@ -11,6 +11,7 @@ from totemviz.model.analysis.cards import Card
 from totemviz.model.analysis.history import History
 from totemviz.session.jobs import Job, run_world_job
 from totemviz.sim.host.threads import HostModel
+from totemviz.sim.status.routine_writes import RoutineWriteReporter
 from totemviz.sim.world import World
 
 if TYPE_CHECKING:
@@ -131,6 +132,8 @@ def compare_with_scenario(scenario: Scenario, conf: CorosyncConf, fault_ns: int)
         fault_ns: The time of the fault, relative to the start of the recording. The scenario's first fault is shown at
             this time.
     """
-    faults = (action for action in scenario.interventions if get_action_row(action.to_event_body()).card)
+    faults = [action for action in scenario.interventions if get_action_row(action.to_event_body()).card]
     times_ns = [int(action.at) for action in faults] or [int(action.at) for action in scenario.interventions]
-    return ComparisonRun(scenario, conf, offset_ns=min(times_ns, default=0) - fault_ns)
+    run = ComparisonRun(scenario, conf, offset_ns=min(times_ns, default=0) - fault_ns)
+    RoutineWriteReporter(run.world.statuses, reports_successes=not faults)
+    return run

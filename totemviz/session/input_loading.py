@@ -29,7 +29,8 @@ from totemviz.sim.scenario import load_scenario, make_default_scenario
 def open_session(inputs: Inputs, *, load_fully: bool = False) -> Session:
     """Open a session: a recording at the start of its worst incident, or a simulation with the cluster running.
 
-    A capture without an incident opens just before its first message. A large capture opens before it is fully read, unless `load_fully` is true.
+    A capture without an incident opens just before its first message. A large capture opens before it is fully
+    read, unless `load_fully` is true.
 
     Raises:
         UserError: The inputs are invalid, or are of a type that can't be shown.

@@ -6,8 +6,8 @@
 | Rule | Modules |
 |---|---|
 | C1 | `node_identity`, `coverage`, `restarts` |
-| C2 | `ring_facts`, `token_visits`, `token_runs`, `node_state`, `isolation`, `retransmits`, `token_stalls` |
-| C2 | `token_timeout` |
+| C2 | `ring_facts`, `token_visits`, `token_runs`, `node_state`, `isolation`, `token_timeout` |
+| C2 (losses) | `retransmits`, `token_stalls` |
 | C3 | `quorum` |
 | C4 | `links`, `silences` |
 | C5 | `blocked_pmxcfs` |

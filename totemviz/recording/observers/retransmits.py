@@ -7,6 +7,7 @@ sent, although it becomes evident only several laps later.
 
 from __future__ import annotations
 
+import struct
 from collections import OrderedDict, defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
@@ -35,6 +36,9 @@ MAX_LOSS_INTERVAL_NS = 10 * SECOND
 """The longest time between two losses of a series."""
 
 _MAX_FOLLOWED_MESSAGES = 2048
+_READ_TYPES = frozenset({wire.ORF_TOKEN, wire.MCAST, wire.HOLD_CANCEL})
+_TOKEN_FIELDS = struct.Struct("<13xII4xI12s")
+"""The token fields seq, token_seq, aru_addr, and ring ID."""
 
 
 class _Transmission(msgspec.Struct, gc=False):
@@ -67,16 +71,15 @@ class _Transmission(msgspec.Struct, gc=False):
 def find_lost_messages(traffic: Traffic, coverage: Coverage) -> Iterator[Inference | Drop]:
     """Yield each lost copy of a message and its status, and a status for each visit that resends messages."""
     observers: dict[RingId, _RingObserver] = {}
-    for row, (time_ns, route, data) in enumerate(traffic):
-        if data[0] == knet.VERSION or data[3] not in (wire.ORF_TOKEN, wire.MCAST, wire.HOLD_CANCEL):
-            continue
-        message = wire.decode_token(data) if data[3] == wire.ORF_TOKEN else wire.decode(data)
+    for row, follows_quiet_hops in _iter_informative_rows(traffic):
+        time_ns = traffic.messages.times_ns[row]
+        message = wire.decode(traffic.messages.data[row])
         assert not isinstance(message, wire.Join)
         observer = observers.get(message.ring_id)
         if observer is None:
             observer = observers[message.ring_id] = _RingObserver(traffic, coverage, message.ring_id)
         if isinstance(message, wire.Token):
-            observer.read_token(time_ns, message)
+            observer.read_token(time_ns, message, follows_quiet_hops)
         elif isinstance(message, wire.Mcast):
             observer.read_multicast(row, message)
         else:
@@ -85,6 +88,35 @@ def find_lost_messages(traffic: Traffic, coverage: Coverage) -> Iterator[Inferen
         observer.read_end()
         yield from observer.drops
         yield from _thin_out(observer.reports)
+
+
+def _iter_informative_rows(traffic: Traffic) -> Iterator[tuple[int, bool]]:
+    """Yield the rows of the tokens, multicasts, and hold cancel messages, and whether tokens were skipped before each.
+
+    Most tokens only repeat that all nodes have all messages. Of each series of these, only the ends are needed.
+    """
+    quiet_fields = None
+    last_token_seq = 0
+    skipped_row = 0
+    for row, data in enumerate(traffic.messages.data):
+        kind = data[3]
+        if data[0] == knet.VERSION or kind not in _READ_TYPES:
+            continue
+        fields = None
+        if kind == wire.ORF_TOKEN and len(data) == wire.TOKEN_SIZE:
+            seq, token_seq, aru_addr, ring = _TOKEN_FIELDS.unpack_from(data)
+            fields = None if aru_addr else (seq, ring)
+            if fields and fields == quiet_fields:
+                if token_seq > last_token_seq:
+                    last_token_seq = token_seq
+                    skipped_row = row
+                continue
+            last_token_seq = token_seq
+        if skipped_row:
+            yield skipped_row, True
+            skipped_row = 0
+        quiet_fields = fields
+        yield row, False
 
 
 def _thin_out(reports: list[Inference]) -> Iterator[Inference]:
@@ -137,12 +169,12 @@ class _RingObserver:
         self._transmissions: OrderedDict[int, _Transmission] = OrderedDict()
         self._last_resend = (0, 0)
 
-    def read_token(self, time_ns: int, token: wire.Token) -> None:
+    def read_token(self, time_ns: int, token: wire.Token, follows_quiet_hops: bool) -> None:
         previous = self._token
         if previous is not None and not seq_lt(previous.token_seq, token.token_seq):
             return
         hop_count = 0 if previous is None else (token.token_seq - previous.token_seq) & U32_MASK
-        if not 0 < hop_count <= self._ring_size:  # The capture begins here, or has missed a visit.
+        if not (follows_quiet_hops or 0 < hop_count <= self._ring_size):  # The capture has missed the previous visit.
             self._transmissions.clear()
             self._highest_seq = token.seq
         self._token = token

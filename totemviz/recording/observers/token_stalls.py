@@ -97,7 +97,10 @@ class _RingObserver:
         if hop is None or seq_lt(hop.token_seq, token_seq):
             previous = hop
             hop = self._hop = _Hop(token_seq, route, time_ns, time_ns, [])
-            self._measure_wait(hop)
+            last_lap_hop = self._hops_by_target.get(route.target, hop)
+            self._hops_by_target[route.target] = hop
+            if time_ns - last_lap_hop.first_ns > self._longest_wait_ns:
+                self._report_wait(last_lap_hop, hop)
             if previous is not None and time_ns - previous.first_ns > TIMER_TOLERANCE_NS:
                 self._explain_stall(previous, hop)
                 self._check_lateness(previous.first_ns, time_ns)
@@ -107,7 +110,8 @@ class _RingObserver:
             hop.departures.append(row)
         if route.reached and not route.is_on_wire and not hop.has_arrived:
             hop.has_arrived = True
-            self._check_resend(hop, time_ns)
+            if len(hop.departures) > 1:
+                self._check_resend(hop, time_ns)
 
     def read_end(self) -> None:
         """Report a last token that was sent repeatedly, but is missing from the running capture of its receiver."""
@@ -185,12 +189,8 @@ class _RingObserver:
 
     # Long waits
 
-    def _measure_wait(self, hop: _Hop) -> None:
-        """Report the time since the same hop of the previous lap, if no earlier lap took as long."""
-        previous = self._hops_by_target.get(hop.route.target)
-        self._hops_by_target[hop.route.target] = hop
-        if previous is None or hop.first_ns - previous.first_ns <= self._longest_wait_ns:
-            return
+    def _report_wait(self, previous: _Hop, hop: _Hop) -> None:
+        """Report the time between two hops to the same node, unless the capture has missed a lap between them."""
         is_next_lap = (hop.token_seq - previous.token_seq) & U32_MASK == self._ring.size
         if is_next_lap:
             self._longest_wait_ns = hop.first_ns - previous.first_ns

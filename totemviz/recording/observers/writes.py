@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from totemviz.events.message_contents import ContentReader, Purpose
 from totemviz.events.multicast_dissector import extract_recovered_message, iter_dcdb_messages, iter_file_changes
 from totemviz.events.status import Part, State, Status
 from totemviz.formatting import format_count
@@ -81,6 +82,7 @@ class _WriteObserver:
         self._reported_ns: dict[int, int] = {}
         self._recovered: set[tuple[RingId, int]] = set()
         self._updates: Counter[RingId] = Counter()
+        self._versions: dict[tuple[RingId, int], int] = {}
         self._first_syncs: dict[RingId, _Sync] = {}
         self._unreplicated: dict[int, _Write] = {}
 
@@ -103,6 +105,9 @@ class _WriteObserver:
         ring_id = message.ring_id
         if ring_id in self._first_syncs:
             return
+        for content in () if self._rings.predates_capture(ring_id) else ContentReader().read(message):
+            if content.purpose is Purpose.SYNC_STATE and content.version >= 0:
+                self._versions[ring_id, message.system_from] = content.version
         for body in iter_dcdb_messages(message):
             match body:
                 case StateMessage(type=DfsmMessageType.UPDATE):
@@ -130,7 +135,7 @@ class _WriteObserver:
                 self._unreplicated[write.node] = write
                 yield write.report(ring.first_ns, State.WRITE_UNREPLICATED)
         if ring_id in self._first_syncs:
-            yield from self._settle_sync(ring, self._first_syncs[ring_id])
+            yield from self._settle_sync(ring_id, ring, self._first_syncs[ring_id])
 
     def _find_unreplicated_write(self, ring: ObservedRing, old_ring: RingId, survivors: list[int]) -> _Write | None:
         """Return the last write of the only node that left a ring, if no survivor has it."""
@@ -142,7 +147,7 @@ class _WriteObserver:
             return None
         return write if all(seq_lt(ring.entries[node].aru, write.seq) for node in survivors) else None
 
-    def _settle_sync(self, ring: ObservedRing, sync: _Sync) -> Iterator[Inference]:
+    def _settle_sync(self, ring_id: RingId, ring: ObservedRing, sync: _Sync) -> Iterator[Inference]:
         sides = list(ring.origins.values())
         writes = [self._unreplicated.pop(node) for node in ring.members if node in self._unreplicated]
         # The updates don't name their receivers, so these are known only if two sides merge.
@@ -153,9 +158,24 @@ class _WriteObserver:
         is_overwritten = bool(lost) or len(followers) > len(leaders)
         state = State.TREE_REPLACED if is_overwritten else State.CAUGHT_UP
         # One update is for the root directory, which holds the version.
-        detail = format_count(max(1, sync.updates - 1), "changed file")
+        files = format_count(max(1, sync.updates - 1), "changed file")
+        if lost:
+            yield from self._report_missed_writes(ring, leaders, followers)
         for node in followers:
+            detail = self._compare_versions(ring_id, sync.leader, node) if is_overwritten else files
             status = Status(Part.REPLICATION, state, peers=(sync.leader,), detail=detail)
             yield Inference(sync.time_ns, node, status, Rule.WRITES)
         for write in writes:
             yield write.report(sync.time_ns, State.WRITE_LOST if write in lost else State.WRITE_RESTORED)
+
+    def _report_missed_writes(self, ring: ObservedRing, writers: list[int], absent: list[int]) -> Iterator[Inference]:
+        """Yield the last write of each node in the ring that it came from, which raised the winning version."""
+        for node in writers:
+            if write := self._last_writes.get((ring.entries[node].ring_id, node)):
+                yield write.report(write.time_ns, State.WRITE_MISSED, tuple(absent))
+
+    def _compare_versions(self, ring_id: RingId, leader: int, node: int) -> str:
+        """Return a phrase with the two versions, or "" if they are unknown or didn't decide."""
+        best = self._versions.get((ring_id, leader), 0)
+        own = self._versions.get((ring_id, node), best)
+        return f"version {best} instead of {own}" if best > own else ""

@@ -140,6 +140,9 @@ class RecordedIncidents:
         firsts = [*_list_earlier_host_problems(incident), *(worst.roots or [worst])]
         if firsts[-1].span.state is State.TOKEN_TIMEOUT:  # The next step might show which node was missing.
             firsts.append(worst)
+        isolated = {card.span.node for card in firsts if card.span.state is State.ISOLATED}
+        # The log of an isolated node has already shown why it was silent.
+        firsts = [card for card in firsts if not (card.span.state is State.SILENT and card.span.node in isolated)]
         hints: dict[str, str] = {}
         for card in _select_steps(incident):
             hint = card.span.row.hint

@@ -40,13 +40,10 @@ def _load_recording(workspace: Workspace, recording: ExampleRecording, open_sess
 def introduce_recording(workspace: Workspace) -> None:
     """Show a notice that explains what to look for in the newly opened example recording.
 
-    If the cursor is at the start, it moves to the time of the recording's fault. The session must be a bundled
-    example recording.
+    The session must be a bundled example recording.
     """
     session = workspace.session
     recording = find_recording(session.example_name)
-    if session.cursor.position <= 0:  # Nothing went wrong, so skip the idle seconds at the start.
-        session.cursor.seek_time(recording.get_fault_time_ns(session.timeline))
     workspace.start_demo(session.now_ns)
     workspace.show_notice(f"{recording.look_for} For caveats, press {workspace.keymap.describe('about')}.")
 

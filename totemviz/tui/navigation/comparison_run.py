@@ -34,14 +34,12 @@ class _Option(NamedTuple):
         create: Returns the second run, or None if the option no longer applies.
         fault: The fault of an example recording, or None.
         key: A stable identifier for an option whose title can change. If it is "", the title identifies the option.
-        remark: A sentence for the notice that introduces the second run, or "".
     """
 
     title: str
     create: Callable[[], compare.ComparisonRun | None]
     fault: KnownFault | None = None
     key: str = ""
-    remark: str = ""
 
 
 class ComparisonRunController:
@@ -131,7 +129,7 @@ class ComparisonRunController:
         event = example.find_fault_event(session.timeline)
         fault = KnownFault(example.fault, fault_ns if event is None else event.time_ns)
         title = f"A simulation of the same {'writes' if example.starts_with_write else 'fault'}"
-        return [_Option(title, create, fault, remark=example.simulation_remark)]
+        return [_Option(title, create, fault)]
 
     def set_visible(self, visible: bool) -> None:
         """Start or end the comparison with a second run, without switching to the Timeline view.
@@ -192,7 +190,7 @@ class ComparisonRunController:
             return
         model = self._comparison.world.scenario.host_model
         is_other_model = isinstance(workspace.session, Simulation) and workspace.simulation.scenario.host_model != model
-        remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else option.remark
+        remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else ""
         if workspace.session.is_demo_unfinished and not workspace.clock.playing:
             remark = f"Press {workspace.keymap.describe('play')} to run both to the end."
         place = "upper" if is_other_model and model is HostModel.ARTICLE else "lower"

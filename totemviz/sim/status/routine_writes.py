@@ -1,0 +1,93 @@
+"""The steps of replication that a capture reports, for a simulation that is shown next to a recording.
+
+Other simulations don't report them, because there the user's own actions already show each write.
+"""
+
+from __future__ import annotations
+
+from totemviz.events import events as ev
+from totemviz.events.multicast_dissector import extract_file_path, extract_recovered_message, iter_dcdb_messages
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.pmxcfs.effects import ChangeCommitted
+from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
+from totemviz.protocols.pmxcfs.wire import DfsmMessageType, StateMessage
+from totemviz.protocols.totem import wire
+from totemviz.sim.status.board import Reporter, StatusBoard
+
+
+class RoutineWriteReporter(Reporter):
+    """Reports successful writes, writes that recovery resends, nodes that catch up, and writes that come back.
+
+    Successful writes are reported only if `reports_successes` is true, because their cards would crowd out an incident.
+    """
+
+    def __init__(self, board: StatusBoard, *, reports_successes: bool) -> None:
+        super().__init__(board)
+        self._reports_successes = reports_successes
+        self._paths: dict[int, str] = {}
+        self._last_writes: dict[int, tuple[str, TreeEntry]] = {}
+        """The path and the result of each node's latest write."""
+        self._stranded: dict[int, TreeEntry] = {}
+        """The write that only one node had when it crashed, by node ID."""
+        self._restored: set[TreeEntry] = set()
+        self._leader = 0
+        self._recovered: set[bytes] = set()
+        board.listen(self._on_write_started, ev.WriteStarted)
+        board.listen(self._on_write_finished, ev.WriteFinished)
+        board.listen(self._on_crash, ev.NodePoweredOff, ev.ProcessKilled)
+        board.listen(self._on_packet, ev.DatagramSent)
+        board.listen(self._on_commit, ChangeCommitted)
+
+    def _on_write_started(self, node: int, body: ev.WriteStarted) -> None:
+        if body.write > 0:
+            self._paths[body.write] = body.path
+
+    def _on_write_finished(self, node: int, body: ev.WriteFinished) -> None:
+        path = self._paths.pop(body.write, "")
+        if not path or body.result is None or body.result < 0:
+            return
+        if self._reports_successes:
+            self._board.report_moment(node, Status(Part.CLIENT, State.FILE_WRITTEN, detail=path))
+        pmxcfs = self._world.hosts[node].pmxcfs
+        if pmxcfs is not None and (entry := pmxcfs.memdb.lookup(path)):
+            self._last_writes[node] = (path, entry)
+
+    def _on_crash(self, node: int, body: ev.NodePoweredOff | ev.ProcessKilled) -> None:
+        if node not in self._last_writes:
+            return
+        path, entry = self._last_writes.pop(node)
+        others = (host.pmxcfs for host in self._world.hosts.values() if host.nodeid != node)
+        if all(pmxcfs is None or pmxcfs.memdb.lookup(path) != entry for pmxcfs in others):
+            self._stranded[node] = entry
+
+    def _on_packet(self, node: int, body: ev.DatagramSent) -> None:
+        if body.kind != "mcast":
+            return
+        if (recovered := extract_recovered_message(body.data)) is not None:
+            self._on_recovered(node, recovered)
+            return
+        message = wire.decode(body.data)
+        assert isinstance(message, wire.Mcast)
+        for content in iter_dcdb_messages(message):
+            if isinstance(content, StateMessage) and content.type == DfsmMessageType.UPDATE_COMPLETE:
+                self._leader = message.system_from
+
+    def _on_recovered(self, node: int, message: wire.Mcast) -> None:
+        data = message.encode()
+        if data not in self._recovered and extract_file_path(data):
+            self._recovered.add(data)
+            self._board.report_moment(message.system_from, Status(Part.CLIENT, State.WRITE_RECOVERED, peers=(node,)))
+
+    def _on_commit(self, node: int, body: ChangeCommitted) -> None:
+        """Handle a node that adopts the leader's files. `WriteReporter` reports it if that undoes a write."""
+        is_startup = not (self._last_writes or self._stranded)
+        if not body.rows or is_startup or node == self._leader:
+            return
+        if self._stranded.pop(node, None) is not None:
+            return
+        is_restored = self._stranded.get(self._leader) in body.rows
+        state = State.TREE_REPLACED if is_restored else State.CAUGHT_UP
+        self._board.report_moment(node, Status(Part.REPLICATION, state, peers=(self._leader,)))
+        if is_restored and self._stranded[self._leader] not in self._restored:
+            self._restored.add(self._stranded[self._leader])
+            self._board.report_moment(self._leader, Status(Part.CLIENT, State.WRITE_RESTORED))
