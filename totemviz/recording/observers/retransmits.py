@@ -71,9 +71,12 @@ class _Transmission(msgspec.Struct, gc=False):
 def find_lost_messages(traffic: Traffic, coverage: Coverage) -> Iterator[Inference | Drop]:
     """Yield each lost copy of a message and its status, and a status for each visit that resends messages."""
     observers: dict[RingId, _RingObserver] = {}
+    data = b""
     for row, follows_quiet_hops in _iter_informative_rows(traffic):
         time_ns = traffic.messages.times_ns[row]
-        message = wire.decode(traffic.messages.data[row])
+        if traffic.messages.data[row] != data:  # The copies of a packet are usually consecutive.
+            data = traffic.messages.data[row]
+            message = wire.decode(data)
         assert not isinstance(message, wire.Join)
         observer = observers.get(message.ring_id)
         if observer is None:
@@ -164,6 +167,8 @@ class _RingObserver:
         self._traffic = traffic
         self._coverage = coverage
         self._ring_size = traffic.rings.by_id[ring_id].size
+        captured = set().union(*traffic.identities.capturing_nodes.values())
+        self._captured_members = captured.intersection(traffic.rings.get_members(ring_id))
         self._token: wire.Token | None = None
         self._highest_seq = 0
         self._transmissions: OrderedDict[int, _Transmission] = OrderedDict()
@@ -188,7 +193,7 @@ class _RingObserver:
 
     def _note_unseen_messages(self, seq: int) -> None:
         """Note that all messages up to `seq` have been sent, although the capture might lack the last ones."""
-        if not seq_lt(self._highest_seq, seq):
+        if seq == self._highest_seq or seq_lt(seq, self._highest_seq):
             return
         assert self._token is not None
         count = (seq - self._highest_seq) & U32_MASK
@@ -267,10 +272,7 @@ class _RingObserver:
 
     def _list_unreached_nodes(self, lost: _Transmission, resend: _Transmission) -> list[int]:
         """Return the nodes whose own captures lack a message. Only the first of them appears on the token."""
-        assert self._token is not None
-        members = self._traffic.rings.get_members(self._token.ring_id)
-        captured = set().union(*self._traffic.identities.capturing_nodes.values()).intersection(members)
-        unreached = sorted(captured - {lost.source, *resend.has_message})
+        unreached = sorted(self._captured_members - {lost.source, *resend.has_message})
         return [node for node in unreached if self._coverage.covers(node, lost.time_ns, resend.time_ns)]
 
     def _report_losses(self, lost: _Transmission) -> None:

@@ -30,14 +30,14 @@ from totemviz.model.narration.event_text import describe_event
 from totemviz.model.state.cluster import ClusterState
 from totemviz.protocols.corosync.effects import DaemonExited
 from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
-from totemviz.protocols.totem.effects import Log, RingId, TokenReceived
+from totemviz.protocols.totem.effects import Log, MembershipInstalled, RingId, TokenReceived
 from totemviz.protocols.totem.wire import Mcast, WireError, decode
 
 MAX_DISPLAYED_BYTES = 16
 OMITTED_FIELDS = {
     *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
     *((WriteStarted, "content"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
-    (WatchdogChanged, "timeout_ns"),
+    *((WatchdogChanged, "timeout_ns"), (MembershipInstalled, "is_preexisting")),
 }
 """The (body type, field) pairs that transcripts omit.
 
