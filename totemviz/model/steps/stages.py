@@ -135,7 +135,7 @@ def _is_membership_phase(state: ClusterState, event: ev.Event) -> bool:
         return state.is_simulated and state.nodes[event.node].state_since_ns == event.time_ns
     if isinstance(body, totem.MessagesMulticast):
         return body.count > 0 and state.nodes[event.node].state == RECOVERY
-    return isinstance(body, totem.MembershipInstalled)
+    return isinstance(body, totem.MembershipInstalled) and not body.is_preexisting
 
 
 def _is_token_resend(state: ClusterState, event: ev.Event) -> bool:

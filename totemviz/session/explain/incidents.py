@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from totemviz.events.events import NodeAdded, RunStarted
+from totemviz.events.events import NodeAdded, RunStarted, StallEnded, TimeoutsChanged
 from totemviz.events.state_table import get_rank
 from totemviz.events.status import Part, State, Status
 from totemviz.model.analysis.cards import Card, Edge, Incident, list_incidents, list_outcomes, locate
@@ -50,7 +50,7 @@ class RecordedIncidents:
         self._recording = recording
         self.state = ClusterState()
         for event in recording.notable_events:
-            if isinstance(event.body, RunStarted | NodeAdded | Status):
+            if isinstance(event.body, RunStarted | NodeAdded | Status | StallEnded | TimeoutsChanged):
                 self.state.apply(event)
         self.end_ns: int = recording.timeline[-1].time_ns
         self._epoch_ns: int = recording.timeline[0].body.epoch_ns
@@ -140,6 +140,9 @@ class RecordedIncidents:
         firsts = [*_list_earlier_host_problems(incident), *(worst.roots or [worst])]
         if firsts[-1].span.state is State.TOKEN_TIMEOUT:  # The next step might show which node was missing.
             firsts.append(worst)
+        isolated = {card.span.node for card in firsts if card.span.state is State.ISOLATED}
+        # The log of an isolated node has already shown why it was silent.
+        firsts = [card for card in firsts if not (card.span.state is State.SILENT and card.span.node in isolated)]
         hints: dict[str, str] = {}
         for card in _select_steps(incident):
             hint = card.span.row.hint
