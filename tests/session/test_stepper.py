@@ -184,9 +184,10 @@ def test_message_behind_a_lost_one_is_held_back_and_then_both_are_delivered() ->
 def test_lost_token_has_a_step_when_it_is_resent() -> None:
     session = simulate(3)
     session.intervene(do.DropToken())
-    *_, lost, resent = check_steps(Stepper(session, TOKEN, skips_idle_ring=True), at(6))
+    *_, lost, resent, arrived, outcome = check_steps(Stepper(session, TOKEN, skips_idle_ring=True), at(6))
     assert lost.spans[0].state is State.TOKEN_LOST
     assert session.timeline[resent.moment.event_id].body.kind == "orf_token"
+    assert (arrived.kind, outcome.kind) == (StepKind.LATE_TOKEN, StepKind.OUTCOME)
 
 
 @pytest.mark.parametrize(("size", "nodes"), [(StepSize.HOP, 3), (StepSize.LAP, 1)])

@@ -26,7 +26,8 @@ PRECISION_NS = 100 * MS
 def list_false_statements(player: Player) -> list[str]:
     session = player.session
     session.history.update(session.cursor_time_ns)
-    return [*_find_placeholders(session), *_find_incomplete_causes(session), *_find_wrong_merges(session)]
+    checks = _find_placeholders, _find_incomplete_causes, _find_incomplete_outcome, _find_wrong_merges
+    return [problem for check in checks for problem in check(session)]
 
 
 def _find_placeholders(session: Session) -> Iterator[str]:
@@ -55,6 +56,30 @@ def _find_incomplete_causes(session: Session) -> Iterator[str]:
     if periods := [period for period in list_periods(log, phraser.now_ns) if period.is_outcome]:
         for sentence in summarize(log, periods, phraser):
             yield from _check_cause(log, periods, sentence)
+
+
+def _find_incomplete_outcome(session: Session) -> Iterator[str]:
+    """Check the causes and the guests in the headline of an experiment's outcome."""
+    stepper = open_stepper(session)
+    experiment = stepper.step and stepper.step.experiment
+    if experiment is None or experiment.is_brief:
+        return
+    state = session.cursor.state
+    periods = list_periods(state.spans, session.cursor_time_ns)
+    effects = [period for period in periods if period.is_outcome and period.id >= experiment.start_id]
+    for sentence in stepper.headline if effects else ():
+        yield from _check_cause(state.spans, effects, _list_nodes(session, sentence))
+    text = _list_nodes(session, " ".join(stepper.headline))
+    for vmid, nodeid in re.findall(r"VM (\d+) now runs on <(\d+)>", text):
+        if session.world.guests.running_on[f"vm:{vmid}"] != [int(nodeid)]:
+            yield f"VM {vmid} runs elsewhere: {text}"
+
+
+def _list_nodes(session: Session, sentence: str) -> str:
+    """Name the nodes in a sentence as `_ListingPhraser` does."""
+    marks = {node.info.letter: f"<{nodeid}>" for nodeid, node in session.cursor.state.nodes.items()}
+    sentence = re.sub(r"[Aa]ll \d+ nodes", "".join(marks.values()), sentence)
+    return re.sub(r"\b[A-Z]\b", lambda letter: marks.get(letter[0], letter[0]), sentence)
 
 
 def _check_cause(log: SpanLog, spans: list[Span], sentence: str) -> Iterator[str]:

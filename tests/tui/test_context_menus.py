@@ -181,7 +181,7 @@ async def test_fault_key_and_enter_cut_the_power_and_then_restore_it(subject_key
         assert not user.simulator.selected_node
 
 
-@pytest.mark.parametrize(("keys", "nodeid"), [("xx", 3), ("nxx", 1), ("xdisk", 3), ("3x", 1)])
+@pytest.mark.parametrize(("keys", "nodeid"), [("xx", 3), ("nxx", 1), ("xdisk", 3), ("3x", 3)])
 async def test_second_key_or_another_view_lists_all_faults(keys: str, nodeid: int) -> None:
     async with drive(TotemvizApp(started()), (80, 24)) as user:
         await user.press(*keys)

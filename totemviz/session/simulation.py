@@ -289,7 +289,7 @@ class Simulation(Session):
         if problem := reason.explain_no_effect(new.world):
             new.world.close_disks()
             raise ValueError(problem)
-        has_later_action = any(each.intervention.after_event >= moment.event_id for each in old.world.applied)
+        has_later_action = len(old.world.applied) > len(new.world.applied)
         is_shared = bool(self.branch_tree.children(old)) or moment.event_id < old.forked_at
         if old.world.now_ns > self.cursor_time_ns or has_later_action or is_shared:
             new.created_by_intervention = True

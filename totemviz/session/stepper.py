@@ -12,7 +12,7 @@ from enum import Enum, auto
 
 import msgspec
 
-from totemviz.events.events import Event
+from totemviz.events.events import Event, Intervened
 from totemviz.events.status import Status
 from totemviz.model.debugger.cursor import FINE_CHECKPOINT_INTERVAL
 from totemviz.model.state.experiment import Experiment
@@ -325,7 +325,8 @@ class Stepper:
         if self.is_guided or session.is_growing:
             return None
         now_ns = session.cursor_time_ns
-        is_instant_over = session.cursor.position == session.timeline.position_at(now_ns)
+        following = None if session.cursor.at_end else session.timeline[session.cursor.position + 1]
+        is_instant_over = following is None or following.time_ns > now_ns or isinstance(following.body, Intervened)
         if is_instant_over and now_ns == session.end_ns:
             first = next(iter(state.ended_experiments), state.experiment)
             whole = first and msgspec.structs.replace(first, is_brief=False)

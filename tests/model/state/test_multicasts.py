@@ -125,8 +125,8 @@ def test_stepping_through_ring_formation_and_back():
         assert stepper.step == step
     bodies = [session.timeline[step.moment.event_id].body for step in steps if step.kind is StepKind.MEMBERSHIP]
     formation = [getattr(body, "state", type(body).__name__) for body in bodies]
-    assert formation[:8] == [*["DatagramSent"] * 4, *["COMMIT"] * 2, *["RECOVERY"] * 2], "gather stops at its join"
-    assert formation[8] == "MessagesMulticast", "A's last message is sent again"
+    assert formation[:4] == ["DatagramSent", "DatagramSent", "COMMIT", "RECOVERY"], "gather stops at its join"
+    assert formation[4] == "MessagesMulticast", "A's last message is sent again"
 
 
 def test_a_ring_id_that_is_reused_after_a_power_failure_starts_empty() -> None:

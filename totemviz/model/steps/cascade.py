@@ -15,7 +15,7 @@ from dataclasses import replace
 from operator import attrgetter
 
 from totemviz.events.actions import get_action_row, measure_action_ns
-from totemviz.events.events import Event, EventId, Intervened
+from totemviz.events.events import Event, EventId, Intervened, NodeAdded
 from totemviz.events.status import State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.model.state.settling import QUIET_NS
@@ -89,6 +89,8 @@ class Cascade:
                     self._read_report(event)
                 elif type(event.body) in VISIT_STAGE_TYPES:
                     self._has_visit_moved_on = True
+                elif type(event.body) is NodeAdded:
+                    self._extend_last_link(Moment(event.time_ns, event.id))
             self._event_count = end
         self._release_due(time_ns)
 
@@ -104,8 +106,11 @@ class Cascade:
         if event.id in self._spans:
             self._read_change(previous and self._spans[previous.id], self._spans[event.id], moment)
             self._release_next(moment, is_instant_over=False)
-        # If a report has no step of its own, as when a fenced node's daemons stop, include it in the previous step.
-        if self.links and self.links[-1].moment == (event.time_ns, event.id - 1):
+        self._extend_last_link(moment)
+
+    def _extend_last_link(self, moment: Moment) -> None:
+        """Include an event in the step just before it, as when a fenced node's daemons stop, unless it has its own."""
+        if self.links and self.links[-1].moment == (moment.time_ns, moment.event_id - 1):
             self.links[-1] = replace(self.links[-1], moment=moment)
 
     def _read_action(self, action: Span, moment: Moment) -> None:

@@ -59,7 +59,8 @@ class _Outcome:
             yield from self._describe_repair(repaired)
         elif self._experiment.is_brief and self._state.visit is not None:
             yield self._describe_write() or self._describe_delivery()
-            yield from self._describe_costs()
+            if costs := list(self._describe_costs()):
+                yield from (*costs, "the membership didn't change")
             return
         else:
             yield self._describe_survived_faults()
@@ -109,8 +110,7 @@ class _Outcome:
         assert state.visit is not None and state.last_intervention is not None
         node = state.nodes[state.last_intervention.node or state.visit.node]
         members = node.members or (node.info.nodeid,)
-        result = pluralize(members, "kept its membership, and has", "kept their membership, and have")
-        return f"{self._phraser.name_nodes(members)} {result} every message up to {node.aru}"
+        return f"{self._phraser.name_nodes(members)} {pluralize(members, 'has', 'have')} every message up to {node.aru}"
 
     # What it cost
 
@@ -171,7 +171,7 @@ class _Outcome:
         if clauses:
             yield join_with_and(clauses)
         elif now:
-            yield "no guest has changed its node"
+            yield "all guests run where they did before"
 
     def _describe_moves(self, guests: Sequence[Span]) -> list[str]:
         if len(guests) > MAX_LISTED_MOVES:

@@ -15,6 +15,7 @@ from totemviz.model.narration.situation import find_refusal
 from totemviz.model.narration.status_commands import describe_missing_response, render_ha_manager_status
 from totemviz.model.state.token import InFlightPacket
 from totemviz.model.state.watched_values import find_watched_path
+from totemviz.model.steps.step import StepKind
 from totemviz.protocols.corosync.vote_table import compute_majority
 from totemviz.session.actions import AppliedActions, apply_actions_job
 from totemviz.sim.interventions import (
@@ -92,6 +93,8 @@ class InterventionController:
         has_failed = is_rejected or find_refusal(state.spans, state.time_ns) is not None
         is_narrated = is_write or has_failed or workspace.step is not None or workspace.guiding_lesson is not None
         sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
+        if (step := workspace.step) is not None and step.kind is StepKind.ACTION and workspace.guiding_lesson is None:
+            sentences = workspace.stepper.headline[1:2]  # The notice takes the place of the second sentence.
         if isinstance(applied[0], SendMessage) and state.nodes[applied[0].node].queue > 1:
             sentences = ["Corosync packs small messages that wait together into one."]
         elif actions.held_stage:

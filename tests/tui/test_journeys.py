@@ -1,0 +1,112 @@
+"""Plays every journey through the real interface. `tests/stories/README.md` describes the format."""
+
+from __future__ import annotations
+
+from itertools import takewhile
+from pathlib import Path
+
+import pytest
+
+from tests.session.tour import Frame, Tour, look
+from tests.stories.player import Player
+from tests.stories.runner import compare_output, run_command, wrap
+from tests.stories.script import Line, parse_story
+from tests.stories.statements import list_false_statements
+from tests.tui.harness import User, drive
+from totemviz.model.narration.formatting import list_node_labels
+from totemviz.model.steps.step import StepKind
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.workspace import state
+from totemviz.units import SECOND
+
+DIRECTORY = Path(__file__).with_name("journeys")
+MAX_PRESSES = 50
+
+
+class Traveler:
+    """A user who notes each headline."""
+
+    def __init__(self, user: User) -> None:
+        self._user = user
+        self._start = user.workspace.session.moment
+        self._frames: list[Frame] = []
+
+    async def run(self, line: Line) -> None:
+        line.output = []
+        match line.words:
+            case ["press", *words]:
+                for key, _, count in (word.partition("*") for word in words):
+                    for _ in range(int(count or 1)):
+                        await self._user.press(key)
+                        line.output += self._note(key)
+            case ["click", text]:
+                await self._user.click_text(text)
+                line.output += self._note("click")
+            case ["finish"]:
+                await self._finish(line)
+            case ["rewind"]:
+                await self._rewind()
+
+    def _note(self, key: str) -> list[str]:
+        """Check the screen, and return its lines for the journey. A menu has none."""
+        user = self._user
+        if user.app.screen is not user.simulator:
+            return []
+        frame = look(user.workspace.stepper)
+        sentences = user.simulator.narration.sentences
+        assert sentences[0] == frame.headline[0]
+        self._frames = [*(each for each in self._frames if each.moment < frame.moment), frame]
+        nodes = "".join(list_node_labels(user.workspace.state, frame.highlighted))
+        is_outcome = frame.step is not None and frame.step.kind is StepKind.OUTCOME
+        text = " ".join(sentences if is_outcome else sentences[:2])
+        return wrap(f"{key:5} {frame.moment.time_ns / SECOND:6.1f} s  {nodes or '-':4} {text}")
+
+    async def _finish(self, line: Line) -> None:
+        user = self._user
+        for _ in range(MAX_PRESSES):
+            await user.press("right")
+            line.output += self._note("right")
+            if user.workspace.stepper.is_at_outcome:
+                break
+        assert user.workspace.stepper.is_at_outcome
+        assert " ".join(self._frames[-1].headline) in " ".join(user.text.split()), user.text
+        Tour(user.workspace.stepper).check_cascade()
+
+    async def _rewind(self) -> None:
+        session = self._user.workspace.session
+        headlines = {}
+        for _ in range(2 * MAX_PRESSES):
+            headlines[session.moment] = self._user.simulator.narration.sentences[0]
+            if session.moment <= self._start or session.cursor.state.last_intervention is None:
+                break
+            await self._user.press("left")
+        assert session.cursor.state.last_intervention is None
+        for frame in self._frames:
+            assert frame.moment <= session.moment or headlines.get(frame.moment) == frame.headline[0]
+
+
+def list_journeys():
+    for path in sorted(DIRECTORY.glob("*.txt")):
+        yield pytest.param(path, id=path.stem, marks=[] if path.stem.startswith("readme") else [pytest.mark.slow])
+
+
+@pytest.mark.parametrize("path", list(list_journeys()))
+async def test_journey(path: Path, update_snapshots: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(state, "MAX_UNPLAYED_WAIT_NS", 3600 * SECOND)
+    lines = parse_story(path.read_text(encoding="utf-8"))
+    source, *commands = (line for line in lines if line.words)
+    faults = list(takewhile(lambda line: line.words[0] == "fault", commands))
+    player = Player(source, faults)
+    player.session.warm_up()
+    problems = []
+    async with drive(TotemvizApp(player.session), (80, 24)) as user:
+        traveler = Traveler(user)
+        for line in commands[len(faults) :]:
+            if line.words[0] in ("press", "click", "finish", "rewind"):
+                await traveler.run(line)
+                problems += list_false_statements(player)
+            elif problem := run_command(player, line):
+                problems.append(problem)
+    problems += player.list_violations() + compare_output(path, lines, update=update_snapshots)
+    if problems:
+        pytest.fail("\n".join(problems), pytrace=False)
