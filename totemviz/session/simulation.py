@@ -279,7 +279,7 @@ class Simulation(Session):
         if self.world.now_ns > moment.time_ns:
             return True
         later = [event.body for event in self.timeline.iter_range(moment.event_id + 1, len(self.timeline))]
-        if later and getattr(intervention, "sent_event", 0) and intervention.explain_no_effect(self.world):
+        if later and hasattr(intervention, "sent_event") and intervention.explain_no_effect(self.world):
             return True  # The packet arrives later in this instant.
         return any(isinstance(body, (Intervened, *VISIT_STAGE_TYPES)) for body in later)
 

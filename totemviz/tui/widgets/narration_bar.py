@@ -107,7 +107,7 @@ class NarrationBar(CanvasWidget):
 
     @property
     def _shows_outcome(self) -> bool:
-        step = self.render_context and self.render_context.step
+        step = None if self.render_context is None else self.render_context.step
         return step is not None and step.kind is StepKind.OUTCOME
 
     def fit_outcome(self, width: int) -> None:
