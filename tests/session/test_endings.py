@@ -14,10 +14,13 @@ from totemviz.events.status import State
 from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
 from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem import effects as totem
+from totemviz.session.jobs import run_job
+from totemviz.session.pacer import FRAME_S, Pacer
 from totemviz.session.serialize import restore_session, serialize_session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Arrival, Stepper
 from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
 from totemviz.tui.faults.catalog import (
     ALL_FAULTS,
     FAULT_GROUPS,
@@ -92,13 +95,22 @@ def test_entry_of_the_fault_menu(entry: FaultMenuEntry, subject: Subject) -> Non
 
 
 @pytest.mark.slow
+def test_way_back_through_a_split_on_the_ring() -> None:
+    tour = start(nodes=4)
+    check_ending(tour, do.CutLinks(nodes=(1, 3)), Subject.TOKEN)
+    tour.check_way_back()
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("entry", range(4))
-@pytest.mark.parametrize(("stage", "is_holder"), [(1, True), (2, True), (3, True), (4, True), (2, False), (5, True)])
-def test_entry_of_the_node_menu(entry: int, stage: int, is_holder: bool) -> None:
-    """Stage 5 stands for stage 1 after the user has stepped back to it."""
+@pytest.mark.parametrize(
+    ("stage", "backward", "is_holder"),
+    [(1, 0, True), (2, 0, True), (3, 0, True), (4, 0, True), (2, 0, False), (4, 3, True), (4, 1, False)],
+)
+def test_entry_of_the_node_menu(entry: int, stage: int, backward: int, is_holder: bool) -> None:
     tour = start()
-    holder = step_to_stage(tour, min(stage, 4))
-    for _ in range(3 if stage == 5 else 0):
+    holder = step_to_stage(tour, stage)
+    for _ in range(backward):
         tour.back()
     nodeid = holder if is_holder else holder % 3 + 1
     intervention = build(tour, list_node_faults(tour.session.cursor.state, nodeid)[entry], nodeid)
@@ -169,12 +181,14 @@ def test_stepping_by_stage_changes_no_event() -> None:
     assert whole.timeline.digest() == tour.session.timeline.digest()
 
 
-@pytest.mark.parametrize("is_restored", [False, True])
-def test_action_does_not_come_back_after_a_step_back(is_restored: bool) -> None:
+@pytest.mark.parametrize("detour", ["none", "restored", "other model"])
+def test_action_does_not_come_back_after_a_step_back(detour: str) -> None:
     tour = start()
     tour.act(do.CutPower(node=1))
-    if is_restored:
+    if detour == "restored":
         tour = Tour(Stepper(restore_session(serialize_session(tour.session), tour.session.conf)))
+    elif detour == "other model":
+        run_job(tour.session.switch_host_model_job(HostModel.ARTICLE))
     while tour.session.cursor.state.last_intervention is not None:
         tour.back()
     tour.act(do.CutPower(node=2))
@@ -215,6 +229,32 @@ def test_every_stage_is_a_step_again_after_the_outcome() -> None:
     assert any(step.skipped_laps for step in tour.steps)
     stages = [tour.session.cursor.state.visit.stage for _ in range(8) if tour.forward() is Arrival.STEP]
     assert stages == [1, 2, 3, 4] * 2
+
+
+def play(tour: Tour, until_ns: int) -> Arrival:
+    pacer = Pacer(tour.stepper)
+    arrival = Arrival.LIMIT
+    while arrival is Arrival.LIMIT and tour.session.cursor_time_ns < until_ns:
+        arrival = run_job(pacer.play_job(tour.stepper, FRAME_S, speed=10))
+    return arrival
+
+
+def test_playback_continues_after_a_brief_experiment_and_its_laps_do_not_count_as_skipped() -> None:
+    tour = start()
+    tour.act(do.SendMessage(node=1))
+    assert play(tour, 7 * SECOND) is Arrival.LIMIT
+    tour.forward()
+    tour.act(do.DropMessage(target=1))
+    assert not any(step.skipped_laps for step in tour.steps)
+
+
+def test_outcome_comes_once_even_if_no_event_follows() -> None:
+    tour = start(Subject.FAULT, nodes=1, ha=False)
+    tour.act(do.CutPower(node=1))
+    assert play(tour, 100 * SECOND) is Arrival.OUTCOME
+    outcome = tour.session.moment
+    assert play(tour, 100 * SECOND) is Arrival.LIMIT
+    assert tour.stepper.back() and tour.session.moment == outcome
 
 
 def test_saved_run_has_the_same_outcome() -> None:

@@ -117,6 +117,7 @@ def test_save_takes_at_most_16_steps_and_its_content_is_followed_in_detail(optio
     for _ in Stepper(session, WRITE, skips_idle_ring=True).iter_steps(at(45)):
         state = session.cursor.state
         stages.append(state.write_step.stage if state.write_step else type(state.last_event.body))
+    assert stages.pop() is totem.TokenPassed, "the outcome"
     assert len(stages) <= 16
     visit = [totem.TokenReceived, totem.RetransmitChecked, "sent", totem.TokenPassed]
     assert stages[1:9] == ["called", "queued", *visit, "delivered", "applied"]
@@ -184,10 +185,10 @@ def test_message_behind_a_lost_one_is_held_back_and_then_both_are_delivered() ->
 def test_lost_token_has_a_step_when_it_is_resent() -> None:
     session = simulate(3)
     session.intervene(do.DropToken())
-    *_, lost, resent, arrived, outcome = check_steps(Stepper(session, TOKEN, skips_idle_ring=True), at(6))
+    *_, lost, resent, outcome = check_steps(Stepper(session, TOKEN, skips_idle_ring=True), at(6))
     assert lost.spans[0].state is State.TOKEN_LOST
     assert session.timeline[resent.moment.event_id].body.kind == "orf_token"
-    assert (arrived.kind, outcome.kind) == (StepKind.LATE_TOKEN, StepKind.OUTCOME)
+    assert outcome.kind is StepKind.OUTCOME
 
 
 @pytest.mark.parametrize(("size", "nodes"), [(StepSize.HOP, 3), (StepSize.LAP, 1)])

@@ -143,12 +143,14 @@ def _find_omissions(session: Simulation, links: Sequence[Step]) -> Iterator[str]
     """Find the lasting problems without a step. Only a repeat can lack one, after a step has said that they recur."""
     shown = [span for link in links for span in (*link.spans, *link.effects)]
     has_recurred = any(link.kind is StepKind.RECURS for link in links)
-    for period in list_periods(session.cursor.state.spans, session.cursor_time_ns):
+    periods = list_periods(session.cursor.state.spans, session.cursor_time_ns)
+    for period in periods:
         is_due = period.start_ns + period.row.after + period.row.spread < session.cursor_time_ns
         if not period.row.card or period.row.is_moment or period.end_ns == period.start_ns or not is_due:
             continue
         earlier = [span for span in shown if (span.state, span.key) == (period.state, period.key)]
-        is_relapse = any(period.start_ns - span.start_ns >= 0 for span in earlier) and period.row.spread
+        ends_ns = (each.end_ns for each in periods if (each.state, each.key) == (period.state, period.key))
+        is_relapse = any(end_ns and 0 <= period.start_ns - end_ns <= period.row.spread for end_ns in ends_ns)
         if not any(is_part_of(span, period) for span in earlier) and not (earlier and (has_recurred or is_relapse)):
             yield f"{_name(period)} has no step"
 

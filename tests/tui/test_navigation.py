@@ -315,13 +315,10 @@ async def test_details_pages_scroll_with_the_keys_and_the_wheel() -> None:
 
 @pytest.mark.slow
 async def test_the_clock_and_the_time_axes_are_up_to_date_after_every_step() -> None:
-    session = partition()
-    session.intervene(CutPower(node=1))
-    async with drive(TotemvizApp(session), (200, 60)) as user:
+    async with drive(TotemvizApp(started()), (200, 60)) as user:
         screen = user.simulator
         skipped = 0
-        await user.press("v")
-        for key in ["right"] * 14 + ["left"] * 6:
+        for key in [*["right"] * 5, "x", "enter", *["right"] * 9, *["left"] * 12]:
             await user.press(key)
             context = screen.render_context
             skipped += context.only_stage_changed

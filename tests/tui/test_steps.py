@@ -69,16 +69,13 @@ async def test_subject_changes_only_when_the_user_acts_or_asks() -> None:
         assert workspace.subject is Subject.WRITE
 
 
-@pytest.mark.parametrize("view", ["1", "3"])
-async def test_one_notice_offers_the_step_that_the_ring_has_passed(view: str) -> None:
+async def test_ring_marks_a_change_that_it_does_not_draw() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         await act(user, do.CutPower(node=3), keeps_subject=True)
-        await user.press(view, "right")
-        assert user.workspace.subject is Subject.TOKEN and user.workspace.notice
-        user.workspace.session.advance(MS)  # Playback moves on while the user reads the notice.
-        await user.press("v")
-        assert user.workspace.subject is Subject.FAULT
+        await user.press("right")
+        assert user.workspace.subject is Subject.TOKEN
         assert user.workspace.step.spans[0].state is State.GUEST_DOWN
+        assert "» VM 130" in user.text
 
 
 async def test_down_key_of_the_timeline_simulates_the_next_step() -> None:
@@ -97,15 +94,15 @@ async def test_lap_that_includes_a_wait_ends_where_it_began(monkeypatch: pytest.
         assert user.workspace.state.visit.node == node
 
 
-async def test_end_of_a_demo_offers_the_comparison_although_a_hidden_step_was_passed() -> None:
+async def test_end_of_a_demo_offers_the_comparison() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
         await act(user, HANG)
         workspace.subject = Subject.WRITE
         workspace.session.demo_end_ns = 20_000 * MS
-        await user.press("right")
-        await user.press("right")
-        assert workspace.session.cursor_time_ns == workspace.session.demo_end_ns
+        while workspace.session.is_demo_unfinished:
+            await user.press("right")
+        assert workspace.step.kind is StepKind.OUTCOME
         assert workspace.suggested_model in workspace.notice
 
 

@@ -78,6 +78,7 @@ def show_actions(stepper: Stepper, actions: AppliedActions) -> None:
     end = session.moment
     limit_ns = end.time_ns + actions.interventions[0].settle_ns
     stepper = replace(stepper, is_endless=True)
+    session.trips.cancel()
     session.seek(actions.start.event_id, actions.start.time_ns)
     if not actions.held_stage:
         stepper.forward(limit_ns)

@@ -78,7 +78,8 @@ class Simulation(Session):
         self.branch_tree = BranchTree(Branch("main", self.conf, scenario, timeline=timeline))
         super().__init__(self.branch_tree.current.timeline)
         self.cursor = self.branch_tree.current.cursor
-        self.script_end_ns = max((each.at for each in scenario.interventions if _is_scheduled(each)), default=-1)
+        self._planned = [each for each in scenario.interventions if each.after_event < 0]
+        self.script_end_ns = max((each.at for each in scenario.interventions if self._is_planned(each)), default=-1)
 
     @property
     def warning(self) -> str:
@@ -221,13 +222,19 @@ class Simulation(Session):
         """Return a job that repeats the current branch up to a moment, and leaves out the user's later actions."""
         now_ns, position = moment
         scenario = self.world.get_scenario_until(position)
-        kept = tuple(each for each in scenario.interventions if _is_scheduled(each) or each.after_event < position)
+        kept = tuple(
+            each for each in scenario.interventions if self._is_planned(each) or 0 <= each.after_event < position
+        )
         scenario = msgspec.structs.replace(scenario, interventions=kept)
         branch = yield from Branch.fork_job(name, self.branch, scenario, position)
         if now_ns > branch.cursor.state.time_ns and branch.cursor.at_end:
             branch.world.run_until(now_ns)
         branch.left_at_ns = now_ns
         return branch
+
+    def _is_planned(self, intervention: AnyIntervention) -> bool:
+        """Return whether an intervention was planned before the run, unlike one that the user added during it."""
+        return intervention.scripted or intervention.without_position() in self._planned
 
     def _describe(self, intervention: AnyIntervention) -> str:
         return intervention.describe(partial(format_nodes, self.cursor.state))
@@ -290,7 +297,8 @@ class Simulation(Session):
             new.world.close_disks()
             raise ValueError(problem)
         has_later_action = len(old.world.applied) > len(new.world.applied)
-        is_shared = bool(self.branch_tree.children(old)) or moment.event_id < old.forked_at
+        is_in_lesson = self.should_pause is not None  # A lesson remembers events of the branch.
+        is_shared = is_in_lesson or bool(self.branch_tree.children(old)) or moment.event_id < old.forked_at
         if old.world.now_ns > self.cursor_time_ns or has_later_action or is_shared:
             new.created_by_intervention = True
             self.switch_branch(new)
@@ -377,7 +385,8 @@ class Simulation(Session):
             for applied in world.applied[index + 1 :]
             if until_ns is not None and not applied.scripted
         ]
-        later = tuple(action.without_position() for action in (*user_interventions, *world.script[scripted:]))
+        script = [each for each in world.script[scripted:] if until_ns is not None or self._is_planned(each)]
+        later = tuple(action.without_position() for action in (*user_interventions, *script))
         before = tuple(applied.intervention for applied in world.applied[:index])
         scenario = msgspec.structs.replace(self.scenario, interventions=(*before, *later))
         branch = yield from Branch.fork_job(name, self.branch_tree.current, scenario, position)
@@ -424,8 +433,3 @@ class Simulation(Session):
     def _make_scenario_for_model(self, model: HostModel) -> Scenario:
         interventions = tuple(action.without_position() for action in self.to_scenario().interventions)
         return msgspec.structs.replace(self.scenario, host_model=model, interventions=interventions)
-
-
-def _is_scheduled(intervention: AnyIntervention) -> bool:
-    """Return whether an intervention was planned before the run, unlike one that the user added during it."""
-    return intervention.scripted or intervention.after_event < 0

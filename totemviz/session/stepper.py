@@ -16,7 +16,7 @@ from totemviz.events.events import Event, Intervened
 from totemviz.events.status import Status
 from totemviz.model.debugger.cursor import FINE_CHECKPOINT_INTERVAL
 from totemviz.model.state.experiment import Experiment
-from totemviz.model.state.experiment_event_handlers import find_outcome
+from totemviz.model.state.experiment_event_handlers import list_ended_experiments
 from totemviz.model.state.settling import SETTLING_CHECK_NS, find_next_check_ns
 from totemviz.model.steps.cascade import REPORT_TYPES
 from totemviz.model.steps.focus import Focus, get_focus
@@ -107,7 +107,7 @@ class Stepper:
     def is_idle(self) -> bool:
         """Whether the picture shows a ring on which the token circulates, outside an experiment."""
         state = self.session.cursor.state
-        return self.focus.has_visits and state.token.is_live and (state.experiment is None or self.is_at_outcome)
+        return self.focus.has_visits and state.token.is_live and not self._is_in_experiment()
 
     @property
     def is_between_experiments(self) -> bool:
@@ -115,7 +115,7 @@ class Stepper:
         session = self.session
         if not session.can_intervene or session.is_demo_unfinished or self.is_guided or self._awaits_script():
             return False
-        return session.cursor.state.experiment is None or self.is_at_outcome
+        return not self._is_in_experiment()
 
     @property
     def is_at_outcome(self) -> bool:
@@ -163,7 +163,7 @@ class Stepper:
         def needs_look(event: Event) -> bool:
             kind = type(event.body)
             state = session.cursor.state
-            if kind is TokenReceived and state.nodes[event.node].state != RECOVERY:
+            if kind is TokenReceived and state.nodes[event.node].state != RECOVERY and self._skips_idle_visits():
                 session.trips.count_visit(event.node)
             has_ended = state.ended_experiments is not ended
             return kind in REPORT_TYPES or has_ended or self._ends_stage(event, lap_node)
@@ -275,7 +275,7 @@ class Stepper:
         session = self.session
         if self.size is not StepSize.STEP:
             return None
-        steps = map(self._create_outcome, reversed(session.cursor.state.ended_experiments))
+        steps = map(self._create_outcome, reversed(self._list_ended_experiments()))
         return next((step for step in steps if step is not None and step.moment < session.moment), None)
 
     def _find_healthy_moment(self) -> Moment | None:
@@ -321,18 +321,31 @@ class Stepper:
     def _find_outcome(self) -> Step | None:
         """Return the outcome at the cursor, or None. A demo and a recording have only one, at their end."""
         session = self.session
-        state = session.cursor.state
         if self.is_guided or session.is_growing:
             return None
-        now_ns = session.cursor_time_ns
-        following = None if session.cursor.at_end else session.timeline[session.cursor.position + 1]
-        is_instant_over = following is None or following.time_ns > now_ns or isinstance(following.body, Intervened)
-        if is_instant_over and now_ns == session.end_ns:
+        if session.cursor_time_ns == session.end_ns and self._is_instant_over():
+            state = session.cursor.state
             first = next(iter(state.ended_experiments), state.experiment)
             whole = first and msgspec.structs.replace(first, is_brief=False)
             return Step(session.moment, StepKind.OUTCOME, experiment=whole)
-        experiment = find_outcome(state, now_ns) if is_instant_over or state.experiment is None else None
-        return None if experiment is None else self._create_outcome(experiment)
+        outcomes = map(self._create_outcome, self._list_ended_experiments()[-1:])
+        return next((step for step in outcomes if step is not None and step.moment == session.moment), None)
+
+    def _list_ended_experiments(self) -> tuple[Experiment, ...]:
+        now_ns = self.session.cursor_time_ns
+        return list_ended_experiments(self.session.cursor.state, now_ns if self._is_instant_over() else now_ns - 1)
+
+    def _is_instant_over(self) -> bool:
+        """Return whether no event but an action follows at the cursor's time."""
+        session = self.session
+        if session.cursor.at_end:
+            return True
+        following: Event = session.timeline[session.cursor.position + 1]
+        return following.time_ns > session.cursor_time_ns or isinstance(following.body, Intervened)
+
+    def _is_in_experiment(self) -> bool:
+        state = self.session.cursor.state
+        return state.experiment is not None and self._list_ended_experiments() == state.ended_experiments
 
     def _create_outcome(self, experiment: Experiment) -> Step | None:
         assert experiment.end_ns is not None
@@ -347,7 +360,7 @@ class Stepper:
         stage = find_stage(state, self.focus)
         if stage is None:
             return None
-        if not (self.skips_idle_ring or state.experiment or state.is_recorded or self._awaits_script()):
+        if not (self.skips_idle_ring or self._skips_idle_visits()):
             return stage
         if stage.is_routine and not has_work(state, self.layers, session.peek_retransmit_check):
             return None
@@ -355,6 +368,10 @@ class Stepper:
             link = next(session.cascade.iter_before(stage.moment), None)
             return None if link is not None and link.hides_repeats else stage
         return stage
+
+    def _skips_idle_visits(self) -> bool:
+        state = self.session.cursor.state
+        return state.experiment is not None or state.is_recorded or self._awaits_script()
 
     def _awaits_script(self) -> bool:
         return self.session.cursor_time_ns <= self.session.script_end_ns and not self.is_guided

@@ -28,6 +28,10 @@ class Trips:
         """Note that a move has stopped before it reached a step."""
         self._interrupted_at = moment
 
+    def cancel(self) -> None:
+        """Forget the interrupted trip, because the user has acted on the way."""
+        self._interrupted_at = None
+
     def count_visit(self, nodeid: int) -> None:
         """Count the arrival of the token at a node."""
         self._visits[nodeid] += 1

@@ -19,9 +19,11 @@ from tests.views.timeline.situations import read_files
 from totemviz.events import events as ev
 from totemviz.events.status import State
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.export.transcript import narrate_timeline
 from totemviz.session.session import Session
+from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.pages.details.events_page import compile_event_filter
@@ -290,7 +292,8 @@ def test_a_temporary_file_is_not_shown_as_the_file_that_it_will_replace(snapshot
     labels = [row.text.partition("  ")[2] for row in rows]
     assert labels[:3] == snapshot
     cut_ns = rows[1].event.time_ns + 2 * US
-    headline = read_headline(simulate(5.01, write, do.CutPower(at=Duration(cut_ns), node=1)))
+    aborted = simulate(5.01, write, do.CutPower(at=Duration(cut_ns), node=1))
+    headline = " ".join(Stepper(aborted, SUBJECT_LAYERS[Subject.WRITE]).headline)
     assert headline == snapshot
 
 

@@ -28,9 +28,16 @@ def list_causes(log: SpanLog, effects: Sequence[Span], phraser: Phraser, periods
     for root_id in sorted(collect_roots(effects)):
         groups.setdefault(_classify(log[root_id]), []).append(log[root_id])
     is_unexplained = not SYMPTOMS.isdisjoint(groups) or any(map(log.is_origin, effects))
-    if is_unexplained or len(groups) > MAX_CAUSES:
+    if is_unexplained or _is_failed_request(log, effects) or len(groups) > MAX_CAUSES:
         return []
     return list(dict.fromkeys(_describe_roots(roots, phraser, periods) for roots in groups.values()))
+
+
+def _is_failed_request(log: SpanLog, effects: Sequence[Span]) -> bool:
+    """Return whether a write has failed for no other known reason than that it was requested."""
+    actions = (log[cause].intervention for span in effects for cause in span.causes)
+    is_requested = any(action is not None and get_action_row(action).is_brief for action in actions)
+    return is_requested and effects[0].state is State.WRITE_FAILED
 
 
 def _classify(root: Span) -> object:

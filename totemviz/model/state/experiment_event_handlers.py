@@ -16,7 +16,7 @@ from totemviz.model.state.durability import list_followed_writes
 from totemviz.model.state.experiment import Experiment
 from totemviz.model.state.kept_copies import find_message_at_stake
 from totemviz.model.state.node import FORMING_STATES, STARTUP_NS
-from totemviz.model.state.settling import SETTLING_CHECK_NS, find_next_check_ns, has_settled
+from totemviz.model.state.settling import QUIET_NS, SETTLING_CHECK_NS, find_next_check_ns, has_settled
 from totemviz.model.state.watchdog_timer import measure_time_to_reset_ns
 from totemviz.protocols.totem import effects as totem
 from totemviz.units import SECOND
@@ -38,6 +38,7 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
         is_brief=experiment.is_brief and row.is_brief,
         awaits_drop=experiment.awaits_drop or row.awaits_drop,
     )
+    _schedule_check(state, state.experiment)
 
 
 def on_status(state: ClusterData, event: ev.Event, body: Status) -> None:
@@ -49,11 +50,15 @@ def on_status(state: ClusterData, event: ev.Event, body: Status) -> None:
         state.experiment = replace(state.experiment, is_brief=False)
     elif event.id in state.spans and row.card and not row.after and event.time_ns > STARTUP_NS:
         state.experiment = _begin(state, event, is_brief=False)
+        _schedule_check(state, state.experiment)
 
 
 def _begin(state: ClusterData, event: ev.Event, *, is_brief: bool) -> Experiment:
-    state.next_check_ns = find_next_check_ns(event.time_ns)
     return Experiment(event.id, event.time_ns, event.time_ns, is_brief, usual_write_ns=state.latest_write_ns)
+
+
+def _schedule_check(state: ClusterData, experiment: Experiment) -> None:
+    state.next_check_ns = find_next_check_ns(experiment.faults_end_ns + QUIET_NS - 1)
 
 
 # The costs
@@ -111,20 +116,27 @@ def check_before(state: ClusterData, event: ev.Event) -> None:
     """End the experiment if it was over before an event, which hasn't been applied yet."""
     # The user can act at the moment of the outcome.
     until_ns = event.time_ns if isinstance(event.body, ev.Intervened) else event.time_ns - 1
-    while state.experiment is not None and state.next_check_ns <= until_ns:
-        if ended := find_outcome(state, state.next_check_ns):
-            _end(state, ended)
-        state.next_check_ns += SETTLING_CHECK_NS
+    if ended := _find_end(state, until_ns):
+        _end(state, ended)
+    else:
+        state.next_check_ns = max(state.next_check_ns, find_next_check_ns(until_ns))
 
 
-def find_outcome(state: ClusterData, now_ns: int) -> Experiment | None:
-    """Return the experiment whose outcome is at the time `now_ns` and the latest event, or None."""
-    if state.experiment is None:
-        ended = state.ended_experiments[-1:]
-        return next((each for each in ended if (each.end_ns, each.end_id) == (now_ns, state.event_id)), None)
-    if now_ns % SETTLING_CHECK_NS or not _is_over(state, state.experiment, now_ns):
+def list_ended_experiments(state: ClusterData, now_ns: int) -> tuple[Experiment, ...]:
+    """Return the experiments that are over by `now_ns`, oldest first. There must be no later event up to that time."""
+    ended = _find_end(state, now_ns)
+    return state.ended_experiments if ended is None else (*state.ended_experiments, ended)
+
+
+def _find_end(state: ClusterData, until_ns: int) -> Experiment | None:
+    """Return the current experiment with its end, if one of the pending checks up to `until_ns` finds it over."""
+    experiment = state.experiment
+    if experiment is None:
         return None
-    return replace(state.experiment, end_ns=now_ns, end_id=state.event_id)
+    for check_ns in range(state.next_check_ns, until_ns + 1, SETTLING_CHECK_NS):
+        if _is_over(state, experiment, check_ns):
+            return replace(experiment, end_ns=check_ns, end_id=state.event_id)
+    return None
 
 
 def _is_over(state: ClusterData, experiment: Experiment, now_ns: int) -> bool:

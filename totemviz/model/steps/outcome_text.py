@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
-from totemviz.formatting import format_count, format_duration, format_seconds, join_with_and, pluralize
+from totemviz.formatting import format_duration, format_seconds, join_with_and, pluralize
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import format_guest, format_guests
 from totemviz.model.narration.summary import summarize
@@ -21,7 +21,7 @@ SLOWDOWN_FACTOR = 10
 
 MAX_LISTED_MOVES = 3
 
-_LOSSES = {State.MESSAGE_LOST: "message", State.TOKEN_LOST: "token"}
+_RESENT_PACKETS = {State.MESSAGE_RESENT: "message", State.TOKEN_RESENT: "token"}
 
 
 def describe_outcome(state: ClusterState, now_ns: int, experiment: Experiment | None) -> list[str]:
@@ -115,9 +115,12 @@ class _Outcome:
     # What it cost
 
     def _describe_costs(self) -> Iterator[str]:
-        counts = {noun: sum(period.state is state for period in self._new) for state, noun in _LOSSES.items()}
-        if losses := [format_count(count, noun) for noun, count in counts.items() if count]:
-            yield f"Totem repaired the loss of {join_with_and(losses)}"
+        resent = []
+        for state, noun in _RESENT_PACKETS.items():
+            if resends := [period for period in self._new if period.state is state]:
+                resent.append(pluralize(resends, f"a lost {noun}", f"lost {noun}s"))
+        if resent:
+            yield f"Totem resent {join_with_and(resent)}"
         if self._experiment.slowest_hop_ns >= MS:
             timeout_ns = min(node.token_ms for node in self._state.nodes.values()) * MS
             hop = format_duration(self._experiment.slowest_hop_ns)

@@ -191,7 +191,9 @@ def _find_message_stage(state: ClusterState, event: ev.Event, layers: frozenset[
     if state.is_recorded and _is_captured_change(state, event):
         return _create_step(event, StepKind.PACKET)
     if isinstance(event.body, totem.MessageSubmitted) and state.nodes[event.node].has_test_message:
-        is_test_message = event.time_ns - state.last_intervention_ns < MS
+        action = state.last_intervention.body if state.last_intervention else None
+        is_after_send = isinstance(action, ev.Intervened) and action.action == "send"
+        is_test_message = is_after_send and event.time_ns - state.last_intervention_ns < MS
         return _create_step(event, StepKind.QUEUED) if is_test_message else None
     return _create_step(event, StepKind.ARRIVAL) if _is_notable_arrival(state, event, layers) else None
 

@@ -20,6 +20,7 @@ from totemviz.model.steps.layers import ALL_LAYERS, SUBJECT_LAYERS, Layer, Subje
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.stages import VISIT_STAGE_TYPES
 from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
 from totemviz.tui.navigation.playback import PlaybackController
 from totemviz.tui.pages.view_switcher import ViewSwitcher
 from totemviz.tui.settings import Settings
@@ -229,7 +230,7 @@ class WorkspaceScreen(Screen[None]):
     @property
     def _is_untouched_sandbox(self) -> bool:
         workspace = self.workspace
-        if not workspace.session.can_intervene or workspace.lesson is not None or workspace.is_booting:
+        if not isinstance(workspace.session, Simulation) or workspace.lesson is not None or workspace.is_booting:
             return False
         return not workspace.simulation.to_scenario().interventions
 
