@@ -75,6 +75,20 @@ def test_undo_is_limited_to_the_current_task() -> None:
     assert run.step_counter == (2, 4)
 
 
+def test_fault_happens_at_the_moment_on_the_screen_and_completes_its_task() -> None:
+    run = LessonRun.open(find_lesson("quorum"))
+    while run.phase is not Phase.TASK:
+        complete_phase(run)
+    index = run.index
+    run.session.advance(2 * SECOND)
+    run.update()
+    run.session.rewind(SECOND)
+    seen_ns = run.session.cursor_time_ns
+    complete_phase(run)
+    assert run.session.world.applied[-1].intervention.at == seen_ns
+    assert index in run.completed_at
+
+
 def test_lesson_continues_at_the_furthest_point_after_stepping_back() -> None:
     run = LessonRun.open(find_lesson("lost-packet"))
     while (run.index, run.phase) != (2, Phase.OBSERVE):

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import takewhile
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
-from totemviz.model.steps.step import Moment
+from totemviz.model.steps.step import Moment, Step
 from totemviz.session.jobs import Job
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Arrival, Stepper
@@ -24,11 +25,13 @@ class AppliedActions(NamedTuple):
         interventions: The interventions that were possible.
         start: The moment just before the first of them.
         held_stage: The stage of the token visit that a message is in time for, or 0 if it has to wait for the token.
+        passed_links: The cascade links of that instant that the user hadn't reached yet, but that precede the actions.
     """
 
     interventions: list[AnyIntervention]
     start: Moment
     held_stage: int
+    passed_links: list[Step]
 
 
 def apply_actions_job(session: Simulation, interventions: Sequence[AnyIntervention]) -> Job[AppliedActions]:
@@ -40,6 +43,7 @@ def apply_actions_job(session: Simulation, interventions: Sequence[AnyInterventi
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
     first, *others = interventions
+    seen = session.moment
     held_stage = _find_held_stage(session, first)
     yield from session.intervene_job(first, lead_ns=first.settle_ns + 1 if held_stage else 0)
     applied = [first]
@@ -48,7 +52,9 @@ def apply_actions_job(session: Simulation, interventions: Sequence[AnyInterventi
         if not session.find_intervention_error(other):
             session.intervene(msgspec.structs.replace(other, with_previous=True))
             applied.append(other)
-    return AppliedActions(applied, Moment(done.at, done.after_event), held_stage)
+    start = Moment(done.at, done.after_event)
+    passed_links = list(takewhile(lambda link: link.moment <= start, session.cascade.iter_after(seen)))
+    return AppliedActions(applied, start, held_stage, passed_links)
 
 
 def _find_held_stage(session: Simulation, intervention: AnyIntervention) -> int:

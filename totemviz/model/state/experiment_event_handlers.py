@@ -10,19 +10,21 @@ from msgspec.structs import replace
 from totemviz.events import events as ev
 from totemviz.events.actions import get_action_row, measure_action_ns
 from totemviz.events.state_table import Severity, get_row
-from totemviz.events.status import Status
+from totemviz.events.status import Part, Status
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.durability import list_followed_writes
 from totemviz.model.state.experiment import Experiment
 from totemviz.model.state.kept_copies import find_message_at_stake
 from totemviz.model.state.node import FORMING_STATES, STARTUP_NS
 from totemviz.model.state.settling import QUIET_NS, SETTLING_CHECK_NS, find_next_check_ns, has_settled
-from totemviz.model.state.watchdog_timer import measure_time_to_reset_ns
 from totemviz.protocols.totem import effects as totem
 from totemviz.units import SECOND
 
 WATCH_NS = 120 * SECOND
-"""How long an erratic fault is watched. A quiet minute would prove nothing, and might never come."""
+"""How long an erratic fault is watched. A quiet minute would prove nothing, and might never come.
+
+If a node is about to be reset or to boot by then, the fault is watched for up to twice as long.
+"""
 
 
 # The beginning
@@ -140,10 +142,11 @@ def _find_end(state: ClusterData, until_ns: int) -> Experiment | None:
 
 
 def _is_over(state: ClusterData, experiment: Experiment, now_ns: int) -> bool:
-    if not any(span.row.is_erratic for span in state.spans.list_problems(now_ns)):
+    problems = state.spans.list_problems(now_ns)
+    if not any(span.row.is_erratic for span in problems):
         return has_settled(state, experiment.faults_end_ns, now_ns)
-    is_counting_down = any(measure_time_to_reset_ns(state.spans, nodeid, now_ns) is not None for nodeid in state.nodes)
-    return now_ns >= experiment.faults_end_ns + (2 * WATCH_NS if is_counting_down else WATCH_NS)
+    awaits_reset = any(span.status.deadline_ns for span in problems if span.status.part in (Part.WATCHDOG, Part.HOST))
+    return now_ns >= experiment.faults_end_ns + (2 * WATCH_NS if awaits_reset else WATCH_NS)
 
 
 def _end(state: ClusterData, experiment: Experiment) -> None:

@@ -8,9 +8,11 @@ from msgspec.structs import replace
 
 from totemviz.events.actions import apply_to_nodes, describe_action, describe_past_action, get_action_row
 from totemviz.events.events import Intervened
+from totemviz.events.state_table import Severity
+from totemviz.events.status import Part, State
 from totemviz.formatting import format_duration, join_with_and
 from totemviz.model.narration import token_text
-from totemviz.model.narration.cause_text import SYMPTOMS
+from totemviz.model.narration.cause_text import MAX_CAUSES, SYMPTOMS
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import format_clock
 from totemviz.model.state.cluster import ClusterState
@@ -80,22 +82,46 @@ def _explain_action(step: Step, state: ClusterState) -> list[str]:
 
 
 def _explain_start(spans: Sequence[Span], state: ClusterState, phraser: Phraser) -> str:
-    causes = _select_latest(_list_causes(spans, state.spans))
-    if not causes or (causes[0].state in SYMPTOMS and not causes[0].causes):
+    first = spans[0]
+    if first.row.severity is Severity.INFO and first.status.part is Part.TOKEN:  # A resend names its loss.
         return ""
-    action = causes[0].intervention
-    if action is not None and get_action_row(action).is_brief:  # The step shows the packet or the write itself.
+    log = state.spans
+    groups = _group_causes(_list_causes(spans, log, phraser.now_ns))[-MAX_CAUSES:]
+    if not groups or not all(_is_explanation(group[0]) for group in groups):
         return ""
-    return _blame(_describe_cause(causes, phraser), is_certain=has_single_fault(state.spans, spans))
+    is_immediate = all(group[0].start_ns == first.start_ns for group in groups)
+    is_certain = has_single_fault(log, spans) or (state.is_simulated and (is_immediate or len(first.row.causes) == 1))
+    return _blame(" and ".join(_describe_cause(group, phraser) for group in groups), is_certain=is_certain)
 
 
-def _list_causes(spans: Sequence[Span], log: SpanLog) -> list[Span]:
-    """Return the direct causes of spans. One that only observes a problem or restates an action gives way to that."""
+def _list_causes(spans: Sequence[Span], log: SpanLog, now_ns: int) -> list[Span]:
+    """Return the causes of spans.
+
+    A cause gives way to its own causes if it only observes a problem, restates an action, or was too brief to matter.
+    """
     causes = []
     for cause in (log[cause_id] for span in spans for cause_id in span.causes):
-        is_indirect = cause.row.only_observes or log.is_origin(cause)
-        causes += _list_causes([cause], log) if is_indirect and cause.causes else [cause]
+        was_brief = cause.end_ns is not None and not cause.is_notable(now_ns)
+        if was_brief or (cause.causes and (cause.row.only_observes or log.is_origin(cause))):
+            causes += _list_causes([cause], log, now_ns)
+        else:
+            causes.append(cause)
     return causes
+
+
+def _group_causes(causes: Sequence[Span]) -> list[list[Span]]:
+    """Return the causes grouped by their state, with the latest group last. The latest is the most direct."""
+    groups: dict[State, list[Span]] = {}
+    for cause in sorted({cause.id: cause for cause in causes}.values(), key=lambda cause: cause.id):
+        groups[cause.state] = [*groups.pop(cause.state, ()), cause]
+    return list(groups.values())
+
+
+def _is_explanation(cause: Span) -> bool:
+    """Return whether a cause says something new. A step already shows the packet or the write of a brief action."""
+    if cause.intervention is not None:
+        return not get_action_row(cause.intervention).is_brief
+    return cause.state not in SYMPTOMS or bool(cause.causes)
 
 
 def _explain_recovery(step: Step, state: ClusterState, phraser: Phraser) -> list[str]:
@@ -108,17 +134,11 @@ def _explain_recovery(step: Step, state: ClusterState, phraser: Phraser) -> list
     is_certain = has_single_fault(state.spans, spans)
     log = state.spans
     ended = [log[cause] for span in spans for cause in span.causes if log[cause].has_recovered]
-    if reasons := _select_latest([log[reason] for span in (*spans, *ended) for reason in span.ended_by]):
-        return [_blame(_describe_cause(reasons, phraser), is_certain=is_certain), earlier]
-    if recoveries := _select_latest([cause for cause in ended if cause.row.end_text]):
-        return [_blame(phraser.describe_end(recoveries), is_certain=is_certain), earlier]
+    if reasons := _group_causes([log[reason] for span in (*spans, *ended) for reason in span.ended_by]):
+        return [_blame(_describe_cause(reasons[-1], phraser), is_certain=is_certain), earlier]
+    if recoveries := _group_causes([cause for cause in ended if cause.row.end_text]):
+        return [_blame(phraser.describe_end(recoveries[-1]), is_certain=is_certain), earlier]
     return [earlier]
-
-
-def _select_latest(causes: Sequence[Span]) -> list[Span]:
-    """Return the causes that are in the same state as the latest one, which is the most direct."""
-    ordered = sorted({cause.id: cause for cause in causes}.values(), key=lambda cause: cause.id)
-    return [cause for cause in ordered if cause.state is ordered[-1].state]
 
 
 def _describe_cause(causes: Sequence[Span], phraser: Phraser) -> str:

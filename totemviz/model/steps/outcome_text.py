@@ -21,6 +21,7 @@ SLOWDOWN_FACTOR = 10
 
 MAX_LISTED_MOVES = 3
 
+_DAEMON_PARTS = (Part.PMXCFS, Part.COROSYNC)
 _RESENT_PACKETS = {State.MESSAGE_RESENT: "message", State.TOKEN_RESENT: "token"}
 
 
@@ -53,6 +54,7 @@ class _Outcome:
         repaired = [period for period in self._old if self._is_repaired(period)]
         if any(map(is_serious, effects)) or (effects and not repaired):
             yield from summarize(self._state.spans, self._new, self._phraser)
+            yield from self._describe_broken_daemons(effects)
             if any(period.row.is_erratic and period.end_ns is None for period in self._old + self._new):
                 yield f"the fault continues, and was watched for only {self._elapsed}"
         elif repaired:
@@ -70,6 +72,13 @@ class _Outcome:
         yield from self._describe_guests()
 
     # What happened
+
+    def _describe_broken_daemons(self, effects: Sequence[Span]) -> Iterator[str]:
+        """Name a lasting failure that neither the worst effect nor the quorum would reveal."""
+        worst, *others = group_by_state(effects)
+        broken = [span for group in others for span in group if span.status.part in _DAEMON_PARTS and not span.end_ns]
+        if broken and worst[0].status.part not in _DAEMON_PARTS:
+            yield f"at the end, {self._phraser.describe(group_by_state(broken)[0])}"
 
     def _is_repaired(self, period: Span) -> bool:
         has_ended_since = (period.end_id or 0) > self._experiment.start_id
@@ -145,7 +154,8 @@ class _Outcome:
         }
         # A node that can't run hasn't noticed its removal.
         nodeids = sorted(each for each in quorate if spans.get_state(each, Part.COROSYNC) is State.OK)
-        kept = [nodeid for nodeid in nodeids if quorate[nodeid].id < self._experiment.start_id]
+        removed = {period.node for period in self._new if period.state is State.REMOVED}
+        kept = [each for each in nodeids if quorate[each].id < self._experiment.start_id and each not in removed]
         gained = [nodeid for nodeid in nodeids if nodeid not in kept]
         name_nodes = self._phraser.name_nodes
         if not nodeids:
@@ -154,7 +164,7 @@ class _Outcome:
             return f"{name_nodes(gained)} {pluralize(gained, 'has', 'have')} quorum now"
         if not gained:
             return f"{name_nodes(kept)} kept quorum"
-        return f"{name_nodes(kept)} kept quorum, and {name_nodes(gained)} {pluralize(gained, 'has', 'have')} it now"
+        return f"{name_nodes(kept)} kept quorum throughout, and {name_nodes(nodeids)} have quorum now"
 
     def _describe_guests(self) -> Iterator[str]:
         before: dict[str, Span] = {}
@@ -166,14 +176,14 @@ class _Outcome:
                     before[span.status.name] = span
         down = [name for name, span in now.items() if span.state is State.GUEST_DOWN]
         moved = [name for name, span in now.items() if span.status.peers != before.get(name, span).status.peers]
-        clauses = self._describe_moves([now[name] for name in moved if name not in down])
+        clauses = self._describe_moves([now[name] for name in moved if now[name].state is State.OK])
         if down and len(down) == len(now) > 1:
             clauses.append("no guest is running")
         elif down:
             clauses.append(f"{format_guests(down)} {pluralize(down, 'is', 'are')} still down")
         if clauses:
             yield join_with_and(clauses)
-        elif now:
+        elif now and not moved:
             yield "all guests run where they did before"
 
     def _describe_moves(self, guests: Sequence[Span]) -> list[str]:

@@ -37,7 +37,7 @@ class Repeats:
         keys = set(map(_identify, step.spans))
         if step.kind is StepKind.ENDS or first.row.severity is Severity.INFO:
             self._unresolved.clear()
-        elif first.row.is_moment:
+        elif first.row.is_moment and first.status.part not in _PARTS_THAT_ALWAYS_COUNT:
             if keys <= self._unresolved:
                 return None
             self._unresolved |= keys

@@ -65,6 +65,8 @@ def has_work(
     assert visit is not None and visit.received is not None
     if any(is_sending_visit(write, visit.node, visit.started_ns) for write in list_followed_writes(state)):
         return True
+    if Layer.WINDOW in layers and state.nodes[visit.node].queue > 0:  # Flow control might make the node wait.
+        return True
     if Layer.STAGES not in layers or Layer.FILE in layers:  # Only the stage that does something is a step.
         return False
     if visit.received.rtr or visit.received.is_behind:

@@ -73,7 +73,10 @@ class Wave:
         if first.row.is_moment:  # It leaves no state behind that would tell who is next.
             return set(map(_get_home, current))
         if self.kind is StepKind.ENDS:
-            return {_get_home(other) for other in current if _is_alike(other, first, first.row.spread)}
+            # A node can't recover while a cause of its problem remains, unless that is no obstacle for the first node.
+            passable = _list_open_causes(first, log) | {wave.spans[0].state for wave in waves if wave.kind is self.kind}
+            alike = (other for other in current if _is_alike(other, first, first.row.spread))
+            return {_get_home(other) for other in alike if _list_open_causes(other, log) <= passable}
         nodeids = self._find_nodes_on_the_way(log, current)
         for wave in self._list_causes(waves):
             if wave.kind is StepKind.BEGINS:
@@ -96,6 +99,10 @@ class Wave:
 def _get_home(span: Span) -> int:
     """Return the node that a span is about. For a guest, that is the node on which it runs or last ran."""
     return span.status.peers[0] if span.status.part is Part.GUEST and span.status.peers else span.node
+
+
+def _list_open_causes(span: Span, log: SpanLog) -> set[State]:
+    return {log[cause].state for cause in span.causes if log[cause].end_ns is None}
 
 
 def _is_alike(span: Span, other: Span, spread_ns: int) -> bool:

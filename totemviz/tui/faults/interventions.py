@@ -10,6 +10,8 @@ from itertools import count
 import msgspec
 
 from totemviz.events.actions import apply_to_nodes, describe_action
+from totemviz.formatting import join_with_and
+from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.situation import find_refusal
 from totemviz.model.narration.status_commands import describe_missing_response, render_ha_manager_status
@@ -94,7 +96,8 @@ class InterventionController:
         is_narrated = is_write or has_failed or workspace.step is not None or workspace.guiding_lesson is not None
         sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
         if (step := workspace.step) is not None and step.kind is StepKind.ACTION and workspace.guiding_lesson is None:
-            sentences = workspace.stepper.headline[1:2]  # The notice takes the place of the second sentence.
+            # The notice takes the place of the second sentence.
+            sentences = self._describe_passed_links(actions) or workspace.stepper.headline[1:2]
         if isinstance(applied[0], SendMessage) and state.nodes[applied[0].node].queue > 1:
             sentences = ["Corosync packs small messages that wait together into one."]
         elif actions.held_stage:
@@ -107,6 +110,11 @@ class InterventionController:
         else:
             sentences.append(workspace.describe_pause())
         workspace.show_notice(" ".join(sentences).strip(), is_optional=is_narrated and not is_new_branch)
+
+    def _describe_passed_links(self, actions: AppliedActions) -> list[str]:
+        phraser = Phraser.with_labels(self.workspace.state, actions.start.time_ns)
+        changes = [phraser.describe(link.spans) for link in actions.passed_links if link.kind is StepKind.BEGINS]
+        return [f"In the same instant, {join_with_and(changes)}."] if changes else []
 
     def _describe(self, interventions: Sequence[AnyIntervention]) -> str:
         """Describe an intervention, listing all nodes if it was applied to several."""

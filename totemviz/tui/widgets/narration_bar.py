@@ -23,7 +23,7 @@ from totemviz.views.drawing.palette import Tone
 _MIN_INDENTED_WIDTH = 60
 _FULL_WIDTH = 116
 """The length of the lines that the narration is written for, which a terminal with 120 columns provides."""
-_NUMBER_WITH_UNIT = re.compile(r"\d (?:[mµ]?s|min)\b")
+_NUMBER_WITH_UNIT = re.compile(r"\d (?:[mµ]?s|min)\b|\b(?:VM|CT) \d")
 
 
 def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tuple[str, int]]:
@@ -54,7 +54,7 @@ def _count_fitting(sentences: Sequence[str], width: int, height: int) -> int:
 
 
 def _wrap(text: str, width: int, max_lines: int | None = None) -> list[str]:
-    """Wrap text without separating a number from its unit."""
+    """Wrap text without separating a number from its unit, or a guest's ID from its type."""
     return wrap_around(_NUMBER_WITH_UNIT, text, TextWrapper(width, max_lines=max_lines, placeholder=" …"))
 
 

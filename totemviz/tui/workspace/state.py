@@ -58,7 +58,7 @@ MAX_UNPLAYED_WAIT_NS = SECOND
 MAX_UNPLAYED_DELAY_NS = SECOND // 10
 """The same while the token is in flight, so that the user sees the wait for a delayed token."""
 
-IDLE_NOTICE = "No further step is expected."
+IDLE_NOTICE = "No experiment is running."
 BOOTING_NOTICE = "The cluster is starting."
 BOOT_BUDGET_S = 0.12
 BOOT_PAUSE_S = 0.005
@@ -451,7 +451,7 @@ class Workspace:
             return self.describe_pause() or self._explain_capture()
         end = f"This is the end of the {self._name_demo()}." if arrival is Arrival.END else IDLE_NOTICE
         if self.guiding_lesson is not None:
-            return f"{end} Follow the instruction marked ▸."
+            return f"{end if arrival is Arrival.END else 'The steps end here.'} Follow the instruction marked ▸."
         if arrival is Arrival.IDLE:
             return f"{end} Press {describe('fault')} to act, or {describe('play')} to let time pass."
         why = f"{describe('tab.why')} to see why it happened."
