@@ -68,10 +68,10 @@ class WireTap:
             self._record(source, source, target, self._wrap(source, sent, data))
         send(network, source, target, data, *rest)
 
-    def _receive_message(self, receive: Any, host: Host, source: int, sent: int, data: bytes) -> None:
+    def _receive_message(self, receive: Any, host: Host, source: int, sent: int, data: bytes, **options: bool) -> None:
         if source != host.nodeid:
             self._record(host.nodeid, source, host.nodeid, self._wrap(source, sent, data))
-        receive(host, source, sent, data)
+        receive(host, source, sent, data, **options)
 
     def _send_heartbeat(self, send: Any, heartbeat: LinkHeartbeat, link: Link, on_arrival: Any, sent_ns: int) -> None:
         source, target = next(pair for pair, other in self._world.network.links.items() if other is link)
