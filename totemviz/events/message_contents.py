@@ -63,6 +63,15 @@ class Purpose(StrEnum):
     UNREADABLE = auto()
 
 
+FOREGROUND_PURPOSES = frozenset({Purpose.FILE_CHANGE, Purpose.TEST_MESSAGE, Purpose.OTHER_PROGRAM})
+"""The purposes of the messages that a user or another program causes."""
+
+BACKGROUND_PURPOSES = frozenset(
+    {Purpose.LOCK, Purpose.HA_LOCK, Purpose.HA_STATUS, Purpose.NODE_STATUS, Purpose.CLUSTER_LOG, Purpose.CHECKSUM}
+)
+"""The purposes of the messages that a stable cluster keeps sending. Synchronization messages are in neither set."""
+
+
 class MessageContent(msgspec.Struct, frozen=True, gc=False):
     """The purpose of one message and, if it changes /etc/pve, the operation.
 

@@ -7,20 +7,14 @@ from itertools import islice
 
 from totemviz.events.compact_token_runs import CompactTokenRun
 from totemviz.events.events import DatagramDropped, DatagramSent, Event
-from totemviz.events.message_contents import ContentReader, Purpose
+from totemviz.events.message_contents import BACKGROUND_PURPOSES, FOREGROUND_PURPOSES, ContentReader, Purpose
 from totemviz.events.timeline import CompressedTimeline, Timeline
+from totemviz.model.steps.recorded_stages import MAX_VISIT_EVENTS
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import TokenPassed, TokenReceived
 
 MAX_SEARCHED_MESSAGES = 2000
 """How many messages are searched for one that isn't background traffic, so that a large capture opens quickly."""
-
-_MAX_VISIT_EVENTS = 500
-
-_FOREGROUND = frozenset({Purpose.FILE_CHANGE, Purpose.TEST_MESSAGE, Purpose.OTHER_PROGRAM})
-_BACKGROUND = frozenset(
-    {Purpose.LOCK, Purpose.HA_LOCK, Purpose.HA_STATUS, Purpose.NODE_STATUS, Purpose.CLUSTER_LOG, Purpose.CHECKSUM}
-)
 
 
 def find_start_of_traffic(timeline: CompressedTimeline) -> int:
@@ -32,17 +26,18 @@ def find_start_of_traffic(timeline: CompressedTimeline) -> int:
     first_pass = next((event.id for event in timeline if isinstance(event.body, TokenPassed)), None)
     if first_pass is None:
         return 0
-    reader = ContentReader()
     background = None
-    for item, data in islice(_iter_multicasts(timeline, first_pass), MAX_SEARCHED_MESSAGES):
-        message = wire.decode(data)
-        assert isinstance(message, wire.Mcast)
-        purposes = {content.purpose for content in reader.read(message)}
-        if purposes & _FOREGROUND:
+    for item, data, purposes in _iter_purposes(timeline, first_pass):
+        if purposes & FOREGROUND_PURPOSES:
             return _find_start_of_visit(timeline, _find_send(item, data))
-        if background is None and purposes & _BACKGROUND:
+        if background is None and purposes & BACKGROUND_PURPOSES:
             background = _find_send(item, data)
     return first_pass if background is None else _find_start_of_visit(timeline, background)
+
+
+def has_foreground_messages(timeline: Timeline) -> bool:
+    """Return whether a user or another program has caused any of the first `MAX_SEARCHED_MESSAGES` messages."""
+    return any(purposes & FOREGROUND_PURPOSES for _, _, purposes in _iter_purposes(timeline, 0))
 
 
 def find_start_of_loss(timeline: Timeline, problem_id: int) -> int:
@@ -57,7 +52,16 @@ def find_start_of_loss(timeline: Timeline, problem_id: int) -> int:
     return problem_id
 
 
-def _iter_multicasts(timeline: CompressedTimeline, first_id: int) -> Iterator[tuple[Event | CompactTokenRun, bytes]]:
+def _iter_purposes(timeline: Timeline, first_id: int) -> Iterator[tuple[Event | CompactTokenRun, bytes, set[Purpose]]]:
+    """Yield the first results of `_iter_multicasts`, each with the purposes of its contents."""
+    reader = ContentReader()
+    for item, data in islice(_iter_multicasts(timeline, first_id), MAX_SEARCHED_MESSAGES):
+        message = wire.decode(data)
+        assert isinstance(message, wire.Mcast)
+        yield item, data, {content.purpose for content in reader.read(message)}
+
+
+def _iter_multicasts(timeline: Timeline, first_id: int) -> Iterator[tuple[Event | CompactTokenRun, bytes]]:
     """Yield the bytes of each multicast from an event ID on, with the item that stores it."""
     for item in timeline.iter_stored():
         if isinstance(item, CompactTokenRun):
@@ -73,7 +77,7 @@ def _find_send(item: Event | CompactTokenRun, data: bytes) -> Event:
 
 def _find_start_of_visit(timeline: Timeline, sent: Event) -> int:
     """Return the ID of the event before the sender receives the token or, if that wasn't captured, before `sent`."""
-    earlier = timeline.iter_range(max(0, sent.id - _MAX_VISIT_EVENTS), sent.id)
+    earlier = timeline.iter_range(max(0, sent.id - MAX_VISIT_EVENTS), sent.id)
     stages = [event for event in earlier if isinstance(event.body, TokenReceived | TokenPassed)]
     is_in_visit = stages and stages[-1].node == sent.node and isinstance(stages[-1].body, TokenReceived)
     return (stages[-1] if is_in_visit else sent).id - 1

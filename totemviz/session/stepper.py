@@ -21,12 +21,14 @@ from totemviz.model.state.settling import SETTLING_CHECK_NS, find_next_check_ns
 from totemviz.model.steps.cascade import REPORT_TYPES
 from totemviz.model.steps.focus import Focus, get_focus
 from totemviz.model.steps.layers import SUBJECT_LAYERS, Layer, Subject
+from totemviz.model.steps.recorded_stages import RecordedStages, choose_followed_purposes
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.stages import find_stage, has_work
 from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.model.steps.text import narrate
 from totemviz.protocols.totem.effects import TokenReceived
 from totemviz.protocols.totem.states import RECOVERY
+from totemviz.session.idle_laps import skip_idle_visits
 from totemviz.session.jobs import Job, run_job
 from totemviz.session.session import Session
 from totemviz.session.settling import is_settled
@@ -159,12 +161,15 @@ class Stepper:
         lap_node = self.lap_node or self.visited_node
         end_ns = self._get_end_ns()
         ended = session.cursor.state.ended_experiments
+        can_skip = session.cursor.state.is_recorded and self.size is StepSize.STEP and not self.is_guided
 
         def needs_look(event: Event) -> bool:
             kind = type(event.body)
             state = session.cursor.state
             if kind is TokenReceived and state.nodes[event.node].state != RECOVERY:
                 session.trips.count_visit(event.node)
+                if can_skip:
+                    return True
             has_ended = state.ended_experiments is not ended
             return kind in REPORT_TYPES or has_ended or self._ends_stage(event, lap_node)
 
@@ -186,6 +191,9 @@ class Stepper:
                 return Arrival.STEP
             if event is None and session.cursor_time_ns >= limit_ns:
                 return Arrival.LIMIT
+            if can_skip and event is not None and type(event.body) is TokenReceived:
+                skip_idle_visits(session, min(limit_ns, *self._list_wake_times_ns(), end_ns))
+                yield 0.0
         return Arrival.IDLE
 
     def _has_nothing_ahead(self) -> bool:
@@ -343,10 +351,13 @@ class Stepper:
         """Return the protocol stage at the cursor, unless it is skipped."""
         session = self.session
         state = session.cursor.state
+        if state.is_recorded:
+            followed = choose_followed_purposes(self.layers, has_foreground=session.has_foreground)
+            return RecordedStages(state, session.timeline, self.focus, followed).find()
         stage = find_stage(state, self.focus)
         if stage is None:
             return None
-        if not (self.skips_idle_ring or state.experiment or state.is_recorded or self._awaits_script()):
+        if not (self.skips_idle_ring or state.experiment or self._awaits_script()):
             return stage
         if stage.is_routine and not has_work(state, self.layers, session.peek_retransmit_check):
             return None

@@ -45,15 +45,23 @@ def _describe_stage(state: ClusterState) -> list[str]:
         return _describe_multicast(state, visit, visit.multicast)
     if visit.checked:
         return _describe_retransmit_check(state, visit.node, visit.checked)
+    if visit.lowered_by:
+        lagging = format_node(state, visit.lowered_by)
+        return [
+            f"{format_node(state, visit.node)} receives the token, whose aru shows a gap on {lagging}.",
+            f"{lagging} has set aru to {visit.received.aru}, because it is missing message {visit.received.aru + 1}.",
+        ]
     return _describe_arrival(state, visit.node, visit.received)
 
 
 def _describe_arrival(state: ClusterState, nodeid: int, token: totem.TokenReceived) -> list[str]:
     node = format_node(state, nodeid)
-    if token.is_behind:
+    aru = state.multicasts.get_aru(nodeid, token.ring_id) if state.is_recorded else token.my_aru
+    has_captured_gap = state.is_recorded and aru < token.seq and aru + 1 in state.multicasts.find_gaps(nodeid)[0]
+    if token.is_behind or has_captured_gap:
         return [
             f"{node} receives the token and sees that it is missing a message.",
-            f"The token's seq is {token.seq}, but {node} only has messages up to {token.my_aru}.",
+            f"The token's seq is {token.seq}, but {node} only has messages up to {aru}.",
         ]
     return [f"{node} receives the token, so {_describe_right_to_send(state, nodeid)}."]
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 
 from totemviz.events import events as ev
-from totemviz.model.state.deliveries import DeliveryLog
+from totemviz.model.state.deliveries import DeliveryLog, Message
 from totemviz.model.state.experiment import Experiment
 from totemviz.model.state.file_sync import RECENT_SYNC_NS, FileSync
 from totemviz.model.state.files import FileTracker
@@ -44,6 +44,8 @@ class ClusterData:
     """Whether the recording doesn't state the timeouts in `run`."""
     longest_stall_ns: int = 0
     """The longest time that a node in a capture has waited for a token that finally came, or 0 without a stall."""
+    earlier_stall_ns: int = 0
+    """The value of `longest_stall_ns` before the latest stall."""
     not_modeled: tuple[str, ...] = ()
     """The settings and changes that the simulation has ignored so far."""
     missing_rules: tuple[ProtocolRule, ...] = ()
@@ -99,7 +101,11 @@ class ClusterData:
     deliveries: DeliveryLog = field(default_factory=DeliveryLog)
     has_uninferred_deliveries: bool = False
     """In a capture, whether a node isn't known to have the latest multicast yet."""
+    last_inference: tuple[int, tuple[tuple[int, Message], ...]] = (-1, ())
+    """The ID of the last event from which deliveries were inferred, and these deliveries."""
     latest_membership: totem.MembershipInstalled | None = None
+    formed_rings: dict[totem.RingId, int] = field(default_factory=dict)
+    """In a recording, the ID of the first event after which no member of a ring was known to be still forming it."""
 
     # The files
 
@@ -153,6 +159,12 @@ class ClusterData:
         return step if step is not None and step.event_id == self.event_id else None
 
     @property
+    def inferred_deliveries(self) -> tuple[tuple[int, Message], ...]:
+        """The (node ID, message) of each delivery that follows from the latest event of a capture."""
+        event_id, deliveries = self.last_inference
+        return deliveries if event_id == self.event_id else ()
+
+    @property
     def writes(self) -> dict[int, WriteProgress]:
         """The writes to /etc/pve that the user or the scenario has started, by their number, which counts from 1."""
         return self.write_tracker.writes
@@ -178,6 +190,8 @@ class ClusterData:
         node = self.nodes[nodeid]
         earlier = list(takewhile(lambda phase: phase != node.state, FORMING_STATES))
         others = [self.nodes[member] for member in node.ring_members if member != nodeid and member in self.nodes]
+        if self.is_recorded and any(other.has_later_ring_than(node) for other in others):
+            return False
         return bool(others) and not any(other.state in earlier for other in others)
 
     def get_or_add_node(self, event: ev.Event) -> NodeSnapshot:

@@ -22,10 +22,10 @@ from totemviz.protocols.totem.states import OPERATIONAL
 
 def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent) -> None:
     """Remember the content of a multicast. In a capture, also watch the file that it writes."""
+    if state.has_uninferred_deliveries and body.kind in ("mcast", "orf_token"):
+        _infer_deliveries(state)  # The token's aru might have confirmed a message, or a new membership has begun.
     if body.kind != "mcast":
         return
-    if state.has_uninferred_deliveries:
-        _infer_deliveries(state)  # The message might be the first of a new membership.
     message = state.deliveries.record_sent(body.data)
     if message is not None and any(content.purpose in SYNC_PURPOSES for content in message.contents):
         _record_sync_message(state, message)
@@ -77,13 +77,11 @@ def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.Mem
 
 
 def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed) -> None:
-    """Compare the replicas once per lap if they have changed. In a capture, infer what the nodes have delivered."""
+    """Compare the replicas once per lap if they have changed."""
     if state.files.unchecked:
         membership = state.deliveries.get_membership(event.node)
         if membership and membership.ring_id.rep == event.node and state.nodes[event.node].state == OPERATIONAL:
             check_replicas(state, membership)
-    elif state.has_uninferred_deliveries:
-        _infer_deliveries(state)
 
 
 def _infer_deliveries(state: ClusterData) -> None:
@@ -125,6 +123,7 @@ def _infer_node_deliveries(state: ClusterData, nodeid: int, ring_id: totem.RingI
     aru = state.multicasts.get_aru(nodeid, ring_id, state.deliveries.get_highest_seq(nodeid))
     for message in state.deliveries.infer_deliveries(nodeid, ring_id, aru):
         state.files.record_captured_delivery(nodeid, message)
+        state.last_inference = state.event_id, (*state.inferred_deliveries, (nodeid, message))
     return aru
 
 

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from totemviz.events.message_contents import ContentReader, MessageContent, Purpose
+from totemviz.events.message_contents import FOREGROUND_PURPOSES, ContentReader, MessageContent, Purpose
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import ConfigurationChange, PacketDelivered, RingId
 
@@ -133,9 +133,13 @@ class DeliveryLog:
     Attributes:
         conflict: The first disagreement about the order of messages, or None if there has been none.
         latest_sent: The multicast that was sent last, not counting retransmissions, or None.
+        sent_count: The number of multicasts so far, not counting retransmissions.
+        foreground_count: How many of them a user or another program has caused.
     """
 
     def __init__(self) -> None:
+        self.sent_count = 0
+        self.foreground_count = 0
         self.conflict: OrderConflict | None = None
         self.latest_sent: Message | None = None
         self._logs: dict[int, _NodeLog] = {}
@@ -205,6 +209,8 @@ class DeliveryLog:
         ring_id = packet.ring_id
         seq = packet.seq
         self.latest_sent = self._add_message(ring_id, seq, packet.system_from, self._reader.read(packet))
+        self.sent_count += 1
+        self.foreground_count += any(content.purpose in FOREGROUND_PURPOSES for content in self.latest_sent.contents)
         return self.latest_sent
 
     def _add_message(self, ring_id: RingId, seq: int, sender: int, contents: tuple[MessageContent, ...]) -> Message:

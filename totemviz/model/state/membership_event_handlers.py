@@ -21,6 +21,7 @@ MAX_PENDING_JOINS = 1000
 def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEntered) -> None:
     """Record that corosync has entered the gather, commit, recovery, or operational state."""
     node = state.get_or_add_node(event)
+    was_installed = node.members_ring_id == body.ring_id  # A log can be ahead of the packets.
     if body.state == GATHER:
         _enter_gather(state, node, body)
     elif state.is_simulated or node.seq != ev.UNKNOWN:  # A recording shows the token only where it was captured.
@@ -34,6 +35,13 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
     node.ring_id = body.ring_id
     node.corosync_alive = True
     node.enter(body.state, body.text, event.time_ns)
+    if was_installed and state.is_recorded:
+        _note_formed_ring(state, node, body.ring_id)
+
+
+def _note_formed_ring(state: ClusterData, node: NodeSnapshot, ring_id: totem.RingId) -> None:
+    if node.state == OPERATIONAL and state.is_phase_complete(node.info.nodeid):
+        state.formed_rings.setdefault(ring_id, state.event_id)
 
 
 def _enter_gather(state: ClusterData, node: NodeSnapshot, body: totem.StateEntered) -> None:
@@ -81,6 +89,7 @@ def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.Mem
             peer.forget_token()
             _install(peer, body)
             state.multicasts.install_ring(peer.info.nodeid, body.ring_id, ev.UNKNOWN)
+    _note_formed_ring(state, node, body.ring_id)
 
 
 def _install(node: NodeSnapshot, membership: totem.MembershipInstalled) -> None:

@@ -169,6 +169,10 @@ class NodeSnapshot(msgspec.Struct):
         self.state_since_ns = time_ns
         self.is_inferred = False
 
+    def has_later_ring_than(self, other: NodeSnapshot) -> bool:
+        """Return whether both nodes have a known ring, and this node's ring has the higher sequence number."""
+        return self.ring_id is not None and other.ring_id is not None and self.ring_id.seq > other.ring_id.seq
+
     def arm_token_timer(self, time_ns: int) -> None:
         """Restart the token timeout."""
         self.token_armed_ns = time_ns

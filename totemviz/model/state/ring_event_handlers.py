@@ -20,7 +20,9 @@ from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
 def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenReceived) -> None:
     """Record that the token has reached the event's node, start a new `state.visit`, and restart the token timeout."""
     node = state.get_or_add_node(event)
-    state.visit = TokenVisit(event.node, event.time_ns, 1, body, hop_ns=_measure_hop_ns(state.visit, event, body))
+    hop_ns = _measure_hop_ns(state.visit, event, body)
+    lowered_by = _find_unseen_gap(state, body) if body.aru_addr and state.is_recorded else 0
+    state.visit = TokenVisit(event.node, event.time_ns, 1, body, hop_ns=hop_ns, lowered_by=lowered_by)
     state.move_token(TokenPosition("at", event.node, 0, event.time_ns))
     state.multicasts.record_token(event.node, body.ring_id, body.aru)
     kept_copies.record_reading(state, node, body)
@@ -38,6 +40,15 @@ def _measure_hop_ns(previous: TokenVisit | None, event: ev.Event, body: totem.To
         return 0
     is_same_token = (previous.received.ring_id, previous.passed.token_seq) == (body.ring_id, body.token_seq)
     return event.time_ns - previous.started_ns if is_same_token else 0
+
+
+def _find_unseen_gap(state: ClusterData, token: totem.TokenReceived) -> int:
+    """Return the node that has marked a lost message on the token since the last captured visit, or 0."""
+    passed = state.visit.passed if state.visit else None
+    message = state.multicasts.messages.get((token.ring_id, token.aru + 1))
+    if passed is None or message is None or (passed.aru_addr, passed.aru) == (token.aru_addr, token.aru):
+        return 0
+    return token.aru_addr if token.aru_addr in message.lost else 0
 
 
 def on_token_ignored(state: ClusterData, event: ev.Event, body: totem.TokenIgnored) -> None:
@@ -157,8 +168,10 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
     match body.kind:
         case "orf_token":
             position = _find_token(state, event.node)
-            # A node that has yet to read the token can only resend an old one.
-            if position.node == event.node and position.status != "waiting":
+            # A node that has yet to read or to finish with the token can only resend an old one.
+            visit = _get_current_visit(state, event)
+            is_busy = state.is_recorded and position.status == "at" and visit is not None and visit.passed is None
+            if position.node == event.node and position.status != "waiting" and not is_busy:
                 resends = position.resends + 1 if position.status == "lost" else 0
                 state.move_token(TokenPosition("flying", event.node, body.target, event.time_ns, resends=resends))
         case "mcast":
@@ -239,6 +252,7 @@ def _is_token_in_flight(state: ClusterData, source: int, target: int) -> bool:
 
 def on_stall_ended(state: ClusterData, event: ev.Event, body: ev.StallEnded) -> None:
     """Record the stall if it is the longest of any ring."""
+    state.earlier_stall_ns = state.longest_stall_ns
     state.longest_stall_ns = max(state.longest_stall_ns, body.lasted_ns)
 
 

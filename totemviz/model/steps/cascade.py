@@ -223,6 +223,7 @@ class Cascade:
         self._waves.remove(wave)
         now_ns = moment.time_ns
         problems = self._spans.list_problems(now_ns)
+        problems = [span for span in problems if not span.is_inferred]  # Such a fault only restates its symptoms.
         can_recur = now_ns < self._erratic_until_ns or any(span.row.is_erratic for span in problems)
         if not can_recur and now_ns - self._changed_ns > QUIET_NS:
             self._repeats = Repeats()

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from functools import cache
 
 from totemviz.events.actions import get_action_row
+from totemviz.events.events import WORLD
 from totemviz.events.status import Part, State
 from totemviz.model.steps.layers import HA_LAYERS, VALUE_ONLY, Layer
 from totemviz.model.steps.step import Step, StepKind
@@ -71,7 +72,7 @@ class Focus:
             case State.FILE_WRITTEN:
                 return Layer.FILE in self.layers and not self.has_visits
             case State.TOKEN_RESENT:
-                return not self.has_token_resends
+                return not self.has_token_resends or link.spans[0].node == WORLD  # An unknown hop has no packet.
             case State.MESSAGE_RESENT:
                 return not (self.has_visits and Layer.MESSAGES in self.layers)
             case State.TOKEN_TIMEOUT:

@@ -14,6 +14,7 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.experiment import Experiment
 from totemviz.model.state.periods import group_by_state, is_serious, list_periods
 from totemviz.model.state.spans import Span
+from totemviz.model.steps.recorded_text import describe_traffic
 from totemviz.units import MS
 
 SLOWDOWN_FACTOR = 10
@@ -30,6 +31,7 @@ def describe_outcome(state: ClusterState, now_ns: int, experiment: Experiment | 
     periods = list_periods(state.spans, now_ns)
     if experiment is None:
         sentences = summarize(state.spans, periods, phraser) or ["No problem was reported."]
+        sentences += describe_traffic(state)
     else:
         sentences = list(map(phraser.to_sentence, _Outcome(state, experiment, periods, phraser).iter_sentences()))
     return [f"Outcome: {sentences[0]}", *sentences[1:]]

@@ -113,10 +113,10 @@ def _is_membership_step(state: ClusterState, event: ev.Event, layers: frozenset[
     if Layer.MEMBERSHIP in layers or isinstance(event.body, totem.MessagesMulticast):
         return True
     node = state.nodes[event.node]
-    return _is_first_to_gather(state, node) if node.state == GATHER else state.is_phase_complete(event.node)
+    return is_first_to_gather(state, node) if node.state == GATHER else state.is_phase_complete(event.node)
 
 
-def _is_first_to_gather(state: ClusterState, node: NodeSnapshot) -> bool:
+def is_first_to_gather(state: ClusterState, node: NodeSnapshot) -> bool:
     """Return whether a node begins a membership change, or is the first to go on without certain nodes."""
     others = [other for other in state.nodes.values() if other is not node and other.state in FORMING_STATES]
     if node.added_to_sets.isdisjoint(node.failed):
@@ -188,24 +188,12 @@ def _find_messages(state: ClusterState, nodeid: int, seqs: Iterable[int]) -> Ite
 
 
 def _find_message_stage(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> Step | None:
-    if state.is_recorded and _is_captured_change(state, event):
-        return _create_step(event, StepKind.PACKET)
+    if state.is_recorded:  # A capture shows neither queues nor deliveries, so `RecordedStages` infers what it can.
+        return None
     if isinstance(event.body, totem.MessageSubmitted) and state.nodes[event.node].has_test_message:
         is_test_message = event.time_ns - state.last_intervention_ns < MS
         return _create_step(event, StepKind.QUEUED) if is_test_message else None
     return _create_step(event, StepKind.ARRIVAL) if _is_notable_arrival(state, event, layers) else None
-
-
-def _is_captured_change(state: ClusterState, event: ev.Event) -> bool:
-    """Return whether an event is the first transmission of a file change or its arrival at the last recipient.
-
-    These are the only stages of a write that a capture shows.
-    """
-    sent = state.multicasts.find_by_event(event.id)
-    message = sent or find_arrived_message(state, event)
-    if message is None or len(message.send_event_ids) > 1 or not _has_purpose(state, message, Purpose.FILE_CHANGE):
-        return False
-    return sent is not None or message.received >= message.recipients
 
 
 def _is_notable_arrival(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> bool:

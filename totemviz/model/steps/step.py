@@ -31,7 +31,9 @@ class StepKind(StrEnum):
         LATE_TOKEN: A token arrives after the user has delayed or dropped it.
         QUEUED: The user's test message enters a send queue.
         ARRIVAL: A message arrives, and is delivered or held back.
-        PACKET: In a capture, a change to a file is sent or has arrived everywhere.
+        MULTICAST: In a capture, a node whose token visits are unknown sends or resends a message.
+        BACKGROUND: In a capture, a run of background or synchronization messages begins.
+        STALL: In a capture, the token moves again after the longest stall so far.
         WRITE: A write to /etc/pve reaches its next stage.
         MEMBERSHIP: A membership change enters its next phase.
         SYNC: pmxcfs brings an outdated node up to date.
@@ -47,7 +49,9 @@ class StepKind(StrEnum):
     LATE_TOKEN = auto()
     QUEUED = auto()
     ARRIVAL = auto()
-    PACKET = auto()
+    MULTICAST = auto()
+    BACKGROUND = auto()
+    STALL = auto()
     WRITE = auto()
     MEMBERSHIP = auto()
     SYNC = auto()

@@ -12,10 +12,12 @@ from totemviz.model.narration.situation import Topics, describe_situation
 from totemviz.model.narration.watched_value_text import describe_watched_values
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.writes import WriteStage
+from totemviz.model.steps import recorded_text
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import VALUE_ONLY, Layer
 from totemviz.model.steps.link_text import describe_link
 from totemviz.model.steps.outcome_text import describe_outcome
+from totemviz.model.steps.recorded_stages import list_deliveries
 from totemviz.model.steps.stages import classify_event, find_arrived_message
 from totemviz.model.steps.step import Step, StepKind
 
@@ -48,6 +50,8 @@ def _describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
     notes: list[str] = []
     if step.spans:
         main, notes, details = describe_link(step, state, phraser)
+        if step.kind is StepKind.RECURS and state.is_recorded and focus.has_visits:
+            details.pop()  # It announces fewer steps, but the ring of a recording still shows every repair.
     else:
         main, *details = _describe_event(step.kind, state, focus, is_routine=step.is_routine) or [""]
     if step.skipped_laps:
@@ -81,8 +85,10 @@ def _describe_event(kind: StepKind, state: ClusterState, focus: Focus, *, is_rou
             return write_text.describe_write_step(state)
         case StepKind.MEMBERSHIP:
             return membership_text.describe_membership_step(state, event.node)
-        case StepKind.PACKET:
-            return _describe_packet(state, event)
+        case StepKind.MULTICAST | StepKind.BACKGROUND:
+            return recorded_text.describe_multicast(state, event, begins_run=kind is StepKind.BACKGROUND)
+        case StepKind.STALL:
+            return recorded_text.describe_stall(state)
         case StepKind.QUEUED:
             return [f"{format_node(state, event.node)} queues a message, which has to wait for the token."]
         case StepKind.ARRIVAL:
@@ -103,16 +109,9 @@ def _describe_values(state: ClusterState, event: ev.Event) -> list[str]:
     return describe_watched_values(state)
 
 
-def _describe_packet(state: ClusterState, event: ev.Event) -> list[str]:
-    if arrived := find_arrived_message(state, event):
-        return [f"Message {arrived.seq} has reached {format_nodes(state, sorted(arrived.recipients))}."]
-    sent = state.multicasts.find_by_event(event.id)
-    assert sent is not None
-    contents = token_text.describe_contents(state, event.node, [sent.seq])
-    return [f"{format_node(state, event.node)} multicasts message {sent.seq}.", *contents]
-
-
 def _describe_arrival(state: ClusterState, event: ev.Event) -> list[str]:
+    if state.is_recorded and (deliveries := list_deliveries(state)):
+        return recorded_text.describe_deliveries(state, deliveries)
     message = find_arrived_message(state, event)
     assert message is not None
     node = format_node(state, event.node)

@@ -122,7 +122,7 @@ class _WriteObserver:
             return
         self._recovered.add((message.ring_id, message.seq))
         if write := _extract_write(time_ns, message):
-            yield write.report(time_ns, State.WRITE_RECOVERED, (wrapper.system_from,))
+            yield write.report(time_ns + 1, State.WRITE_RECOVERED, (wrapper.system_from,))  # This follows the packet.
 
     def settle(self, ring_id: RingId, ring: ObservedRing) -> Iterator[Inference]:
         """Yield the statuses that a new ring implies for earlier writes.

@@ -1,0 +1,157 @@
+"""A recording has the steps of a simulation, as far as its packets show them."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from tests.recording.recordings import SHIPPED
+from tests.recording.test_replay_opening import CAPTURES, SETTINGS, SUBSETS, open_paths
+from tests.recording.wire_tap import WireTap, write_packets
+from tests.session.tour import Tour
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.events.events import WORLD, DatagramSent
+from totemviz.events.status import State
+from totemviz.lessons.recordings import ExampleRecording, find_recording, list_recordings
+from totemviz.model.steps.sizes import StepSize
+from totemviz.model.steps.step import Step, StepKind
+from totemviz.protocols.totem.effects import MessagesMulticast, TokenReceived
+from totemviz.protocols.totem.states import GATHER
+from totemviz.recording.capture_loader import load_recording
+from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
+from totemviz.session.jobs import run_job
+from totemviz.session.pacer import Pacer
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Arrival, Stepper
+from totemviz.sim.world import World
+from totemviz.units import MS, SECOND
+from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.drawing.context import RenderContext
+
+MAX_PRESSES = 70
+
+
+def list_links(steps: list[Step], state: State) -> list[Step]:
+    return [step for step in steps if step.spans and step.spans[0].state is state]
+
+
+@pytest.mark.parametrize("captures", SUBSETS, ids=lambda paths: "+".join(path.name[:4] for path in paths))
+def test_three_losses_and_their_repairs_take_few_presses(captures: tuple[Path, ...]) -> None:
+    tour = Tour(Stepper(open_paths([*captures, *SETTINGS])))
+    tour.finish(MAX_PRESSES)
+    assert [step.kind for step in list_links(tour.steps, State.MESSAGE_LOST)] == [StepKind.BEGINS] * 3
+    story = " ".join(frame.headline[0] for frame in tour.frames)
+    for seq in 29, 31, 33:
+        assert re.search(rf"pve1 multicasts message {seq}.*resends message {seq}.*pve3 now has message {seq}", story)
+    for seq in 30, 32, 34:
+        assert re.search(rf"pve2 multicasts message {seq}.*delivered message {seq}", story)
+    tour.check_way_back()
+
+
+def test_playback_stops_at_every_step_and_hops_stop_at_every_visit() -> None:
+    stepper = Stepper(open_paths([*CAPTURES, *SETTINGS]))
+    session = stepper.session
+    start = session.moment
+    expected = [step.moment for step in stepper.iter_steps() if step.kind is not StepKind.OUTCOME]
+    session.seek(start.event_id, start.time_ns)
+    pacer = Pacer(stepper)
+    shown = set()
+    while run_job(pacer.play_job(stepper, 0.5)) is Arrival.LIMIT:
+        shown.add(session.moment)
+    assert shown >= set(expected)
+
+    session.seek(0, 0)
+    hops = Stepper(session, size=StepSize.HOP)
+    visited = []
+    while hops.forward() is Arrival.STEP:
+        visited.append(session.cursor.position)
+    assert visited == [event.id for event in session.timeline if isinstance(event.body, TokenReceived)]
+
+
+def list_kinds(session: Session) -> list[tuple[StepKind, bool]]:
+    """Return the (kind, whether it is routine) of the steps that both a simulation and a capture can have."""
+    hidden = (StepKind.ACTION, StepKind.QUEUED, StepKind.BACKGROUND, StepKind.OUTCOME)
+    steps = [step for step in Stepper(session, skips_idle_ring=True).iter_steps(20 * SECOND) if step.kind not in hidden]
+    return [(step.kind, step.is_routine) for step in steps]
+
+
+def test_exported_simulation_has_the_same_steps(tmp_path: Path) -> None:
+    faults = ("send node=2 at=7s", "drop_message target=3 at=9s", "send node=1 at=9s")
+    simulation = Simulation(*build_scenario(ClusterOptions(nodes=3, ha=False, fault=faults)))
+    simulation.advance(6 * SECOND)
+    first_id = simulation.cursor.position
+    expected = list_kinds(simulation)
+    assert Counter(kind for kind, _ in expected) == {StepKind.VISIT: 20, StepKind.ARRIVAL: 3, StepKind.BEGINS: 1}
+    simulation.advance(SECOND)
+    export = tmp_path / "export.pcapng"
+    write_capture(export, iter_packet_blocks(simulation.timeline, range(first_id, len(simulation.timeline))))
+    replay = open_paths([export])
+    replay.seek(0, 0)
+    assert list_kinds(replay) == expected
+
+
+def capture_node(tmp_path: Path, nodeid: int, *faults: str, ha: bool = False) -> Session:
+    """Return a replay of one node's packets after the start of a simulated cluster."""
+    world = World(*build_scenario(ClusterOptions(nodes=3, ha=ha, fault=faults)))
+    tap = WireTap(world)
+    tap.run_until(18 * SECOND)
+    packets = [packet for packet in tap.packets if packet.seen_by == nodeid and packet.time_ns > 6 * SECOND]
+    path = write_packets(tmp_path / "node.pcapng", packets, world.timeline[0].body.effective_epoch_ns)
+    session = Session(load_recording([path], conf=world.conf).timeline)
+    session.seek(0, 0)
+    return session
+
+
+def test_background_messages_are_followed_only_if_there_are_no_others(tmp_path: Path) -> None:
+    kinds = Counter(step.kind for step in Stepper(capture_node(tmp_path, 1, ha=True)).iter_steps())
+    assert kinds[StepKind.VISIT] and kinds[StepKind.MULTICAST] and not kinds[StepKind.BACKGROUND]
+    steps = Stepper(capture_node(tmp_path, 1, "send node=2 at=12s", ha=True)).iter_steps()
+    kinds = [step.kind for step in steps if step.kind not in (StepKind.ARRIVAL, StepKind.OUTCOME)]
+    assert kinds == [StepKind.BACKGROUND, StepKind.MULTICAST, StepKind.BACKGROUND]
+
+
+def test_token_that_is_lost_out_of_sight_has_a_step_when_it_is_resent(tmp_path: Path) -> None:
+    tours = [list(Stepper(capture_node(tmp_path, nodeid, "drop_token at=8s")).iter_steps()) for nodeid in (1, 2, 3)]
+    unseen = [steps for steps in tours if list_links(steps, State.TOKEN_LOST)[0].spans[0].node == WORLD]
+    assert unseen
+    assert all(len(list_links(steps, State.TOKEN_RESENT)) == 1 for steps in unseen)
+
+
+def test_longest_stall_has_a_step_and_is_in_the_outcome() -> None:
+    stepper = Stepper(find_recording("packet-loss").open_session())
+    stalls_ns = [
+        stepper.session.cursor.state.longest_stall_ns for step in stepper.iter_steps() if step.kind is StepKind.STALL
+    ]
+    assert max(stalls_ns) > 2900 * MS
+    assert "3125 ms" in " ".join(stepper.headline)
+
+
+def test_outcome_of_a_healthy_capture_counts_its_messages() -> None:
+    stepper = Stepper(open_paths([SHIPPED / "one-write" / "pve2.pcap.gz", SHIPPED / "one-write" / "authkey"]))
+    assert StepKind.MEMBERSHIP not in {step.kind for step in stepper.iter_steps()}
+    assert "6 messages" in " ".join(stepper.headline)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("recording", list_recordings(), ids=lambda recording: recording.name)
+def test_each_sent_message_is_drawn_and_each_phase_has_one_step(recording: ExampleRecording) -> None:
+    session = recording.open_session()
+    session.seek(0, 0)
+    stepper = Stepper(session)
+    phases = []
+    for step in stepper.iter_steps():
+        event = session.cursor.event
+        node = session.cursor.state.nodes.get(event.node)
+        if named := re.search(r"(?:multicasts|resends)(?: old)? messages? (\d+)", stepper.headline[0]):
+            scene = build_scene(RenderContext(session, session.cursor_time_ns, step=step), stepper.layers)
+            assert event.node in {packet.source for packet in (*scene.packets, *scene.lost_packets)}, named.string
+        if list_links([step], State.WRITE_RECOVERED):
+            assert build_scene(RenderContext(session, session.cursor_time_ns, step=step), stepper.layers).packets
+        is_phase = not isinstance(event.body, MessagesMulticast | DatagramSent)
+        if step.kind is StepKind.MEMBERSHIP and is_phase and node.state != GATHER:
+            phases.append((node.ring_id, node.state))
+    assert len(phases) == len(set(phases))

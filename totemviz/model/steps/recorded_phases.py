@@ -1,0 +1,39 @@
+"""Chooses one event for each phase of a recorded membership change.
+
+A simulation stops when the last node enters the commit or recovery state. A capture might not show that node, so a
+recording stops at the first one. A log can also report a membership again that the packets have already shown.
+"""
+
+from __future__ import annotations
+
+from totemviz.events import events as ev
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.steps.stages import is_first_to_gather
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL
+
+PHASE_TYPES = (totem.StateEntered, totem.MembershipInstalled)
+
+
+def is_phase_step(state: ClusterState, event: ev.Event) -> bool:
+    """Return whether the latest event, which is of one of the `PHASE_TYPES`, stands for its phase on all nodes."""
+    body = event.body
+    node = state.nodes[event.node]
+    if isinstance(body, totem.MembershipInstalled) and body.is_preexisting:
+        return False
+    if isinstance(body, totem.MembershipInstalled) or node.state == OPERATIONAL:
+        return node.ring_id is not None and state.formed_rings.get(node.ring_id) == event.id
+    if node.state == GATHER:
+        return _is_gather_step(state, node)
+    others = [state.nodes[each] for each in node.ring_members if each != event.node and each in state.nodes]
+    is_first = not any((other.ring_id, other.state) == (node.ring_id, node.state) for other in others)
+    return is_first and not any(other.has_later_ring_than(node) for other in others)
+
+
+def _is_gather_step(state: ClusterState, node: NodeSnapshot) -> bool:
+    if not node.added_to_sets.isdisjoint(node.failed):
+        return is_first_to_gather(state, node)
+    was_gathering = bool(node.members) and set(node.proc) - node.added_to_sets > set(node.members)
+    # A node that hangs in a later phase doesn't take part in this change.
+    return not was_gathering and all(other is node or other.state != GATHER for other in state.nodes.values())
