@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
-from totemviz.formatting import format_count, format_duration, format_seconds, join_with_and, pluralize
+from totemviz.formatting import format_duration, format_seconds, join_with_and, pluralize
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import format_guest, format_guests
 from totemviz.model.narration.summary import summarize
@@ -22,7 +22,7 @@ SLOWDOWN_FACTOR = 10
 
 MAX_LISTED_MOVES = 3
 
-_LOSSES = {State.MESSAGE_LOST: "message", State.TOKEN_LOST: "token"}
+_RESENT_PACKETS = {State.MESSAGE_RESENT: "message", State.TOKEN_RESENT: "token"}
 
 
 def describe_outcome(state: ClusterState, now_ns: int, experiment: Experiment | None) -> list[str]:
@@ -61,7 +61,8 @@ class _Outcome:
             yield from self._describe_repair(repaired)
         elif self._experiment.is_brief and self._state.visit is not None:
             yield self._describe_write() or self._describe_delivery()
-            yield from self._describe_costs()
+            if costs := list(self._describe_costs()):
+                yield from (*costs, "the membership didn't change")
             return
         else:
             yield self._describe_survived_faults()
@@ -111,15 +112,17 @@ class _Outcome:
         assert state.visit is not None and state.last_intervention is not None
         node = state.nodes[state.last_intervention.node or state.visit.node]
         members = node.members or (node.info.nodeid,)
-        result = pluralize(members, "kept its membership, and has", "kept their membership, and have")
-        return f"{self._phraser.name_nodes(members)} {result} every message up to {node.aru}"
+        return f"{self._phraser.name_nodes(members)} {pluralize(members, 'has', 'have')} every message up to {node.aru}"
 
     # What it cost
 
     def _describe_costs(self) -> Iterator[str]:
-        counts = {noun: sum(period.state is state for period in self._new) for state, noun in _LOSSES.items()}
-        if losses := [format_count(count, noun) for noun, count in counts.items() if count]:
-            yield f"Totem repaired the loss of {join_with_and(losses)}"
+        resent = []
+        for state, noun in _RESENT_PACKETS.items():
+            if resends := [period for period in self._new if period.state is state]:
+                resent.append(pluralize(resends, f"a lost {noun}", f"lost {noun}s"))
+        if resent:
+            yield f"Totem resent {join_with_and(resent)}"
         if self._experiment.slowest_hop_ns >= MS:
             timeout_ns = min(node.token_ms for node in self._state.nodes.values()) * MS
             hop = format_duration(self._experiment.slowest_hop_ns)
@@ -173,7 +176,7 @@ class _Outcome:
         if clauses:
             yield join_with_and(clauses)
         elif now:
-            yield "no guest has changed its node"
+            yield "all guests run where they did before"
 
     def _describe_moves(self, guests: Sequence[Span]) -> list[str]:
         if len(guests) > MAX_LISTED_MOVES:
