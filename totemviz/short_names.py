@@ -22,8 +22,11 @@ def shorten_names(names: Collection[str], width: int) -> dict[str, str]:
 
 def _remove_common_ending(names: Collection[str], width: int) -> dict[str, str]:
     """Remove the whole words with which all long names end, such as their domain."""
-    ending = commonprefix([name[::-1] for name in names if len(name) > width])[::-1]  # noqa: RUF071 - not paths
-    words = re.search(r"\..*", ending) or re.search(r"[-_]\D*$", ending)
+    long_names = [name for name in names if len(name) > width]
+    ending = commonprefix([name[::-1] for name in long_names])[::-1]  # noqa: RUF071 - not paths
+    words = re.search(r"\.\D.*", ending)
+    if words is None and len(long_names) > 1:
+        words = re.search(r"[-_]\D*$", ending)
     return {name: name.removesuffix(words[0]) or name if words else name for name in names}
 
 

@@ -64,6 +64,24 @@ def test_any_captures_show_each_loss_and_open_before_the_first(captures: tuple[P
     assert [(slot.seq, slot.status) for slot in list_slots(session.cursor.state, 3, 1)] == [(29, SlotStatus.MISSING)]
 
 
+def test_packet_that_only_the_capture_has_missed_is_not_a_loss(tmp_path: Path) -> None:
+    alone = open_paths([CAPTURES[1], *SETTINGS])
+    sent_s = (alone.timeline[0].body.epoch_ns + alone.timeline[find_next_message(alone)].time_ns) / 1e9
+    frames = read_frames(CAPTURES[1])
+    frames.remove(min(frames, key=lambda frame: abs(frame[0] - sent_s)))
+    write_frames(tmp_path / "pve2.pcap", frames)
+    session = open_paths([CAPTURES[0], tmp_path / "pve2.pcap", CAPTURES[2], *SETTINGS])
+    assert [span.node for span in collect_spans(session.timeline) if span.state is State.MESSAGE_LOST] == [3] * 3
+
+
+def test_capture_opens_at_a_write_that_follows_many_routine_messages(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("totemviz.session.first_message.MAX_SEARCHED_MESSAGES", 0)
+    session = open_paths([SHIPPED / "one-write" / "pve2.pcap.gz", SHIPPED / "one-write" / "authkey"])
+    write = next(span for span in collect_spans(session.timeline) if span.state is State.FILE_WRITTEN)
+    assert 0 <= write.start_ns - session.cursor_time_ns < 5 * MS
+    assert session.has_foreground
+
+
 @pytest.mark.parametrize("node", [1, 2, 3])
 def test_healthy_capture_opens_on_the_ring_before_its_first_message(node: int) -> None:
     directory = SHIPPED / "one-write"
@@ -156,6 +174,11 @@ def test_short_names_stay_distinct(names: list[str]) -> None:
     forms = shorten_names(names, 9).values()
     assert len(set(forms)) == len(names)
     assert max(map(len, forms)) <= 9
+
+
+def test_short_names_keep_what_identifies_a_node() -> None:
+    assert shorten_names(["hypervisor-primary", "pve2"], 9)["hypervisor-primary"].endswith("primary")
+    assert all(form.endswith(".10") for form in shorten_names(["192.168.101.10", "192.168.102.10"], 9).values())
 
 
 @pytest.mark.slow

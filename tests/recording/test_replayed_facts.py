@@ -47,6 +47,7 @@ CASES = {
     "lost idle token": Case("drop_token at=8s", LOST_TOKEN),
     "lost busy token": Case("write node=2 at=8s; drop_token at=8001ms", LOST_TOKEN),
     "paused node": Case("pause node=2 duration=2s at=8s; write node=1 at=9s", {"send"}),
+    "briefly paused busy node": Case("write node=1 at=8s; pause node=2 duration=160ms at=8001ms", {"send"}),
     "node returns": Case("power_loss node=3 at=8s; restart node=3 at=20s", {"send", "membership"}, end_s=30),
 }
 

@@ -8,6 +8,7 @@ from itertools import islice
 from totemviz.events.compact_token_runs import CompactTokenRun
 from totemviz.events.events import DatagramDropped, DatagramSent, Event
 from totemviz.events.message_contents import BACKGROUND_PURPOSES, FOREGROUND_PURPOSES, ContentReader, Purpose
+from totemviz.events.status import State, Status
 from totemviz.events.timeline import CompressedTimeline, Timeline
 from totemviz.model.steps.recorded_stages import MAX_VISIT_EVENTS
 from totemviz.protocols.totem import wire
@@ -32,12 +33,14 @@ def find_start_of_traffic(timeline: CompressedTimeline) -> int:
             return _find_start_of_visit(timeline, _find_send(item, data))
         if background is None and purposes & BACKGROUND_PURPOSES:
             background = _find_send(item, data)
-    return first_pass if background is None else _find_start_of_visit(timeline, background)
+    sent = _find_first_write(timeline) or background
+    return first_pass if sent is None else _find_start_of_visit(timeline, sent)
 
 
 def has_foreground_messages(timeline: Timeline) -> bool:
-    """Return whether a user or another program has caused any of the first `MAX_SEARCHED_MESSAGES` messages."""
-    return any(purposes & FOREGROUND_PURPOSES for _, _, purposes in _iter_purposes(timeline, 0))
+    """Return whether there is a write, or an early message that came from a user action or another program."""
+    has_early_message = any(purposes & FOREGROUND_PURPOSES for _, _, purposes in _iter_purposes(timeline, 0))
+    return has_early_message or _find_first_write(timeline) is not None
 
 
 def find_start_of_loss(timeline: Timeline, problem_id: int) -> int:
@@ -50,6 +53,16 @@ def find_start_of_loss(timeline: Timeline, problem_id: int) -> int:
         if isinstance(event.body, DatagramDropped) and event.body.kind == "mcast":
             return _find_start_of_visit(timeline, timeline[event.body.sent])
     return problem_id
+
+
+def _find_first_write(timeline: Timeline) -> Event | None:
+    """Return the event that sends the first write that the recording reports, however late it is."""
+    for item in timeline.iter_stored():
+        if isinstance(item, Event) and isinstance(item.body, Status) and item.body.state is State.FILE_WRITTEN:
+            nearby = timeline.iter_range(max(0, item.id - MAX_VISIT_EVENTS), timeline.position_at(item.time_ns) + 1)
+            sends = [event for event in nearby if isinstance(event.body, DatagramSent) and event.body.kind == "mcast"]
+            return sends[-1] if sends else None
+    return None
 
 
 def _iter_purposes(timeline: Timeline, first_id: int) -> Iterator[tuple[Event | CompactTokenRun, bytes, set[Purpose]]]:

@@ -32,7 +32,7 @@ It is short enough to show packets moving on a LAN.
 
 MIN_WAIT_FRAME_NS = 200 * MS
 BRIEF_WAIT_FRAME_NS = 40 * MS
-"""The same in a brief experiment, whose waits are short, such as that for a delayed token."""
+"""The minimum virtual time per frame in a brief experiment, which has only short waits."""
 
 
 def get_hold_s(step: Step | None) -> float:

@@ -131,7 +131,7 @@ def list_ended_experiments(state: ClusterData, now_ns: int) -> tuple[Experiment,
 
 
 def _find_end(state: ClusterData, until_ns: int) -> Experiment | None:
-    """Return the current experiment with its end, if one of the pending checks up to `until_ns` finds it over."""
+    """Return the current experiment with its end time, if a pending check up to `until_ns` finds its end."""
     experiment = state.experiment
     if experiment is None:
         return None

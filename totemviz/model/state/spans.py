@@ -122,7 +122,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def notable_ns(self) -> int:
-        """The time from which the span is more than routine, if it lasts that long."""
+        """The time at which the span becomes notable, if it lasts that long."""
         return self.start_ns + max(0, self.row.after - self.get_duration_ns(self.start_ns))
 
     @property

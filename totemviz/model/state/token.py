@@ -41,7 +41,7 @@ class TokenVisit(msgspec.Struct):
         multicast: Stage 3, in which the node sends new messages.
         passed: Stage 4, in which the node passes the token on.
         hop_ns: How long the token took from the previous node, or 0 if that is unknown or the node held it.
-        lowered_by: In a capture, the node that has just lowered the aru out of sight after it lost a message, or 0.
+        lowered_by: In a capture, the uncaptured node that has just lowered the aru after it lost a message, or 0.
     """
 
     node: int

@@ -41,7 +41,7 @@ def describe_link(step: Step, state: ClusterState, phraser: Phraser) -> tuple[st
         details = [_explain_start(spans, state, phraser), meaning, phraser.describe_timer(spans)]
     if step.kind is StepKind.RECURS:
         clause = f"this keeps happening: {clause}"
-        details = [details[0], "From now on, only new problems get a step."]
+        details = [details[0], "From now on, stepping stops only at new problems."]
     times_ns = [get_change_ns(span, step.kind) for span in spans]
     is_on_time = step.moment.time_ns - max(times_ns) <= MAX_UNDATED_NS
     if is_on_time and step.waited_ns >= SECOND and state.has_times:
@@ -121,13 +121,15 @@ def _is_explanation(cause: Span) -> bool:
     """Return whether a cause says something new. A step already shows the packet or the write of a brief action."""
     if cause.intervention is not None:
         return not get_action_row(cause.intervention).is_brief
+    if cause.state is State.LOSSY and cause.is_inferred:  # The losses are the only evidence for it.
+        return False
     return cause.state not in SYMPTOMS or bool(cause.causes)
 
 
 def _explain_recovery(step: Step, state: ClusterState, phraser: Phraser) -> list[str]:
     spans = step.spans
     if step.can_recur:
-        return ["The fault continues, so the problem can return."]
+        return ["The fault is still active, so the problem might return."]
     if spans[0].row.end_meaning:
         return [spans[0].row.end_meaning]
     earlier = f"Earlier, {phraser.describe_past(spans)}."

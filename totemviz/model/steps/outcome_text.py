@@ -31,11 +31,28 @@ def describe_outcome(state: ClusterState, now_ns: int, experiment: Experiment | 
     phraser = Phraser.with_labels(state, now_ns)
     periods = list_periods(state.spans, now_ns)
     if experiment is None:
-        sentences = summarize(state.spans, periods, phraser) or ["No problem was reported."]
-        sentences += describe_traffic(state)
+        sentences = [*_summarize_recording(state, periods, phraser), *describe_traffic(state)]
     else:
         sentences = list(map(phraser.to_sentence, _Outcome(state, experiment, periods, phraser).iter_sentences()))
     return [f"Outcome: {sentences[0]}", *sentences[1:]]
+
+
+def _summarize_recording(state: ClusterState, periods: list[Span], phraser: Phraser) -> list[str]:
+    resends = _describe_resends(periods)
+    if not resends or any(is_serious(period) and period.is_outcome for period in periods):
+        return summarize(state.spans, periods, phraser) or ["No problem was reported."]
+    others = [period for period in periods if period.status.part is not Part.TOKEN]
+    return [*summarize(state.spans, others, phraser), f"{resends}."]
+
+
+def _describe_resends(periods: Sequence[Span]) -> str:
+    """Return a clause about the kinds of packets that were resent, or "" if there were none."""
+    resent = []
+    for state, noun in _RESENT_PACKETS.items():
+        if resends := [period for period in periods if period.state is state]:
+            resent.append(pluralize(resends, f"a lost {noun}", f"lost {noun}s"))
+    is_inferred = any(period.is_inferred for period in periods if period.state in _RESENT_PACKETS)
+    return f"Totem resent {join_with_and(resent)}{' (inferred)' if is_inferred else ''}" if resent else ""
 
 
 class _Outcome:
@@ -58,7 +75,7 @@ class _Outcome:
             yield from summarize(self._state.spans, self._new, self._phraser)
             yield from self._describe_broken_daemons(effects)
             if any(period.row.is_erratic and period.end_ns is None for period in self._old + self._new):
-                yield f"the fault continues, and was watched for only {self._elapsed}"
+                yield f"the fault is still active, and the simulation ran for only {self._elapsed}"
         elif repaired:
             yield from self._describe_repair(repaired)
         elif self._experiment.is_brief and self._state.visit is not None:
@@ -126,12 +143,8 @@ class _Outcome:
     # What it cost
 
     def _describe_costs(self) -> Iterator[str]:
-        resent = []
-        for state, noun in _RESENT_PACKETS.items():
-            if resends := [period for period in self._new if period.state is state]:
-                resent.append(pluralize(resends, f"a lost {noun}", f"lost {noun}s"))
-        if resent:
-            yield f"Totem resent {join_with_and(resent)}"
+        if resends := _describe_resends(self._new):
+            yield resends
         if self._experiment.slowest_hop_ns >= MS:
             timeout_ns = min(node.token_ms for node in self._state.nodes.values()) * MS
             hop = format_duration(self._experiment.slowest_hop_ns)
@@ -186,7 +199,7 @@ class _Outcome:
         if clauses:
             yield join_with_and(clauses)
         elif now and not moved:
-            yield "all guests run where they did before"
+            yield "all guests are running on the same nodes as before"
 
     def _describe_moves(self, guests: Sequence[Span]) -> list[str]:
         if len(guests) > MAX_LISTED_MOVES:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from totemviz.events import events as ev
-from totemviz.formatting import format_count, format_duration, pluralize
+from totemviz.formatting import format_count, pluralize
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.stall_text import describe_longest_stall
 from totemviz.model.narration.token_text import describe_contents
@@ -32,7 +32,7 @@ def describe_deliveries(state: ClusterState, deliveries: Sequence[Delivery]) -> 
     delivery = next((each for each in deliveries if each.closes_gap), deliveries[-1])
     message = delivery.progress
     is_captured = delivery.node in message.received
-    evidence = [] if is_captured else ["The token's aru shows this."]
+    evidence = [] if is_captured else ["This is inferred from the token's aru."]
     if not delivery.closes_gap:
         nodeids = [
             each for each in sorted(state.nodes) if state.multicasts.get_aru(each, message.ring_id) >= message.seq
@@ -46,9 +46,9 @@ def describe_deliveries(state: ClusterState, deliveries: Sequence[Delivery]) -> 
 
 def describe_stall(state: ClusterState) -> list[str]:
     """Describe the end of the longest stall so far."""
-    sentence = f"The token is moving again after a stall of {format_duration(state.longest_stall_ns)} (inferred)."
-    timeout_ns = state.get_timeout_ms(ev.WORLD, "token") * MS
-    return [sentence, f"The token timeout is {format_duration(timeout_ns)}."] if timeout_ns else [sentence]
+    sentence = f"The token is moving again after a stall of about {round(state.longest_stall_ns / MS)} ms."
+    timeout_ms = state.get_timeout_ms(ev.WORLD, "token")
+    return [sentence, f"The token timeout is {timeout_ms} ms."] if timeout_ms else [sentence]
 
 
 def describe_traffic(state: ClusterState) -> list[str]:

@@ -88,7 +88,7 @@ class Wave:
         """Return the nodes that are in a state that has led the first node here."""
         first = self.spans[0]
         causes = [log[cause] for cause in first.causes if log[cause].state is not State.ACTION]
-        if any(_get_home(cause) == WORLD for cause in causes):  # Such a cause, as the QNetd host, affects all nodes.
+        if any(_get_home(cause) == WORLD for cause in causes):  # A cause such as QNetd affects all nodes.
             return set(map(_get_home, current))
         signs = [cause for cause in causes if _get_home(cause) == _get_home(first)]
         if self.previous is not None and not self.previous.is_neutral:

@@ -167,8 +167,9 @@ class _RingObserver:
         self._traffic = traffic
         self._coverage = coverage
         self._ring_size = traffic.rings.by_id[ring_id].size
+        self._members = traffic.rings.get_members(ring_id)
         captured = set().union(*traffic.identities.capturing_nodes.values())
-        self._captured_members = captured.intersection(traffic.rings.get_members(ring_id))
+        self._captured_members = captured.intersection(self._members)
         self._token: wire.Token | None = None
         self._highest_seq = 0
         self._transmissions: OrderedDict[int, _Transmission] = OrderedDict()
@@ -272,8 +273,19 @@ class _RingObserver:
 
     def _list_unreached_nodes(self, lost: _Transmission, resend: _Transmission) -> list[int]:
         """Return the nodes whose own captures lack a message. Only the first of them appears on the token."""
-        unreached = sorted(self._captured_members - {lost.source, *resend.has_message})
+        unreached = sorted(self._captured_members - {lost.source, *resend.has_message, *self._list_unaffected(lost)})
         return [node for node in unreached if self._coverage.covers(node, lost.time_ns, resend.time_ns)]
+
+    def _list_unaffected(self, lost: _Transmission) -> tuple[int, ...]:
+        """Return the nodes that had the token before the lagging node, and left the aru alone.
+
+        If the capture of such a node lacks the message, the capture has probably missed it.
+        """
+        if lost.source not in self._members or lost.lagging_node not in self._members:
+            return ()
+        start = self._members.index(lost.source)
+        lap = self._members[start:] + self._members[:start]
+        return lap[: lap.index(lost.lagging_node)]
 
     def _report_losses(self, lost: _Transmission) -> None:
         """Report the nodes that have requested a message, or that lacked it when it was resent."""

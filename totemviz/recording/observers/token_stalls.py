@@ -40,6 +40,7 @@ class _Hop(msgspec.Struct, gc=False):
         active_ns: The last time at which the token is known to have been moving, or was asked to move.
         departures: The row of each copy that was seen leaving the sender.
         has_arrived: Whether a capture on the receiver has shown a copy.
+        is_idle: Whether the previous lap was slow enough to include a hold, and no node has asked for the token since.
         resent_ns: When a later copy arrived in place of a lost one, or 0.
     """
 
@@ -49,6 +50,7 @@ class _Hop(msgspec.Struct, gc=False):
     active_ns: int
     departures: list[int]
     has_arrived: bool = False
+    is_idle: bool = False
     resent_ns: int = 0
 
 
@@ -91,6 +93,7 @@ class _RingObserver:
     def read_hold_cancel(self, time_ns: int) -> None:
         if self._hop is not None:
             self._hop.active_ns = time_ns
+            self._hop.is_idle = False
 
     def read_token(self, row: int, time_ns: int, route: Route, token_seq: int) -> None:
         hop = self._hop
@@ -99,7 +102,10 @@ class _RingObserver:
             hop = self._hop = _Hop(token_seq, route, time_ns, time_ns, [])
             last_lap_hop = self._hops_by_target.get(route.target, hop)
             self._hops_by_target[route.target] = hop
-            if time_ns - last_lap_hop.first_ns > self._longest_wait_ns:
+            lap_ns = time_ns - last_lap_hop.first_ns
+            was_released = last_lap_hop.active_ns > last_lap_hop.first_ns
+            hop.is_idle = lap_ns >= self._traffic.hold_ns - TIMER_TOLERANCE_NS and not was_released
+            if lap_ns > self._longest_wait_ns and time_ns <= self._until_ns:
                 self._report_wait(last_lap_hop, hop)
             if previous is not None and time_ns - previous.first_ns > TIMER_TOLERANCE_NS:
                 self._explain_stall(previous, hop)
@@ -156,13 +162,13 @@ class _RingObserver:
                 return
 
     def _check_timer(self, before: _Hop, after: _Hop) -> None:
-        """Report a token that was lost out of sight, if the stall lasted a whole number of retransmit timeouts.
+        """Report a token that was lost on an uncaptured hop, if the stall was a multiple of the retransmit timeout.
 
         The loss is dated when the token was last seen, so it can be early by the time for which an idle token is held.
         """
         stall_ns = after.first_ns - before.active_ns
         # The representative's timer runs while it holds the token. If another timer counts, the hold adds to the stall.
-        hold_ns = self._traffic.hold_ns
+        hold_ns = self._traffic.hold_ns if before.is_idle else 0
         timer_ns = stall_ns + hold_ns if before.route.source == self._ring_id.rep else stall_ns - hold_ns
         if self._is_timer_due(stall_ns) or self._is_timer_due(timer_ns):
             self._report(before.active_ns, WORLD, State.TOKEN_LOST, self._ring.members)

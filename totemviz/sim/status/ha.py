@@ -39,6 +39,8 @@ class WatchdogReporter(Reporter):
 
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
+        self._expired: set[int] = set()
+        """The nodes whose lock is known to have expired. Several unlock requests can find the same expired lock."""
         board.watch_nodes(self._report_watchdog, ev.WatchdogChanged, ev.HaLockChanged)
         board.listen(self._on_watchdog_changed, ev.WatchdogChanged)
         board.listen(self._on_lock_changed, ev.HaLockChanged)
@@ -53,11 +55,13 @@ class WatchdogReporter(Reporter):
             self._board.refresh_after(delay_ns, self._report_watchdog, node)
 
     def _on_lock_changed(self, node: int, body: ev.HaLockChanged) -> None:
+        self._expired.discard(node)
         self._board.report(node, Status(Part.LOCK, _LOCK_STATES[body.state]))
 
     def _on_lock_expired(self, node: int, body: LockExpired) -> None:
         for host in self._world.hosts.values():
-            if host.info.name == body.agent_host:
+            if host.info.name == body.agent_host and host.nodeid not in self._expired:
+                self._expired.add(host.nodeid)
                 self._board.report_moment(host.nodeid, Status(Part.LOCK, State.LOCK_EXPIRED))
 
     def _report_watchdog(self, node: int) -> None:

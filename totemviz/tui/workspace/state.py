@@ -56,7 +56,7 @@ MAX_UNPLAYED_WAIT_NS = SECOND
 """A step that is at most this far away is shown immediately."""
 
 MAX_UNPLAYED_DELAY_NS = SECOND // 10
-"""The same while the token is in flight, so that the user sees the wait for a delayed token."""
+"""The limit while the token is in flight. It is lower, so that the user sees a token delay."""
 
 IDLE_NOTICE = "No experiment is running."
 BOOTING_NOTICE = "The cluster is starting."
@@ -453,7 +453,7 @@ class Workspace:
         if self.guiding_lesson is not None:
             return f"{end if arrival is Arrival.END else 'The steps end here.'} Follow the instruction marked ▸."
         if arrival is Arrival.IDLE:
-            return f"{end} Press {describe('fault')} to act, or {describe('play')} to let time pass."
+            return f"{end} Press {describe('fault')} to inject a fault, or {describe('play')} to play."
         why = f"{describe('tab.why')} to see why it happened."
         advice = f"Press {describe('start')} to rewind." if self.session.demo_end_ns < 0 else f"Press {why}"
         return self._offer_comparison(f"{end} ", f", or {why}") or f"{end} {advice}"
