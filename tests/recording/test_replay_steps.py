@@ -8,17 +8,18 @@ from pathlib import Path
 
 import pytest
 
+from tests.recording.capture_files import read_frames, write_frames
 from tests.recording.recordings import SHIPPED
 from tests.recording.test_replay_opening import CAPTURES, SETTINGS, SUBSETS, open_paths
 from tests.recording.wire_tap import WireTap, write_packets
 from tests.session.tour import Tour
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.events.events import WORLD, DatagramSent
+from totemviz.events.events import WORLD, CaptureGap, DatagramDropped, DatagramSent
 from totemviz.events.status import State
 from totemviz.lessons.recordings import ExampleRecording, find_recording, list_recordings
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import Step, StepKind
-from totemviz.protocols.totem.effects import MessagesMulticast, TokenReceived
+from totemviz.protocols.totem.effects import MessagesMulticast, RetransmitChecked, TokenReceived
 from totemviz.protocols.totem.states import GATHER
 from totemviz.recording.capture_loader import load_recording
 from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
@@ -27,6 +28,8 @@ from totemviz.session.pacer import Pacer
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Arrival, Stepper
+from totemviz.sim.interventions import network
+from totemviz.sim.net.links import DropRule
 from totemviz.sim.world import World
 from totemviz.units import MS, SECOND
 from totemviz.views.cluster.scene_builder import build_scene
@@ -119,6 +122,29 @@ def test_token_that_is_lost_out_of_sight_has_a_step_when_it_is_resent(tmp_path: 
     unseen = [steps for steps in tours if list_links(steps, State.TOKEN_LOST)[0].spans[0].node == WORLD]
     assert unseen
     assert all(len(list_links(steps, State.TOKEN_RESENT)) == 1 for steps in unseen)
+
+
+def test_repair_that_keeps_failing_takes_few_presses(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(network, "DropRule", lambda _, target, event: DropRule(200, target, event))
+    session = capture_node(tmp_path, 3, "drop_message target=3 at=8s", "send node=1 at=8s")
+    checks = [event.body for event in session.timeline if isinstance(event.body, RetransmitChecked)]
+    assert sum(bool(check.requested) for check in checks) > 50
+    Tour(Stepper(session)).finish(MAX_PRESSES)
+
+
+def test_lost_message_is_linked_to_its_send_in_the_capture_of_the_sender(tmp_path: Path) -> None:
+    session = capture_node(tmp_path, 3, "drop_message target=2 at=8s", "send node=3 at=8s")
+    drop = next(event for event in session.timeline if isinstance(event.body, DatagramDropped))
+    assert session.timeline[drop.body.sent].time_ns == drop.time_ns - 1
+
+
+def test_gap_in_a_capture_is_a_step(tmp_path: Path) -> None:
+    frames = read_frames(CAPTURES[0])
+    first_s = frames[0][0]
+    write_frames(tmp_path / "pve1.pcap", [frame for frame in frames if not 1 < frame[0] - first_s < 6])
+    session = open_paths([tmp_path / "pve1.pcap", *SETTINGS])
+    session.seek(0, 0)
+    assert any(isinstance(session.cursor.event.body, CaptureGap) for _ in Stepper(session).iter_steps())
 
 
 def test_longest_stall_has_a_step_and_is_in_the_outcome() -> None:

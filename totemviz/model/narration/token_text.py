@@ -49,7 +49,7 @@ def _describe_stage(state: ClusterState) -> list[str]:
         lagging = format_node(state, visit.lowered_by)
         return [
             f"{format_node(state, visit.node)} receives the token, whose aru shows a gap on {lagging}.",
-            f"{lagging} has set aru to {visit.received.aru}, because it is missing message {visit.received.aru + 1}.",
+            f"The aru is {visit.received.aru}, because {lagging} is missing message {visit.received.aru + 1}.",
         ]
     return _describe_arrival(state, visit.node, visit.received)
 
@@ -194,10 +194,9 @@ def describe_token_position(state: ClusterState, *, explains_holding: bool) -> l
         case "waiting":
             return [f"The token has reached {node}, but corosync hasn't read it yet."]
         case "flying" if token.resends:
-            return [
-                f"{node} resends the token to {target} (retry {token.resends}).",
-                f"{node} has seen no sign that the token arrived.",
-            ]
+            # While knet has no link, a retry never reaches the wire, so a capture can't count the retries.
+            retry = "" if state.is_recorded else f" (retry {token.resends})"
+            return [f"{node} resends the token to {target}{retry}.", "There is no sign that the token has arrived."]
         case "flying":
             return [f"{node} has passed the token on to {target}."]
         case "lost" if token.target:

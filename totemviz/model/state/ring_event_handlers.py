@@ -11,7 +11,7 @@ from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.token import InFlightPacket, TokenPosition, TokenVisit
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.config import ProtocolRule
-from totemviz.protocols.totem.seq import seq_lt
+from totemviz.protocols.totem.seq import U32_MASK, seq_lt
 from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
 
 # Token and messages
@@ -22,7 +22,10 @@ def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenRece
     node = state.get_or_add_node(event)
     hop_ns = _measure_hop_ns(state.visit, event, body)
     lowered_by = _find_unseen_gap(state, body) if body.aru_addr and state.is_recorded else 0
-    state.visit = TokenVisit(event.node, event.time_ns, 1, body, hop_ns=hop_ns, lowered_by=lowered_by)
+    stuck_hops = _count_stuck_hops(state.visit, body) if body.aru != body.seq else 0
+    state.visit = TokenVisit(
+        event.node, event.time_ns, 1, body, hop_ns=hop_ns, lowered_by=lowered_by, stuck_hops=stuck_hops
+    )
     state.move_token(TokenPosition("at", event.node, 0, event.time_ns))
     state.multicasts.record_token(event.node, body.ring_id, body.aru)
     kept_copies.record_reading(state, node, body)
@@ -40,6 +43,16 @@ def _measure_hop_ns(previous: TokenVisit | None, event: ev.Event, body: totem.To
         return 0
     is_same_token = (previous.received.ring_id, previous.passed.token_seq) == (body.ring_id, body.token_seq)
     return event.time_ns - previous.started_ns if is_same_token else 0
+
+
+def _count_stuck_hops(previous: TokenVisit | None, token: totem.TokenReceived) -> int:
+    if previous is None or previous.received is None:
+        return 0
+    if (previous.received.ring_id, previous.received.aru) != (token.ring_id, token.aru):
+        return 0
+    if previous.received.aru == previous.received.seq:
+        return 0
+    return previous.stuck_hops + ((token.token_seq - previous.received.token_seq) & U32_MASK)
 
 
 def _find_unseen_gap(state: ClusterData, token: totem.TokenReceived) -> int:

@@ -42,6 +42,7 @@ class TokenVisit(msgspec.Struct):
         passed: Stage 4, in which the node passes the token on.
         hop_ns: How long the token took from the previous node, or 0 if that is unknown or the node held it.
         lowered_by: In a capture, the uncaptured node that has just lowered the aru after it lost a message, or 0.
+        stuck_hops: For how many hops the token's aru has stayed at the same value below its seq.
     """
 
     node: int
@@ -53,6 +54,7 @@ class TokenVisit(msgspec.Struct):
     passed: totem.TokenPassed | None = None
     hop_ns: int = 0
     lowered_by: int = 0
+    stuck_hops: int = 0
 
     @property
     def sent_count(self) -> int:

@@ -30,6 +30,9 @@ from totemviz.protocols.totem.states import RECOVERY
 MAX_VISIT_EVENTS = 500
 """How far to search for the other end of a token visit."""
 
+MAX_REPAIR_LAPS = 8
+"""For how many laps the repair of one gap has steps. By default, a node waits five laps before its request."""
+
 STALL_FACTOR = 1.25
 """The end of a stall is a step if the stall was this many times as long as any earlier one."""
 
@@ -131,6 +134,10 @@ class RecordedStages:
         if isinstance(event.body, ev.StallEnded):
             is_step = self.focus.has_token_resends and event.body.lasted_ns > STALL_FACTOR * self.state.earlier_stall_ns
             return _create_step(event, StepKind.STALL) if is_step else None
+        if isinstance(event.body, ev.CaptureGap):
+            return _create_step(event, StepKind.EVENT)
+        if self._is_repair_failing():
+            return None
         stage = find_stage(self.state, self.focus)
         if stage is not None and not stage.is_routine:
             return stage
@@ -140,6 +147,11 @@ class RecordedStages:
             return self._filter_visit_stage(stage)
         kind = self._classify_packet(event)
         return None if kind is None else _create_step(event, kind)
+
+    def _is_repair_failing(self) -> bool:
+        """Return whether the aru has been stuck for so long that further laps only repeat the request."""
+        visit = self.state.visit
+        return visit is not None and visit.stuck_hops > MAX_REPAIR_LAPS * len(self.state.nodes)
 
     def _follows(self, contents: Iterable[MessageContent]) -> bool:
         return any(content.purpose in self.followed for content in contents)
@@ -215,7 +227,7 @@ class RecordedStages:
         return StepKind.ARRIVAL if self._is_held_back(event) else None
 
     def _classify_multicast(self, message: MulticastProgress) -> StepKind | None:
-        if self._is_sending(message.source):
+        if self._is_sending(message.source) or not message.recipients:
             return None
         is_resent = len(message.send_event_ids) > 1 or self.state.nodes[message.source].state == RECOVERY
         if not is_resent and not self._follows_seq(message.ring_id, message.seq):

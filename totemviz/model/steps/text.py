@@ -69,9 +69,9 @@ def _describe_position(state: ClusterState, now_ns: int, focus: Focus, *, is_mov
     has_details = focus.has_stages and not is_moving
     kind = classify_event(state, layers) if has_details and now_ns == state.time_ns else None
     latest = [] if kind is None else _describe_event(kind, state, focus, is_routine=True)
-    latest[:1] = map(Phraser.with_labels(state, now_ns).to_sentence, latest[:1])
     topics = Topics(has_details, Layer.STAGES in layers, Layer.SYNC in layers, Layer.FILE in layers, focus.parts)
-    return describe_situation(state, now_ns, topics, latest)
+    sentences = describe_situation(state, now_ns, topics, latest)
+    return [*map(Phraser.with_labels(state, now_ns).to_sentence, sentences[:1]), *sentences[1:]]
 
 
 def _describe_event(kind: StepKind, state: ClusterState, focus: Focus, *, is_routine: bool) -> list[str]:

@@ -226,7 +226,8 @@ class EventBuilder:
         is_expected = visits.open_since_ns is None and not visits.is_duplicate(token)
         if not is_expected or not self._observers[node].is_operational_in(token.ring_id):
             return []
-        end = bisect_left(messages.times_ns, self._agenda[0][0], index)
+        # A finding comes 1 ns after its packet, which needs an event of its own.
+        end = bisect_left(messages.times_ns, self._agenda[0][0] - 1, index)
         rows = find_token_run(self._traffic, index, end, node)
         senders = {routes[row].source for row in rows if messages.data[row][3] == wire.MCAST}
         return rows if all(self._observers[sender].is_operational_in(token.ring_id) for sender in senders) else []
