@@ -46,7 +46,7 @@ READ_ONLY_COMMANDS = (
     "systemctl status UNIT UNIT",
     "systemd-analyze critical-chain",
     "tcpdump -i NIC -n -s 0 -U -w FILE --immediate-mode udp port 5405",
-    "tcpdump -i NIC -n -s 0 -U -w FILE --immediate-mode udp portrange 5405-5412",
+    "tcpdump -i NIC -n -s 0 -C MEGABYTES -W COUNT -Z root -U -w FILE --immediate-mode udp portrange 5405-5412",
     "tshark -G folders",
     "uptime",
     "zpool status",

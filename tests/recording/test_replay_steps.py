@@ -144,7 +144,10 @@ def test_gap_in_a_capture_is_a_step(tmp_path: Path) -> None:
     write_frames(tmp_path / "pve1.pcap", [frame for frame in frames if not 1 < frame[0] - first_s < 6])
     session = open_paths([tmp_path / "pve1.pcap", *SETTINGS])
     session.seek(0, 0)
-    assert any(isinstance(session.cursor.event.body, CaptureGap) for _ in Stepper(session).iter_steps())
+    tour = Tour(Stepper(session))
+    tour.finish(MAX_PRESSES)
+    assert any(isinstance(session.timeline[step.moment.event_id].body, CaptureGap) for step in tour.steps)
+    tour.check_way_back()
 
 
 def test_longest_stall_has_a_step_and_is_in_the_outcome() -> None:

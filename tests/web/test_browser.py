@@ -312,7 +312,7 @@ def check_example_recording(user: BrowserUser) -> None:
     """Only the recording that the user opens is downloaded, and its captures are decrypted."""
     assert not [url for url in user.requested_urls if "recording-" in url]
     user.page.goto("#recording=one-write")
-    user.wait_for_text("The idle token wakes up")
+    user.wait_for_text("pve1 and pve2 each save a file")
     # The service worker repeats each request of the page.
     downloads = {url.rpartition("/")[2] for url in user.requested_urls if "recording-" in url}
     assert downloads == {"recording-one-write.bundle"}

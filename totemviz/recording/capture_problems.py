@@ -28,7 +28,7 @@ _ONLY_PINGS_ERROR = (
 )
 _NO_CLUSTER_ERROR = (
     "The capture contains no corosync traffic. On a cluster node, run:"
-    f" tcpdump -i any -s 0 -w FILE udp portrange {LINK_PORTS[0]}-{LINK_PORTS[-1]}"
+    f" tcpdump -i any -s 0 -C 20 -W 25 -Z root -w FILE udp portrange {LINK_PORTS[0]}-{LINK_PORTS[-1]}"
 )
 
 

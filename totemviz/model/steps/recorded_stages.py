@@ -135,7 +135,8 @@ class RecordedStages:
             is_step = self.focus.has_token_resends and event.body.lasted_ns > STALL_FACTOR * self.state.earlier_stall_ns
             return _create_step(event, StepKind.STALL) if is_step else None
         if isinstance(event.body, ev.CaptureGap):
-            return _create_step(event, StepKind.EVENT)
+            is_step = self.focus.has_visits and event.body.lasted_ns != ev.UNKNOWN
+            return _create_step(event, StepKind.EVENT) if is_step else None
         if self._is_repair_failing():
             return None
         stage = find_stage(self.state, self.focus)
