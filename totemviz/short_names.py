@@ -24,7 +24,7 @@ def _remove_common_ending(names: Collection[str], width: int) -> dict[str, str]:
     """Remove the whole words with which all long names end, such as their domain."""
     long_names = [name for name in names if len(name) > width]
     ending = commonprefix([name[::-1] for name in long_names])[::-1]  # noqa: RUF071 - not paths
-    words = re.search(r"\.\D.*", ending)
+    words = re.search(r"\.(?![\d.]*$).*", ending)  # The end of an IP address stays.
     if words is None and len(long_names) > 1:
         words = re.search(r"[-_]\D*$", ending)
     return {name: name.removesuffix(words[0]) or name if words else name for name in names}

@@ -178,6 +178,7 @@ def test_short_names_stay_distinct(names: list[str]) -> None:
 
 def test_short_names_keep_what_identifies_a_node() -> None:
     assert shorten_names(["hypervisor-primary", "pve2"], 9)["hypervisor-primary"].endswith("primary")
+    assert list(shorten_names(["pve-a.1st.example", "pve-b.1st.example"], 9).values()) == ["pve-a", "pve-b"]
     assert all(form.endswith(".10") for form in shorten_names(["192.168.101.10", "192.168.102.10"], 9).values())
 
 

@@ -17,9 +17,10 @@ from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import WORLD, CaptureGap, DatagramDropped, DatagramSent
 from totemviz.events.status import State
 from totemviz.lessons.recordings import ExampleRecording, find_recording, list_recordings
+from totemviz.model.steps.layers import ALL_LAYERS
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import Step, StepKind
-from totemviz.protocols.totem.effects import MessagesMulticast, RetransmitChecked, TokenReceived
+from totemviz.protocols.totem.effects import MessagesMulticast, RetransmitChecked, StateEntered, TokenReceived
 from totemviz.protocols.totem.states import GATHER
 from totemviz.recording.capture_loader import load_recording
 from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
@@ -132,6 +133,14 @@ def test_repair_that_keeps_failing_takes_few_presses(tmp_path: Path, monkeypatch
     Tour(Stepper(session)).finish(MAX_PRESSES)
 
 
+def test_failing_repair_does_not_hide_a_membership_change(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(network, "DropRule", lambda _, target, event: DropRule(10_000, target, event))
+    faults = "drop_message target=3 at=8s", "send node=1 at=8s", "power_loss node=2 at=8100ms"
+    session = capture_node(tmp_path, 1, *faults)
+    bodies = [session.cursor.event.body for _ in Stepper(session, ALL_LAYERS).iter_steps()]
+    assert any(isinstance(body, StateEntered) and body.state == GATHER for body in bodies)
+
+
 def test_lost_message_is_linked_to_its_send_in_the_capture_of_the_sender(tmp_path: Path) -> None:
     session = capture_node(tmp_path, 3, "drop_message target=2 at=8s", "send node=3 at=8s")
     drop = next(event for event in session.timeline if isinstance(event.body, DatagramDropped))
@@ -148,6 +157,22 @@ def test_gap_in_a_capture_is_a_step(tmp_path: Path) -> None:
     tour.finish(MAX_PRESSES)
     assert any(isinstance(session.timeline[step.moment.event_id].body, CaptureGap) for step in tour.steps)
     tour.check_way_back()
+
+
+def test_loss_is_not_explained_by_itself_and_the_outcome_mentions_its_repair() -> None:
+    stepper = Stepper(open_paths([*CAPTURES, *SETTINGS]))
+    losses = [" ".join(stepper.headline) for step in stepper.iter_steps() if list_links([step], State.MESSAGE_LOST)]
+    assert losses
+    assert not any("packet loss" in headline for headline in losses)
+    assert "resent" in " ".join(stepper.headline)
+
+
+def test_recording_does_not_number_the_resends_of_the_token() -> None:
+    stepper = Stepper(find_recording("packet-loss").open_session())
+    headlines = [stepper.headline[0] for _ in stepper.iter_steps()]
+    resends = [headline for headline in headlines if "resends the token" in headline]
+    assert resends
+    assert not any("retry" in headline for headline in resends)
 
 
 def test_longest_stall_has_a_step_and_is_in_the_outcome() -> None:

@@ -249,8 +249,11 @@ async def test_delayed_token_is_shown_in_flight_while_the_timers_drain(monkeypat
 
 async def test_held_token_stays_at_its_node_while_a_step_waits_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
     async with drive(TotemvizApp(started()), (80, 24)) as user:
-        while user.workspace.state.token.status != "held":
+        for _ in range(100):
+            if user.workspace.state.token.status == "held":
+                break
             await user.press("right")
+        assert user.workspace.state.token.status == "held"
         view = user.simulator.query_one(ClusterView)
         motions = set()
         monkeypatch.setattr(view, "request_redraw", lambda: motions.add(view.scene.rings[0].token.motion))

@@ -223,6 +223,7 @@ async def test_a_refused_command_is_not_reported_as_done() -> None:
             user.simulator.interventions.apply([do.SetExpectedVotes(node=1, votes=votes)])
             await user.press("right")
             assert "INVALID_PARAM" in user.text
+            assert "Action:" not in user.text
         user.simulator.interventions.apply([do.SetExpectedVotes(node=1, votes=4)])
         await user.settle()
         assert "Action:" in user.text

@@ -100,7 +100,9 @@ async def test_end_of_a_demo_offers_the_comparison() -> None:
         await act(user, HANG)
         workspace.subject = Subject.WRITE
         workspace.session.demo_end_ns = 20_000 * MS
-        while workspace.session.is_demo_unfinished:
+        for _ in range(100):
+            if not workspace.session.is_demo_unfinished:
+                break
             await user.press("right")
         assert workspace.step.kind is StepKind.OUTCOME
         assert workspace.suggested_model in workspace.notice

@@ -75,7 +75,7 @@ class _Outcome:
             yield from summarize(self._state.spans, self._new, self._phraser)
             yield from self._describe_broken_daemons(effects)
             if any(period.row.is_erratic and period.end_ns is None for period in self._old + self._new):
-                yield f"the fault is still active, and the simulation ran for only {self._elapsed}"
+                yield f"the fault is still active, and it was watched for only {self._elapsed}"
         elif repaired:
             yield from self._describe_repair(repaired)
         elif self._experiment.is_brief and self._state.visit is not None:

@@ -137,9 +137,10 @@ class RecordedStages:
         if isinstance(event.body, ev.CaptureGap):
             is_step = self.focus.has_visits and event.body.lasted_ns != ev.UNKNOWN
             return _create_step(event, StepKind.EVENT) if is_step else None
-        if self._is_repair_failing():
-            return None
         stage = find_stage(self.state, self.focus)
+        is_phase = stage is not None and stage.kind is StepKind.MEMBERSHIP
+        if self._is_repair_failing() and not is_phase:
+            return None
         if stage is not None and not stage.is_routine:
             return stage
         if not self.focus.has_visits or Layer.MESSAGES not in self.focus.layers:

@@ -46,7 +46,7 @@ def describe_deliveries(state: ClusterState, deliveries: Sequence[Delivery]) -> 
 
 def describe_stall(state: ClusterState) -> list[str]:
     """Describe the end of the longest stall so far."""
-    sentence = f"The token is moving again after a stall of about {round(state.longest_stall_ns / MS)} ms."
+    sentence = f"The token is moving again after a stall of {round(state.longest_stall_ns / MS)} ms (inferred)."
     timeout_ms = state.get_timeout_ms(ev.WORLD, "token")
     return [sentence, f"The token timeout is {timeout_ms} ms."] if timeout_ms else [sentence]
 

@@ -28,7 +28,7 @@ class StepKind(StrEnum):
         RECURS: A problem turns out to be recurring.
         OUTCOME: An experiment, a demo, or a recording is over.
         VISIT: A node completes a stage of a token visit, or resends a lost token.
-        LATE_TOKEN: A token arrives after the user has delayed or dropped it.
+        LATE_TOKEN: A token arrives late during a brief experiment.
         QUEUED: The user's test message enters a send queue.
         ARRIVAL: A message arrives, and is delivered or held back.
         MULTICAST: In a capture, a node whose token visits are unknown sends or resends a message.
