@@ -10,9 +10,9 @@ from tests.manual.figures.catalog import FIGURES, IMAGES, record_steps, render_f
 from tests.manual.figures.drawing import WIDE
 from tests.manual.figures.story import VM_100, A, Story
 from tests.manual.reference import DOCS
-from totemviz.model.steps.layers import Subject
+from totemviz.model.steps.layers import Picture
+from totemviz.session.pictures import choose_opening_picture
 from totemviz.session.serialize import load_scenario_from_share_string, restore_session
-from totemviz.session.subjects import choose_opening_subject
 from totemviz.views.cluster.panels.kept_copies import COPIES
 from totemviz.web.figures import FIGURE, list_share_strings
 
@@ -27,7 +27,7 @@ def test_figure_is_current_and_its_links_open_its_steps(name: str) -> None:
     for step, link in zip(steps, list_share_strings(IMAGES / f"{name}.svg"), strict=True):
         session = restore_session(*load_scenario_from_share_string(link))
         assert not session.restore_warning
-        assert name != "four-stages" or choose_opening_subject(session) is Subject.TOKEN
+        assert name != "four-stages" or choose_opening_picture(session) is Picture.RING
         assert (session.timeline[session.cursor.position], session.cursor_time_ns) == (step.event, step.event.time_ns)
 
 

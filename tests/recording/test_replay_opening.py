@@ -21,7 +21,7 @@ from totemviz.events.events import DatagramDropped, DatagramSent
 from totemviz.events.status import State
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.state.slots import SlotStatus, list_slots
-from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import MembershipInstalled, RetransmitChecked
 from totemviz.recording.input_files import InputOpener
@@ -86,7 +86,7 @@ def test_capture_opens_at_a_write_that_follows_many_routine_messages(monkeypatch
 def test_healthy_capture_opens_on_the_ring_before_its_first_message(node: int) -> None:
     directory = SHIPPED / "one-write"
     session = open_paths([directory / f"pve{node}.pcap.gz", directory / "authkey"])
-    assert session.panel == Subject.TOKEN
+    assert session.panel == Picture.RING
     assert all(each.members == (1, 2, 3) for each in session.cursor.state.nodes.values())
     assert session.timeline[find_next_message(session)].time_ns - session.cursor_time_ns < 5 * MS
     assert session.cursor.state.deliveries.latest_sent is None
@@ -155,7 +155,7 @@ def test_old_cluster_with_long_names_keeps_its_slots_and_names(tmp_path: Path) -
     session = open_paths([capture, conf])
     checks = (event for event in session.timeline if isinstance(event.body, RetransmitChecked))
     session.cursor.move_to([event.id for event in checks if event.body.requested][-1])
-    canvas = draw(session, SMALL, SUBJECT_LAYERS[Subject.TOKEN])
+    canvas = draw(session, SMALL, PICTURE_LAYERS[Picture.RING])
     title, slots, _ = read_node(canvas, 3)
     assert "-03" in title
     assert re.findall(r"…(\d+)", slots) == ["31", "32", "33"]

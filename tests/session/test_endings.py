@@ -11,7 +11,7 @@ from tests.tiers import IS_NIGHTLY
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events import events as ev
 from totemviz.events.status import State
-from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.jobs import run_job
@@ -32,9 +32,9 @@ from totemviz.tui.faults.catalog import (
 )
 from totemviz.units import SECOND, Duration
 
-MAX_PRESSES = {Subject.FAULT: 25, Subject.TOKEN: 40, Subject.WRITE: 40}
+MAX_PRESSES = {Picture.CARDS: 25, Picture.RING: 40, Picture.CARDS: 40}
 MAX_RANDOM_PRESSES = 50
-CARDS_AND_RING = pytest.mark.parametrize("subject", [Subject.FAULT, Subject.TOKEN])
+CARDS_AND_RING = pytest.mark.parametrize("subject", [Picture.CARDS, Picture.RING])
 
 DAMAGE = {
     do.StartNode: do.CutPower(node=3),
@@ -45,10 +45,10 @@ DAMAGE = {
 """What each kind of repair needs to repair."""
 
 
-def start(subject: Subject = Subject.TOKEN, **options) -> Tour:
+def start(subject: Picture = Picture.RING, **options) -> Tour:
     session = Simulation(*build_scenario(ClusterOptions(**options)))
     session.warm_up()
-    return Tour(Stepper(session, SUBJECT_LAYERS[subject]))
+    return Tour(Stepper(session, PICTURE_LAYERS[subject]))
 
 
 def build(tour: Tour, entry: FaultMenuEntry, nodeid: int) -> do.Intervention:
@@ -56,7 +56,7 @@ def build(tour: Tour, entry: FaultMenuEntry, nodeid: int) -> do.Intervention:
     return entry.build_intervention(nodeid, entry.default.format(half="A"), nodes)
 
 
-def check_ending(tour: Tour, intervention: do.Intervention, subject: Subject) -> None:
+def check_ending(tour: Tour, intervention: do.Intervention, subject: Picture) -> None:
     tour.act(intervention)
     tour.finish(MAX_RANDOM_PRESSES if intervention.is_random else MAX_PRESSES[subject])
     tour.check_cascade()
@@ -77,7 +77,7 @@ def step_to_stage(tour: Tour, stage: int) -> int:
 @pytest.mark.slow
 @CARDS_AND_RING
 @pytest.mark.parametrize("entry", [*ALL_FAULTS, *list_link_faults(3, 1, "the link")], ids=lambda entry: entry.label)
-def test_entry_of_the_fault_menu(entry: FaultMenuEntry, subject: Subject) -> None:
+def test_entry_of_the_fault_menu(entry: FaultMenuEntry, subject: Picture) -> None:
     has_qdevice = entry in FAULT_GROUPS[QDEVICE_GROUP]
     tour = start(subject, nodes=2 if has_qdevice else 3, qdevice=has_qdevice)
     intervention = build(tour, entry, 2 if has_qdevice else 3)
@@ -89,7 +89,7 @@ def test_entry_of_the_fault_menu(entry: FaultMenuEntry, subject: Subject) -> Non
         tour.session.advance(30 * SECOND)
         tour = Tour(tour.stepper)
     check_ending(tour, intervention, subject)
-    if subject is Subject.FAULT and damage is None:
+    if subject is Picture.CARDS and damage is None:
         tour.check_way_back()
         assert tour.stepper.back() and tour.session.moment == tour.frames[0].moment
 
@@ -97,7 +97,7 @@ def test_entry_of_the_fault_menu(entry: FaultMenuEntry, subject: Subject) -> Non
 @pytest.mark.slow
 def test_way_back_through_a_split_on_the_ring() -> None:
     tour = start(nodes=4)
-    check_ending(tour, do.CutLinks(nodes=(1, 3)), Subject.TOKEN)
+    check_ending(tour, do.CutLinks(nodes=(1, 3)), Picture.RING)
     tour.check_way_back()
 
 
@@ -114,7 +114,7 @@ def test_entry_of_the_node_menu(entry: int, stage: int, backward: int, is_holder
         tour.back()
     nodeid = holder if is_holder else holder % 3 + 1
     intervention = build(tour, list_node_faults(tour.session.cursor.state, nodeid)[entry], nodeid)
-    check_ending(tour, intervention, Subject.TOKEN)
+    check_ending(tour, intervention, Picture.RING)
     assert len(tour.session.branches) == 1
 
 
@@ -128,7 +128,7 @@ def test_entry_of_the_packet_menu(entry: int, kind: str) -> None:
         tour.forward()
         in_flight = tour.session.cursor.state.packets_in_flight.values()
         packets = [packet for packet in in_flight if packet.kind == kind]
-    check_ending(tour, build(tour, list_packet_faults(packets[0])[entry], 0), Subject.TOKEN)
+    check_ending(tour, build(tour, list_packet_faults(packets[0])[entry], 0), Picture.RING)
     assert tour.session.cursor_time_ns < 10 * SECOND
     tour.check_way_back()
 
@@ -215,9 +215,9 @@ def test_impossible_action_is_refused_and_creates_no_branch(intervention: do.Int
 
 
 def test_clock_stays_if_nothing_is_going_to_happen() -> None:
-    tour = start(Subject.FAULT)
+    tour = start(Picture.CARDS)
     assert (tour.forward(), len(tour.frames)) == (Arrival.IDLE, 1)
-    check_ending(tour, do.DropToken(), Subject.FAULT)
+    check_ending(tour, do.DropToken(), Picture.CARDS)
     outcome = tour.session.moment
     assert (tour.forward(), tour.session.moment) == (Arrival.IDLE, outcome)
     assert outcome.time_ns < 6 * SECOND
@@ -225,7 +225,7 @@ def test_clock_stays_if_nothing_is_going_to_happen() -> None:
 
 def test_every_stage_is_a_step_again_after_the_outcome() -> None:
     tour = start()
-    check_ending(tour, do.DropMessage(target=1), Subject.TOKEN)
+    check_ending(tour, do.DropMessage(target=1), Picture.RING)
     assert any(step.skipped_laps for step in tour.steps)
     stages = [tour.session.cursor.state.visit.stage for _ in range(8) if tour.forward() is Arrival.STEP]
     assert stages == [1, 2, 3, 4] * 2
@@ -249,7 +249,7 @@ def test_playback_continues_after_a_brief_experiment_and_its_laps_do_not_count_a
 
 
 def test_outcome_comes_once_even_if_no_event_follows() -> None:
-    tour = start(Subject.FAULT, nodes=1, ha=False)
+    tour = start(Picture.CARDS, nodes=1, ha=False)
     tour.act(do.CutPower(node=1))
     assert play(tour, 100 * SECOND) is Arrival.OUTCOME
     outcome = tour.session.moment
@@ -259,13 +259,13 @@ def test_outcome_comes_once_even_if_no_event_follows() -> None:
 
 def test_saved_run_has_the_same_outcome() -> None:
     tour = start()
-    check_ending(tour, do.DropToken(), Subject.TOKEN)
+    check_ending(tour, do.DropToken(), Picture.RING)
     restored = restore_session(serialize_session(tour.session), tour.session.conf)
     assert Stepper(restored).headline == tour.frames[-1].headline
 
 
 def test_new_action_gives_recurring_trouble_its_steps_again() -> None:
-    tour = start(Subject.FAULT, ha=False)
+    tour = start(Picture.CARDS, ha=False)
     tour.act(do.FlapLink(node=3, duration=Duration(60 * SECOND)))
     while tour.steps[-1].kind is not StepKind.RECURS:
         tour.forward()
@@ -286,7 +286,7 @@ _PAIRED_ENTRIES = [entry for entry in ALL_FAULTS if entry not in FAULT_GROUPS[QD
 @given(data=st.data())
 def test_any_two_actions(data: st.DataObject) -> None:
     node_count = data.draw(st.integers(2, 5), "nodes")
-    tour = start(data.draw(st.sampled_from([Subject.FAULT, Subject.TOKEN])), nodes=node_count)
+    tour = start(data.draw(st.sampled_from([Picture.CARDS, Picture.RING])), nodes=node_count)
     session = tour.session
     expected = []
     for _ in range(2):

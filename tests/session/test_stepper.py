@@ -15,24 +15,24 @@ from totemviz.events.status import State
 from totemviz.lessons.catalog import list_demo_paths
 from totemviz.lessons.recordings import ExampleRecording, list_recordings
 from totemviz.model.steps.cascade import Cascade
-from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
+from totemviz.model.steps.layers import CASCADE_LAYERS, PICTURE_LAYERS, Picture
 from totemviz.model.steps.sizes import STEP_DESCRIPTIONS, StepSize
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.jobs import run_job
 from totemviz.session.pacer import FRAME_S, ROUTINE_HOLD_S, Pacer
+from totemviz.session.pictures import choose_opening_picture
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import NO_LIMIT_NS, Arrival, Stepper
-from totemviz.session.subjects import choose_opening_subject
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import build_cluster_conf, load_scenario, make_default_scenario
 from totemviz.units import SECOND
 
-TOKEN = SUBJECT_LAYERS[Subject.TOKEN]
-WRITE = SUBJECT_LAYERS[Subject.WRITE]
-FAULT = SUBJECT_LAYERS[Subject.FAULT]
+TOKEN = PICTURE_LAYERS[Picture.RING]
+WRITE = PICTURE_LAYERS[Picture.CARDS]
+FAULT = CASCADE_LAYERS
 MAX_STEPS = 60
 
 
@@ -156,7 +156,7 @@ def test_fault_just_before_the_events_of_the_latest_instant_needs_no_branch() ->
 
 
 def test_saved_run_opens_with_the_subject_of_its_actions() -> None:
-    assert choose_opening_subject(Session(start_write().timeline)) is Subject.WRITE
+    assert choose_opening_picture(Session(start_write().timeline)) is Picture.CARDS
 
 
 @pytest.mark.slow

@@ -14,7 +14,7 @@ from tests.tui.harness import drive
 from tests.tui.lesson_player import open_lesson
 from tests.tui.sessions import started
 from tests.tui.snapshots import matches
-from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.session.stepper import Stepper
 from totemviz.sim.interventions import WriteFile
 from totemviz.tui import start_screen as start
@@ -63,7 +63,7 @@ async def test_simulator(size: tuple[int, int], snapshot: SnapshotAssertion) -> 
     session = started()
     session.intervene(WriteFile(node=1))
     while not any(packet.kind == "mcast" for packet in session.cursor.state.packets_in_flight.values()):
-        Stepper(session, SUBJECT_LAYERS[Subject.WRITE]).forward()
+        Stepper(session, PICTURE_LAYERS[Picture.CARDS]).forward()
     changed = []
     async with drive(TotemvizApp(session), size) as user:
         for name, keys in {"cluster": "1", "sequence": "3", "details": "4", "faults": "xx", "help": "?"}.items():

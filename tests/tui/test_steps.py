@@ -8,7 +8,7 @@ from tests.tui.harness import User, drive
 from tests.tui.sessions import started
 from totemviz.events.status import State
 from totemviz.lessons.recordings import find_recording
-from totemviz.model.steps.layers import Subject
+from totemviz.model.steps.layers import Picture
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import StepKind
 from totemviz.sim import interventions as do
@@ -37,8 +37,8 @@ def open_example(name: str) -> TotemvizApp:
     return TotemvizApp(None, on_start=lambda app: app.session_opener.open_session(session))
 
 
-async def act(user: User, intervention: do.Intervention, *, keeps_subject: bool = False) -> None:
-    user.app.call_later(user.simulator.interventions.apply, [intervention], keeps_subject=keeps_subject)
+async def act(user: User, intervention: do.Intervention, *, keeps_picture: bool = False) -> None:
+    user.app.call_later(user.simulator.interventions.apply, [intervention], keeps_picture=keeps_picture)
     await user.settle()
 
 
@@ -53,27 +53,27 @@ async def list_states(user: User, key: str, count: int) -> list[State]:
 async def test_subject_changes_only_when_the_user_acts_or_asks() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
-        await act(user, HANG, keeps_subject=True)
-        assert (workspace.subject, workspace.step.kind) == (Subject.FAULT, StepKind.ACTION)
+        await act(user, HANG, keeps_picture=True)
+        assert (workspace.picture, workspace.step.kind) == (Picture.CARDS, StepKind.ACTION)
         assert "v subject" in user.lines[-1]
         moment = workspace.session.moment
         await user.press("v")
-        assert (workspace.subject, workspace.session.moment) == (Subject.TOKEN, moment)
+        assert (workspace.picture, workspace.session.moment) == (Picture.RING, moment)
 
         await user.press("w", "enter")
-        assert workspace.subject is Subject.WRITE
+        assert workspace.picture is Picture.CARDS
         nodes = user.simulator.views.visible_content.scene.nodes
         assert nodes[1].corosync.detail and nodes[3].disk.state.kind == State.DISK_HUNG, "both are drawn"
         await act(user, do.CutPower(node=2))
         await user.press(*["right"] * 6)
-        assert workspace.subject is Subject.WRITE
+        assert workspace.picture is Picture.CARDS
 
 
 async def test_ring_marks_a_change_that_it_does_not_draw() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
-        await act(user, do.CutPower(node=3), keeps_subject=True)
+        await act(user, do.CutPower(node=3), keeps_picture=True)
         await user.press("right")
-        assert user.workspace.subject is Subject.TOKEN
+        assert user.workspace.picture is Picture.RING
         assert user.workspace.step.spans[0].state is State.GUEST_DOWN
         assert "» VM 130" in user.text
 
@@ -98,7 +98,7 @@ async def test_end_of_a_demo_offers_the_comparison() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
         await act(user, HANG)
-        workspace.subject = Subject.WRITE
+        workspace.picture = Picture.CARDS
         workspace.session.demo_end_ns = 20_000 * MS
         for _ in range(100):
             if not workspace.session.is_demo_unfinished:

@@ -156,13 +156,15 @@ class Intervened(Observation, frozen=True, tag="intervened", omit_defaults=True)
 
     `action` is the name of the intervention. `is_scripted` is true if a demo scenario or lesson, and not the user,
     applied it. `arguments` has the fields of the intervention, with times in nanoseconds. `has_no_effect` is true if
-    there was nothing to act on, as when a process that isn't running is killed.
+    there was nothing to act on, as when a process that isn't running is killed. `with_previous` is true if the
+    user chose this intervention together with the previous one, as when all nodes lose power.
     """
 
     action: str
     is_scripted: bool = msgspec.field(default=False, name="story")
     arguments: dict[str, Any] = msgspec.field(default_factory=dict)
     has_no_effect: bool = False
+    with_previous: bool = False
 
 
 # Packets

@@ -4,7 +4,7 @@ The TUI and the lessons work only with `session.Session`, which holds a timeline
 `simulation.Simulation` adds a simulated cluster that extends the timeline and accepts interventions. An intervention in
 the past creates a branch (`branches`). `capture_preview` provides a session that grows as packets are read.
 
-`stepper` moves the cursor through the steps of one of the `subjects`, and `pacer` plays them.
+`stepper` moves the cursor through the steps of one of the `pictures`, and `pacer` plays them.
 
 `input_loading` opens a session from the user's files. `serialize` and `autosave` save sessions. Long operations are
 cancellable `jobs` that report their progress. `export` and `explain` turn a timeline into text.

@@ -12,7 +12,7 @@ from totemviz.events.events import RunStarted
 from totemviz.events.summary import collect_memberships, summarize_run
 from totemviz.events.timeline import CompressedTimeline
 from totemviz.fileio.filetypes import FileType
-from totemviz.model.steps.layers import Subject
+from totemviz.model.steps.layers import Picture
 from totemviz.recording.capture_loader import CaptureLoader, Recording
 from totemviz.recording.inputs import Inputs
 from totemviz.report.renderers import render_json
@@ -69,7 +69,7 @@ def _open_recording(inputs: Inputs, capture: Recording | None) -> Session:
         assert isinstance(session.timeline, CompressedTimeline)
         session.cursor.move_to(find_start_of_traffic(session.timeline))
         if not any(warning.is_damage for warning in inputs.warnings):
-            session.panel = Subject.TOKEN
+            session.panel = Picture.RING
         return session
     session.cursor.move_to(find_start_of_loss(session.timeline, problem_id))
     links = (link for link in session.cascade.links if link.is_about(session.cursor.position))

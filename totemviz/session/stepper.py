@@ -20,7 +20,7 @@ from totemviz.model.state.experiment_event_handlers import list_ended_experiment
 from totemviz.model.state.settling import SETTLING_CHECK_NS, find_next_check_ns
 from totemviz.model.steps.cascade import REPORT_TYPES
 from totemviz.model.steps.focus import Focus, get_focus
-from totemviz.model.steps.layers import SUBJECT_LAYERS, Layer, Subject
+from totemviz.model.steps.layers import PICTURE_LAYERS, Layer, Picture
 from totemviz.model.steps.recorded_stages import RecordedStages, choose_followed_purposes
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.stages import find_stage, has_work
@@ -72,7 +72,7 @@ class Stepper:
     """
 
     session: Session
-    layers: frozenset[Layer] = SUBJECT_LAYERS[Subject.TOKEN]
+    layers: frozenset[Layer] = PICTURE_LAYERS[Picture.RING]
     size: StepSize = StepSize.STEP
     skips_idle_ring: bool = False
     is_endless: bool = False

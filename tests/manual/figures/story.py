@@ -14,7 +14,7 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.kept_copies import CopyStatus, get_copy_status
 from totemviz.model.state.token import TokenVisit
 from totemviz.model.state.watched_values import read_watched_value
-from totemviz.model.steps.layers import ROUND_RING_LAYERS, Subject, resolve_layers
+from totemviz.model.steps.layers import ROUND_RING_LAYERS, Picture, resolve_layers
 from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.totem.effects import Log
 from totemviz.session.jobs import run_job
@@ -125,7 +125,7 @@ class Story:
             focus: The parts to outline. They must be in the picture.
         """
         self.check(caption, (claim, *claims))
-        self.session.panel = Subject.TOKEN.value if self._layers <= ROUND_RING_LAYERS else ""
+        self.session.panel = Picture.RING.value if self._layers <= ROUND_RING_LAYERS else ""
         scene = build_scene(RenderContext(self.session, self.session.cursor_time_ns), self._layers)
         drawings = {width: draw_moment(scene, width, self._hidden, tuple(focus)) for width in (WIDE, *NARROW_WIDTHS)}
         event = self.session.timeline[self.session.cursor.position]

@@ -9,7 +9,7 @@ from tests.model.analysis.histories import DEMOS
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
 from totemviz.lessons.recordings import find_recording
-from totemviz.model.steps.layers import Subject
+from totemviz.model.steps.layers import Picture
 from totemviz.session.serialize import restore_session
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
@@ -239,7 +239,7 @@ async def test_why_shows_a_lost_message_in_the_sequence_view(wait_s: int):
         session.seek(resend.id, resend.time_ns)
     moment = session.moment
     async with drive(TotemvizApp(session), (80, 24)) as user:
-        user.workspace.subject = Subject.TOKEN
+        user.workspace.picture = Picture.RING
         await user.press("y")
         assert user.simulator.page is Page.SEQUENCE
         assert all(word in user.text for word in ("✕", "B requests", "resends its copy"))

@@ -29,7 +29,7 @@ from totemviz.events.state_table import get_row
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.model.narration.glossary import GLOSSARY
-from totemviz.model.steps.layers import ALL_LAYERS, SHOW_NAMES, SUBJECT_LAYERS, Subject, resolve_layers
+from totemviz.model.steps.layers import ALL_LAYERS, PICTURE_LAYERS, SHOW_NAMES, Picture, resolve_layers
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
@@ -75,7 +75,7 @@ def test_picture(situation, size, show, snapshot):
 @pytest.mark.slow
 @pytest.mark.parametrize("situation", SITUATIONS)
 def test_any_size_and_layer_can_be_drawn_and_explained(situation):
-    for name in *Subject, *SHOW_NAMES[len(situation) % 3 :: 3]:
+    for name in *Picture, *SHOW_NAMES[len(situation) % 3 :: 3]:
         scene = build_scene(get_context(situation), resolve_layers([name]))
         for width, height in product((0, 9, 30, 61, 130), (0, 3, 11, 40)):
             canvas = draw_scene(scene, width, height, selected=1, flat=width == 61)
@@ -99,7 +99,7 @@ def test_round_ring_shows_every_node_the_stages_and_each_copy_of_a_multicast(cou
     for sender in range(1, count + 1):
         session.intervene(do.WriteInPlace(node=sender))
         seek(session, totem.MessagesMulticast, lambda body: body.count)
-        scene = build_scene(RenderContext(session, session.cursor_time_ns), SUBJECT_LAYERS[Subject.TOKEN])
+        scene = build_scene(RenderContext(session, session.cursor_time_ns), PICTURE_LAYERS[Picture.RING])
         canvas = draw_scene(scene, *SMALL)
         for spot in filter(lambda spot: spot.nodeid and spot.event_id < 0, canvas.hotspots):
             name = canvas.get_text(spot.region.y)[spot.region.x : spot.region.right]
@@ -115,8 +115,8 @@ def test_nodes_hold_still_through_a_write_an_isolation_and_a_reset():
     places = {}
     for _ in range(40):
         context = RenderContext(session, session.cursor_time_ns)
-        for subject, size in product(Subject, (SMALL, LARGE)):
-            canvas = draw_scene(build_scene(context, SUBJECT_LAYERS[subject]), *size)
+        for subject, size in product(Picture, (SMALL, LARGE)):
+            canvas = draw_scene(build_scene(context, PICTURE_LAYERS[subject]), *size)
             regions = [(spot.nodeid, spot.region) for spot in canvas.hotspots if spot.nodeid][:3]
             assert places.setdefault((subject, size), regions) == regions
         session.advance(at(2))
@@ -152,10 +152,10 @@ def test_log_gauge_is_full_when_sqlite_calls_fsync_and_then_starts_over():
     assert session.cursor.state.nodes[1].wal_bytes / CHECKPOINT_BYTES < 0.1
 
 
-@pytest.mark.parametrize("subject", Subject)
+@pytest.mark.parametrize("subject", Picture)
 def test_broken_guarantee_is_shown_in_every_subject_and_the_others_are_hidden(subject):
     for size in SMALL, PHONE, LESSON:
-        canvas = draw_scene(build_scene(get_context("order-differs"), SUBJECT_LAYERS[subject]), *size)
+        canvas = draw_scene(build_scene(get_context("order-differs"), PICTURE_LAYERS[subject]), *size)
         terms = {spot.term for spot in canvas.hotspots}
         assert "same order" in terms
         assert "none of your writes are lost" not in terms
@@ -269,7 +269,7 @@ def test_node_names_cannot_control_the_terminal_or_shift_the_picture():
 def test_failed_write_shows_the_linux_error_message_on_any_host(monkeypatch):
     session = simulate(15, CUT, do.WriteFile(at=at(14), node=3))
     monkeypatch.setattr("os.strerror", lambda number: f"Unknown error: {number}")
-    scene = build_scene(RenderContext(session, session.cursor_time_ns), SUBJECT_LAYERS[Subject.WRITE])
+    scene = build_scene(RenderContext(session, session.cursor_time_ns), PICTURE_LAYERS[Picture.CARDS])
     assert scene.nodes[3].fuse.wordings[0] == "▲ Permission denied"
 
 

@@ -19,7 +19,7 @@ from tests.views.timeline.situations import read_files
 from totemviz.events import events as ev
 from totemviz.events.status import State
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.export.transcript import narrate_timeline
 from totemviz.session.session import Session
@@ -293,7 +293,7 @@ def test_a_temporary_file_is_not_shown_as_the_file_that_it_will_replace(snapshot
     assert labels[:3] == snapshot
     cut_ns = rows[1].event.time_ns + 2 * US
     aborted = simulate(5.01, write, do.CutPower(at=Duration(cut_ns), node=1))
-    headline = " ".join(Stepper(aborted, SUBJECT_LAYERS[Subject.WRITE]).headline)
+    headline = " ".join(Stepper(aborted, PICTURE_LAYERS[Picture.CARDS]).headline)
     assert headline == snapshot
 
 

@@ -90,8 +90,7 @@ def _name_membership(state: ClusterState, members: tuple[int, ...]) -> str:
 
 def describe_file_sync(state: ClusterState, now_ns: int) -> list[str]:
     """Say how pmxcfs brings a node up to date. The list is empty unless it is doing that, or has just done so."""
-    syncs = (state.find_file_sync(nodeid, now_ns) for nodeid in state.nodes)
-    sync = next(filter(None, syncs), None)
+    sync = state.find_resync(now_ns)
     if sync is None:
         return []
     if not sync.leader:
@@ -99,9 +98,8 @@ def describe_file_sync(state: ClusterState, now_ns: int) -> list[str]:
     leader = f"pmxcfs on {format_node(state, sync.leader)} is the leader"
     if ProtocolRule.STATE_TRANSFER in state.missing_rules:
         return [f"{leader}, but it sends nothing, because state transfer is off."]
-    best = sync.versions.get(sync.leader)
-    outdated = [nodeid for nodeid, version in sorted(sync.versions.items()) if version != best]
-    receivers = f" to {format_nodes(state, outdated)}" if best and outdated else ""
+    outdated = sync.list_outdated()
+    receivers = f" to {format_nodes(state, outdated)}" if outdated else ""
     verb = "has sent" if sync.finished_ns >= 0 else "sends"
     return [f"{leader}, and {verb} what differs{receivers}."]
 

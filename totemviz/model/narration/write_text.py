@@ -9,12 +9,14 @@ from posixpath import basename
 from typing import NamedTuple
 
 from totemviz.events.events import DiskWrittenBack
+from totemviz.events.status import Part
 from totemviz.formatting import format_duration, pluralize
 from totemviz.model.narration.formatting import format_errno, format_host, format_node, format_nodes
 from totemviz.model.narration.token_text import describe_full_window, name_peer
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.durability import is_only_cached, is_safe_everywhere
 from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.protocols.totem.config import ProtocolRule
@@ -80,7 +82,7 @@ def _describe_call(step: _Step) -> list[str]:
 
 def _describe_queueing(step: _Step) -> list[str]:
     queued = f"pmxcfs on {step.place} hands the change to corosync through CPG."
-    if step.change is step.write.changes[0]:  # A new write is first shown at this stage.
+    if step.change.operation != step.write.operation and step.change is step.write.changes[0]:  # It had no step yet.
         queued = _describe_call(step)[0]
     if step.node.state != OPERATIONAL:
         return [queued, "The change waits in the send queue for a new membership."]
@@ -99,6 +101,9 @@ def _describe_sending(step: _Step) -> list[str]:
 
 def _describe_delivery(step: _Step) -> list[str]:
     delivered = f"corosync on {step.place} delivers message {step.change.seq} to pmxcfs."
+    if find_stall(step.state.spans, step.node.info.nodeid, Part.PMXCFS):
+        queued = f"Message {step.change.seq} reaches {step.place}, but pmxcfs there isn't responding."
+        return [queued, "The message waits in a queue. The other nodes don't wait for it."]
     if ProtocolRule.TOTAL_ORDER in step.state.missing_rules:
         return [delivered, "The rule of total order is off, so each node delivers messages as they arrive."]
     if step.is_at_origin:

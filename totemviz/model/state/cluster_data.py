@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 
 from totemviz.events import events as ev
+from totemviz.model.state.databases import DatabaseTracker
 from totemviz.model.state.deliveries import DeliveryLog, Message
 from totemviz.model.state.experiment import Experiment
 from totemviz.model.state.file_sync import RECENT_SYNC_NS, FileSync
@@ -111,6 +112,7 @@ class ClusterData:
 
     write_tracker: WriteTracker = field(default_factory=WriteTracker)
     files: FileTracker = field(default_factory=FileTracker)
+    databases: DatabaseTracker = field(default_factory=DatabaseTracker)
     file_syncs: dict[totem.RingId, FileSync] = field(default_factory=dict)
     """The latest synchronization of /etc/pve in each ring."""
 
@@ -181,6 +183,15 @@ class ClusterData:
         if self.is_simulated and not all(self.nodes[each].pmxcfs_alive for each in sync.participants):
             return None
         return sync if sync.has_differences else None
+
+    def find_resync(self, now_ns: int) -> FileSync | None:
+        """Return the first result of `find_file_sync` for any node."""
+        syncs = (self.find_file_sync(nodeid, now_ns) for nodeid in self.nodes)
+        return next(filter(None, syncs), None)
+
+    def syncs_every_commit(self, nodeid: int) -> bool:
+        """Return whether each commit is durable on a node, as in the article model."""
+        return self.run is not None and self.run.host_model == "article" and not self.nodes[nodeid].ignores_fsync
 
     def is_phase_complete(self, nodeid: int) -> bool:
         """Return whether no other member of a node's new ring is known to be in an earlier phase than the node.

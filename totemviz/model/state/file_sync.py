@@ -11,11 +11,10 @@ from collections.abc import Collection, Mapping
 from enum import StrEnum, auto
 from typing import NamedTuple
 
-from totemviz.events.events import UNKNOWN, Body
+from totemviz.events.events import UNKNOWN
 from totemviz.events.message_contents import MessageContent, Purpose
 from totemviz.model.state.deliveries import Membership, Message
 from totemviz.model.state.node import NodeSnapshot
-from totemviz.protocols.pmxcfs.effects import ChangeCommitted, DfsmModeChanged
 from totemviz.units import SECOND
 
 MAX_NAMED_UPDATES = 16
@@ -65,6 +64,22 @@ class FileSync(NamedTuple):
         """Whether the messages so far show that the trees of the participants weren't equal."""
         return self.update_count > 0 or len({each for each in self.versions.values() if each.version >= 0}) > 1
 
+    def is_decided(self, nodes: Mapping[int, NodeSnapshot]) -> bool:
+        """Return whether a node has chosen the leader. `leader` is already set when the last version is sent."""
+        is_comparing = all(nodes[nodeid].dcdb_mode == "START_SYNC" for nodeid in self.participants if nodeid in nodes)
+        return bool(self.leader) and (self.finished_ns >= 0 or self.update_count > 0 or not is_comparing)
+
+    def list_outdated(self) -> list[int]:
+        """Return the IDs of the nodes that have announced another version than the leader."""
+        best = self.versions.get(self.leader)
+        return [nodeid for nodeid, version in sorted(self.versions.items()) if best not in (None, version)]
+
+    def list_updated(self, nodes: Mapping[int, NodeSnapshot], *, is_simulated: bool) -> list[int]:
+        """Return the IDs of the nodes that are known to have adopted the leader's tree."""
+        outdated = (nodes[nodeid] for nodeid in self.list_outdated() if nodeid in nodes)
+        updated = (node for node in outdated if self.find_role(node, is_simulated=is_simulated) is SyncRole.UPDATED)
+        return [node.info.nodeid for node in updated]
+
     def might_have_updated(self, node: NodeSnapshot) -> bool:
         """Return whether a node was sent a newer tree, but nothing shows whether it has adopted that tree."""
         own = self.versions.get(node.info.nodeid)
@@ -80,16 +95,8 @@ class FileSync(NamedTuple):
             return None
         if self.versions[node.info.nodeid] == best:
             return SyncRole.EQUAL
-        is_behind = is_simulated and node.version < best.version  # The leader might leave during the sync.
-        is_updated = self.finished_ns >= 0 and node.dcdb_mode == "SYNCED" and not is_behind
-        return SyncRole.UPDATED if is_updated else SyncRole.OLDER
-
-
-def is_state_transfer(body: Body) -> bool:
-    """Return whether an event says that a node has found its files outdated, or has adopted those of the leader."""
-    if isinstance(body, ChangeCommitted):
-        return bool(body.rows)
-    return isinstance(body, DfsmModeChanged) and body.mode == "UPDATE"
+        has_adopted = node.version >= best.version if is_simulated else node.dcdb_mode == "SYNCED"
+        return SyncRole.UPDATED if self.finished_ns >= 0 and has_adopted else SyncRole.OLDER
 
 
 def advance_sync(sync: FileSync | None, message: Message, group: Collection[int], time_ns: int) -> FileSync | None:

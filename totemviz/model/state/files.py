@@ -126,6 +126,10 @@ class FileTracker:
         """Return whether corosync has delivered a change or a new group that the node's pmxcfs hasn't handled yet."""
         return bool(self._backlogs.get(nodeid)) or nodeid in self._regrouping
 
+    def count_backlog(self, nodeid: int) -> int:
+        """Return the number of changes that corosync has delivered to a node's pmxcfs, and that it has yet to apply."""
+        return len(self._backlogs.get(nodeid, ()))
+
     def find_backlog_start(self, nodeid: int) -> int | None:
         """Return the `Delivery.number` of the oldest change that a node has yet to apply, or None if there is none."""
         return next(iter(self._backlogs.get(nodeid, {}).values()), None)

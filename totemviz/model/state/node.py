@@ -85,6 +85,8 @@ class NodeSnapshot(msgspec.Struct):
     last_token: totem.TokenReceived | totem.TokenPassed | None = None
     """The token as this node last received or passed it in its current ring."""
     last_token_ns: int = -1
+    previous_visit_ns: int = -1
+    """When the node passed the token on before its latest visit."""
     token_armed_ns: int = -1
     """When the token timer was last started. A running timer keeps its deadline if `token_ms` changes."""
     token_deadline_ns: int = -1
@@ -132,6 +134,8 @@ class NodeSnapshot(msgspec.Struct):
     """How long the last fsync took."""
     wal_bytes: int = 0
     """How much of SQLite's write-ahead log is in use. A checkpoint empties the log."""
+    last_wrote_wal: bool = True
+    """Whether the latest disk write went to that log. Only a checkpoint writes to the main file of config.db."""
     only_wal_header_written: bool = False
     """Whether the latest disk write was the header of that log. Syncing it makes no change durable (`wal.c`)."""
 

@@ -35,6 +35,7 @@ def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenRece
     node.seq = body.seq
     node.aru = body.my_aru
     node.last_token = body
+    node.previous_visit_ns = node.last_token_ns
     node.last_token_ns = event.time_ns
 
 

@@ -42,8 +42,7 @@ def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.Change
     if body.version != node.durable_version:
         state.write_tracker.record_committed(event, body)
     on_tree_loaded(state, event, body)
-    syncs_every_commit = state.run is not None and state.run.host_model == "article" and not node.ignores_fsync
-    if body.rows and syncs_every_commit:
+    if body.rows and state.syncs_every_commit(event.node):
         _mark_durable(state, event, node)  # The sync of this update came before its version was known.
 
 
@@ -53,7 +52,7 @@ def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.Change
 def on_disk_io(state: ClusterData, event: ev.Event, body: pmxcfs.DiskIo) -> None:
     """Record how far SQLite has filled its write-ahead log."""
     node = state.get_or_add_node(event)
-    is_wal = body.file.endswith("-wal")
+    is_wal = node.last_wrote_wal = body.file.endswith("-wal")
     node.only_wal_header_written = is_wal and body.offset == 0
     if is_wal and body.op != "sync":
         node.wal_bytes = body.offset + body.length

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from totemviz.model.state.cluster_data import ClusterData
+from totemviz.model.state.file_trees import Replica
 from totemviz.model.state.files import StoredWrite
 from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue, choose_line
 
 DEFAULT_FILE = "datacenter.cfg"
 """The file that is watched before the first write, in a cluster without guests."""
+
+FIRST_KEY = "cores"
+"""The line that is watched before the first write. Readers mistake `memory: 2048` for a statement about RAM."""
 
 
 def choose_lost_line(state: ClusterData, write: StoredWrite, current: str) -> WatchedLine:
@@ -25,44 +29,50 @@ def read_content(state: ClusterData, nodeid: int, line: WatchedLine) -> bytes:
 def find_watched_line(state: ClusterData) -> WatchedLine | None:
     """Return the line that the views show, or None for a recording that hasn't shown a write yet.
 
-    Before the first write of a simulation, this is the memory of the first guest.
+    Before the first write of a simulation, this is the number of cores of the first guest.
     """
     if state.files.watched is not None or not state.is_simulated:
         return state.files.watched
     guest = next(iter(state.guests.values()), None)
-    return WatchedLine(DEFAULT_FILE if guest is None else f"{guest.vmid}.conf")
+    return WatchedLine(DEFAULT_FILE if guest is None else f"{guest.vmid}.conf", FIRST_KEY)
 
 
 def find_watched_path(state: ClusterData, nodeid: int, line: WatchedLine | None = None) -> str:
     """Return the path under which a node has the watched file, or "" if the node isn't known to have it."""
     watched = line or find_watched_line(state)
     replica = state.files.replicas.get(nodeid)
-    if watched is None or replica is None:
-        return ""
-    if watched.path in replica.entries:
-        return watched.path
+    return _find_path(state, replica, watched) if watched and replica else ""
+
+
+def _find_path(state: ClusterData, tree: Replica, line: WatchedLine) -> str:
+    if line.path in tree.entries:
+        return line.path
     directories = (f"nodes/{node.info.name}/{kind}" for node in state.nodes.values() for kind in ("qemu-server", "lxc"))
-    paths = (f"{directory}/{watched.file_name}" for directory in directories)
-    return next((path for path in paths if path in replica.entries and watched.matches(path)), "")
+    paths = (f"{directory}/{line.file_name}" for directory in directories)
+    return next((path for path in paths if path in tree.entries and line.matches(path)), "")
+
+
+def read_from_tree(state: ClusterData, tree: Replica | None, line: WatchedLine) -> WatchedValue:
+    """Return what a copy of /etc/pve has in `line`. Without a tree, that is unknown."""
+    if tree is None:
+        return WatchedValue(Presence.UNKNOWN)
+    entry = tree.entries.get(_find_path(state, tree, line))
+    if entry is None or entry.is_directory:
+        return WatchedValue(Presence.NO_FILE if entry is None else Presence.DIRECTORY)
+    return line.select(entry.data)._replace(writer=entry.writer)
 
 
 def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None = None) -> WatchedValue:
-    """Return what a node has in `line`, or by default in the watched line.
+    """Return what a node's pmxcfs has in `line`, or by default in the watched line.
 
     In a capture, this is inferred from the writes that the node has received, because pmxcfs could have rejected them.
     """
     watched = line or find_watched_line(state)
-    replica = state.files.replicas.get(nodeid)
-    if watched is not None and replica is not None:
-        entry = replica.entries.get(find_watched_path(state, nodeid, watched))
-        if entry is None or entry.is_directory:
-            return WatchedValue(Presence.NO_FILE if entry is None else Presence.DIRECTORY)
-        content = entry.data
-        writer = entry.writer
-    elif nodeid in state.nodes and state.nodes[nodeid].dcdb_mode == "LEFT":
-        return WatchedValue(Presence.UNKNOWN)  # corosync still receives the writes, but pmxcfs doesn't.
-    elif watched is not None and (captured := state.files.captured.get((nodeid, watched.path))):
-        content, writer = captured
-    else:
+    if watched is None:
         return WatchedValue(Presence.UNKNOWN)
+    captured = state.files.captured.get((nodeid, watched.path))
+    has_left = nodeid in state.nodes and state.nodes[nodeid].dcdb_mode == "LEFT"  # Only corosync gets the writes.
+    if captured is None or has_left:
+        return read_from_tree(state, state.files.replicas.get(nodeid), watched)
+    content, writer = captured
     return watched.select(content)._replace(writer=writer)

@@ -119,7 +119,17 @@ class Cascade:
             self._erratic_until_ns = moment.time_ns + measure_action_ns(action.intervention)
         self._repeats = Repeats()
         self._has_visit_moved_on = False
+        if action.intervention.with_previous:
+            self._postpone_effects(moment.time_ns)
         self._append(Step(moment, StepKind.ACTION, (action,)))
+
+    def _postpone_effects(self, now_ns: int) -> None:
+        """Take back the cascade links since the last action, so that an action on several nodes is one step."""
+        while self.links and self.links[-1].moment.time_ns == now_ns and self.links[-1].kind is not StepKind.ACTION:
+            link = self.links.pop()
+            self._waves.insert(0, Wave(link.kind, list(link.spans), is_closed=True))
+            if link.is_first:
+                self._defined.discard(link.spans[0].state)
 
     def _read_change(self, previous: Span | None, span: Span, moment: Moment) -> None:
         if previous is not None and span.state is State.WRITE_FAILED:  # A failed write isn't a recovery.

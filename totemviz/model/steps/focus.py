@@ -51,10 +51,15 @@ class Focus:
         return self.has_visits or self.has_phases or Layer.FILE in self.layers
 
     @property
+    def has_places(self) -> bool:
+        """Whether the cards show the watched line in the page cache and on the disk."""
+        return Layer.FILE in self.layers and Layer.DISK in self.layers
+
+    @property
     def has_token_resends(self) -> bool:
         """Whether each attempt to resend a lost token is a step.
 
-        In the picture of a write, all attempts look the same.
+        On the cards, all attempts look the same.
         """
         return self.has_visits and Layer.FILE not in self.layers
 

@@ -1,4 +1,4 @@
-"""The subjects of the Cluster view, and the parts (layers) that each of them shows. A lesson can reveal fewer."""
+"""The two pictures of the Cluster view, and the parts (layers) that each of them shows. A lesson can reveal fewer."""
 
 from __future__ import annotations
 
@@ -29,10 +29,10 @@ class Layer(StrEnum):
         QUORUM: The votes and the QDevice.
         FILE: The watched line, and the progress of the latest write.
         ARRIVALS: The latest values of that line, in the order in which they arrived.
-        WAL: The gauge of the write-ahead log.
+        DISK: The fsync line and the disk. With `FILE`, also the watched line in the page cache and on the disk.
+        WAL: The gauge of the write-ahead log, and the main file of config.db.
         CLIENT: The process that writes to /etc/pve.
         NAMES: The names of FUSE, memdb, and CPG on every node, even while they are idle.
-        CHECKLIST: The table of a write's progress on each node.
         LOCK: The HA lock.
         GUARANTEES: The guarantees that hold. A broken guarantee is always shown.
     """
@@ -60,47 +60,63 @@ class Layer(StrEnum):
     DISK = "disk"
     WAL = "wal"
     NAMES = "names"
-    CHECKLIST = "checklist"
     GUESTS = "guests"
     WATCHDOG = "watchdog"
     LOCK = "lock"
     GUARANTEES = "guarantees"
 
 
-class Subject(StrEnum):
-    """What the Cluster view is about."""
+class Picture(StrEnum):
+    """How the Cluster view draws the nodes. The ring is about the token, and the cards are about writes and faults."""
 
-    TOKEN = "token"
-    WRITE = "write"
-    FAULT = "fault"
+    RING = "ring"
+    CARDS = "cards"
 
 
 def _parse(names: str) -> frozenset[Layer]:
     return frozenset(map(Layer, names.split()))
 
 
-SUBJECT_LAYERS = {
-    Subject.TOKEN: _parse("corosync messages slots timers stages phases seq aru"),
-    Subject.WRITE: _parse("client fuse pmxcfs file disk corosync messages stages seq order"),
-    Subject.FAULT: _parse("guests watchdog lock fuse pmxcfs disk wal corosync timers quorum"),
-}
-"""The rows of each subject, followed by its panel. A fault has no panel, because the cards show its whole chain."""
+_WRITE_LAYERS = _parse("client fuse pmxcfs file disk corosync messages stages seq")
 
-PAGE_SUBJECTS = {"sequence": Subject.TOKEN, **dict.fromkeys(("timeline", "why", "log", "node"), Subject.FAULT)}
-"""The most closely related subject for each view or page other than the Cluster view."""
+CASCADE_LAYERS = _parse("guests watchdog lock fuse pmxcfs disk corosync timers quorum")
+"""The layers whose steps are the links of a cascade, and no stages. The Timeline view steps through these."""
+
+PICTURE_LAYERS = {
+    Picture.RING: _parse("corosync messages slots timers stages phases seq aru"),
+    Picture.CARDS: _WRITE_LAYERS | CASCADE_LAYERS | {Layer.SYNC},
+}
+
+PANEL_PICTURES = {
+    "ring": Picture.RING,
+    "cards": Picture.CARDS,
+    "token": Picture.RING,
+    "write": Picture.CARDS,
+    "fault": Picture.CARDS,
+}
+"""The picture for each name in `Scenario.panel`. Files from versions before 2.2 use the last three."""
+
+PAGE_LAYERS = {
+    "sequence": PICTURE_LAYERS[Picture.RING],
+    **dict.fromkeys(("timeline", "why", "log", "node"), CASCADE_LAYERS),
+}
+"""The layers that determine the steps of each view or page other than the Cluster view."""
 
 ALL_LAYERS = frozenset(Layer)
 HA_LAYERS = _parse("guests watchdog lock")
-ROUND_RING_LAYERS = SUBJECT_LAYERS[Subject.TOKEN] | _parse("copies order configurations quorum guarantees")
+ROUND_RING_LAYERS = PICTURE_LAYERS[Picture.RING] | _parse("copies order configurations quorum guarantees")
 """The layers that the round ring can show. All other layers require cards."""
 NODE_DETAIL_LAYERS = _parse("slots timers phases")
 """The layers that the round ring draws inside its nodes."""
-VALUE_ONLY = _parse("pmxcfs file arrivals messages")
+VALUE_ONLY = _parse("pmxcfs file fuse arrivals messages")
 """The layers for `show = ["value"]`: the watched line and the messages, without corosync, the ring, or the token."""
 
 _LAYERS_BY_NAME: dict[str, frozenset[Layer]] = {
     **{layer.value: frozenset({layer}) for layer in Layer},
-    **{subject.value: layers for subject, layers in SUBJECT_LAYERS.items()},
+    "token": PICTURE_LAYERS[Picture.RING],
+    "cards": PICTURE_LAYERS[Picture.CARDS],
+    "write": _WRITE_LAYERS,
+    "fault": CASCADE_LAYERS,
     "ring": frozenset(),
     "value": VALUE_ONLY,
     "aru": _parse("aru seq"),
@@ -111,25 +127,25 @@ _LAYERS_BY_NAME: dict[str, frozenset[Layer]] = {
     "configurations": _parse("configurations order"),
     "copies": _parse("copies messages seq aru"),
     "window": _parse("window stages messages seq"),
-    "pmxcfs": _parse("pmxcfs file"),
-    "arrivals": _parse("arrivals pmxcfs file"),
-    "sync": _parse("sync pmxcfs file"),
+    "pmxcfs": _parse("pmxcfs file fuse"),
+    "arrivals": _parse("arrivals pmxcfs file fuse"),
+    "sync": _parse("sync pmxcfs file fuse"),
     "client": _parse("client fuse pmxcfs file"),
-    "disk": _parse("disk pmxcfs file"),
+    "disk": _parse("disk pmxcfs file fuse"),
     "wal": _parse("wal disk pmxcfs"),
-    "checklist": _parse("checklist disk pmxcfs file"),
+    "checklist": _parse("disk pmxcfs file fuse"),  # The cards have replaced this table of version 2.1.
     "lock": _parse("lock fuse"),
     "ha": HA_LAYERS,
 }
 
 SHOW_NAMES = tuple(_LAYERS_BY_NAME)
-"""The names of all subjects and layers, for the `show` list of a lesson step."""
+"""The names of all layers and groups of layers, for the `show` list of a lesson step."""
 
 
 def resolve_layers(names: Iterable[str]) -> frozenset[Layer]:
     """Return the layers that the names in a lesson's `show` list reveal, including those that they depend on.
 
-    A name is a subject, such as `write`, or a layer, such as `disk`. Names that aren't in `SHOW_NAMES` are ignored.
+    A name is a group, such as `write`, or a layer, such as `disk`. Names that aren't in `SHOW_NAMES` are ignored.
     """
     names = tuple(names)
     if names == ("value",):
@@ -141,8 +157,7 @@ def resolve_layers(names: Iterable[str]) -> frozenset[Layer]:
 def resolve_step_layers(names: Iterable[str]) -> frozenset[Layer]:
     """Return the layers that determine the steps for a lesson's `show` list.
 
-    If the list includes a view other than the Cluster view, use the layers of the most closely related subject.
+    If the list includes a view other than the Cluster view, use the layers of that view.
     """
     names = tuple(names)
-    subject = next((PAGE_SUBJECTS[name] for name in names if name in PAGE_SUBJECTS), None)
-    return resolve_layers(names) if subject is None else SUBJECT_LAYERS[subject]
+    return next((PAGE_LAYERS[name] for name in names if name in PAGE_LAYERS), resolve_layers(names))

@@ -6,15 +6,16 @@ from collections.abc import Callable, Iterable
 
 from totemviz.events import events as ev
 from totemviz.events.message_contents import Purpose
+from totemviz.events.status import Part, State
 from totemviz.model.narration.token_text import describe_copy_decision
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.durability import is_background, list_followed_writes
-from totemviz.model.state.file_sync import is_state_transfer
 from totemviz.model.state.multicasts import MulticastProgress
 from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
 from totemviz.model.state.token import is_duplicate_token
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
+from totemviz.model.steps.resync import find_resync_stage
 from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.model.steps.writes import is_at_write_stop, is_sending_visit
 from totemviz.protocols.corosync.effects import QuorumChanged
@@ -40,8 +41,10 @@ def find_stage(state: ClusterState, focus: Focus) -> Step | None:
         return _create_step(event, StepKind.WRITE)
     if focus.has_phases and _is_membership_step(state, event, focus.layers):
         return _create_step(event, StepKind.MEMBERSHIP)
-    if Layer.SYNC in focus.layers and is_state_transfer(event.body):
+    if Layer.SYNC in focus.layers and find_resync_stage(state) is not None:
         return _create_step(event, StepKind.SYNC)
+    if focus.has_places and _passes_blocked_pmxcfs(state, event):
+        return _create_step(event, StepKind.UNAFFECTED_TOKEN)
     if not focus.has_visits:
         return None
     if isinstance(event.body, VISIT_STAGE_TYPES):
@@ -63,8 +66,10 @@ def has_work(
     """
     visit = state.visit
     assert visit is not None and visit.received is not None
-    if any(is_sending_visit(write, visit.node, visit.started_ns) for write in list_followed_writes(state)):
-        return True
+    is_syncing = state.spans.get_state(visit.node, Part.TOKEN) is State.SERVICES_SYNCING
+    writes = [] if is_syncing else list_followed_writes(state)  # The write waits behind the services' own messages.
+    if any(is_sending_visit(write, visit.node, visit.started_ns) for write in writes):
+        return visit.multicast is None or _sends_for_user(state, visit.node, visit.multicast)
     if Layer.WINDOW in layers and state.nodes[visit.node].queue > 0:  # Flow control might make the node wait.
         return True
     if Layer.STAGES not in layers or Layer.FILE in layers:  # Only the stage that does something is a step.
@@ -91,7 +96,7 @@ def classify_event(state: ClusterState, layers: frozenset[Layer]) -> StepKind | 
         return StepKind.MEMBERSHIP if state.nodes[event.node].state == RECOVERY else StepKind.VISIT
     if isinstance(body, ev.DatagramDropped):
         return StepKind.EVENT if body.kind in ("mcast", "orf_token") else None
-    if Layer.SYNC in layers and is_state_transfer(body):
+    if Layer.SYNC in layers and find_resync_stage(state) is not None:
         return StepKind.SYNC
     return StepKind.EVENT if isinstance(body, _HEADLINE_EVENTS) or is_duplicate_token(body) else None
 
@@ -140,6 +145,18 @@ def _is_membership_phase(state: ClusterState, event: ev.Event) -> bool:
     return isinstance(body, totem.MembershipInstalled) and not body.is_preexisting
 
 
+def _passes_blocked_pmxcfs(state: ClusterState, event: ev.Event) -> bool:
+    """Return whether a node passes the token on for the first time since a disk that hangs has blocked its pmxcfs."""
+    if not isinstance(event.body, totem.TokenPassed):
+        return False
+    span = state.spans.get_current(event.node, Part.PMXCFS)
+    if span is None or span.state is not State.PMXCFS_BLOCKED:
+        return False
+    has_hung_disk = state.spans.get_state(event.node, Part.DISK) in (State.DISK_HUNG, State.DISK_STALLED)
+    node = state.nodes[event.node]
+    return has_hung_disk and node.state == OPERATIONAL and node.previous_visit_ns <= span.start_ns < event.time_ns
+
+
 def _is_token_resend(state: ClusterState, event: ev.Event) -> bool:
     token = state.token
     if not token.resends or (token.node, token.since_ns) != (event.node, event.time_ns):
@@ -166,14 +183,20 @@ def _is_eventful_stage(state: ClusterState, event: ev.Event, layers: frozenset[L
     """Return whether a stage of a token visit sends one of the user's messages or handles a lost message."""
     match event.body:
         case totem.RetransmitChecked() as check:
-            return _handles_loss(check)
+            return _handles_loss(check) and _follows_repairs(state, layers)
         case totem.MessagesMulticast() as multicast:
             return _sends_for_user(state, event.node, multicast)
         case totem.TokenPassed() as passed:
             received = state.visit.received if state.visit else None
             lowers_aru = received is not None and passed.aru < received.aru <= received.seq
-            return bool(passed.rtr) or (lowers_aru and Layer.ARU in layers)
+            return (bool(passed.rtr) and _follows_repairs(state, layers)) or (lowers_aru and Layer.ARU in layers)
     return Layer.COPIES in layers and bool(describe_copy_decision(state, event.node))
+
+
+def _follows_repairs(state: ClusterState, layers: frozenset[Layer]) -> bool:
+    """Return whether the repair of a lost message has steps. During a lasting fault, the cards tell its cascade."""
+    is_lasting_fault = state.is_recorded or (state.experiment is not None and not state.experiment.is_brief)
+    return Layer.FILE not in layers or not is_lasting_fault or bool(list_followed_writes(state))
 
 
 def _handles_loss(check: totem.RetransmitChecked) -> bool:
@@ -209,7 +232,8 @@ def _is_notable_arrival(state: ClusterState, event: ev.Event, layers: frozenset[
     if isinstance(event.body, ev.DatagramReceived):
         is_behind_gap = message.seq > state.multicasts.get_aru(event.node, message.ring_id) >= 0
         return is_followed and is_behind_gap and event.node in message.received
-    return event.node in message.missed_by or (is_followed and not message.in_flight)
+    is_repaired = event.node in message.missed_by and _follows_repairs(state, layers)
+    return is_repaired or (is_followed and not message.in_flight)
 
 
 def _is_users(state: ClusterState, message: MulticastProgress) -> bool:

@@ -36,7 +36,8 @@ class StepKind(StrEnum):
         STALL: In a capture, the token moves again after the longest stall so far.
         WRITE: A write to /etc/pve reaches its next stage.
         MEMBERSHIP: A membership change enters its next phase.
-        SYNC: pmxcfs brings an outdated node up to date.
+        SYNC: A resync, in which pmxcfs brings an outdated node up to date, reaches its next stage.
+        UNAFFECTED_TOKEN: The token passes a node whose pmxcfs has just been blocked by its disk.
         EVENT: Any other event that is worth a headline. The cursor stops there only with the step size `event`.
     """
 
@@ -55,6 +56,7 @@ class StepKind(StrEnum):
     WRITE = auto()
     MEMBERSHIP = auto()
     SYNC = auto()
+    UNAFFECTED_TOKEN = auto()
     EVENT = auto()
 
 

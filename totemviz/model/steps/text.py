@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from totemviz.events import events as ev
 from totemviz.formatting import format_duration, join_with_and, pluralize
 from totemviz.model.narration import membership_text, token_text, write_text
@@ -18,6 +20,7 @@ from totemviz.model.steps.layers import VALUE_ONLY, Layer
 from totemviz.model.steps.link_text import describe_link
 from totemviz.model.steps.outcome_text import describe_outcome
 from totemviz.model.steps.recorded_stages import list_deliveries
+from totemviz.model.steps.resync import describe_resync_stage
 from totemviz.model.steps.stages import classify_event, find_arrived_message
 from totemviz.model.steps.step import Step, StepKind
 
@@ -80,15 +83,13 @@ def _describe_event(kind: StepKind, state: ClusterState, focus: Focus, *, is_rou
     assert event is not None
     if focus.layers == VALUE_ONLY:
         return _describe_values(state, event)
+    if kind in _DESCRIBERS:
+        return _DESCRIBERS[kind](state)
     match kind:
-        case StepKind.WRITE:
-            return write_text.describe_write_step(state)
         case StepKind.MEMBERSHIP:
             return membership_text.describe_membership_step(state, event.node)
         case StepKind.MULTICAST | StepKind.BACKGROUND:
             return recorded_text.describe_multicast(state, event, begins_run=kind is StepKind.BACKGROUND)
-        case StepKind.STALL:
-            return recorded_text.describe_stall(state)
         case StepKind.QUEUED:
             return [f"{format_node(state, event.node)} queues a message, which has to wait for the token."]
         case StepKind.ARRIVAL:
@@ -101,6 +102,22 @@ def _describe_event(kind: StepKind, state: ClusterState, focus: Focus, *, is_rou
             explains_copies = Layer.COPIES in focus.layers
             return token_text.describe_visit(state, names_stage=names_stage, explains_copies=explains_copies)
     return [describe_event(event, state)]
+
+
+def _describe_unaffected_token(state: ClusterState) -> list[str]:
+    assert state.visit is not None
+    return [
+        f"The token keeps moving through {format_node(state, state.visit.node)}, although its pmxcfs is blocked.",
+        "Corosync is a separate process, which only queues the messages for pmxcfs.",
+    ]
+
+
+_DESCRIBERS: dict[StepKind, Callable[[ClusterState], list[str]]] = {
+    StepKind.WRITE: write_text.describe_write_step,
+    StepKind.SYNC: describe_resync_stage,
+    StepKind.UNAFFECTED_TOKEN: _describe_unaffected_token,
+    StepKind.STALL: recorded_text.describe_stall,
+}
 
 
 def _describe_values(state: ClusterState, event: ev.Event) -> list[str]:

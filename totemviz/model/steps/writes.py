@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from totemviz.events.status import Part
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.durability import is_background
+from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.model.steps.layers import Layer
 
@@ -49,7 +51,8 @@ def is_at_write_stop(state: ClusterState, layers: frozenset[Layer]) -> bool:
         return is_effective and _has_all_members(state, step.node, change.durable)
     if step.stage is WriteStage.APPLIED and Layer.DISK not in layers:  # Only the value shows the progress.
         return is_effective
-    if step.node == write.node:
+    is_held_up = step.stage is WriteStage.DELIVERED and find_stall(state.spans, step.node, Part.PMXCFS)
+    if step.node == write.node or is_held_up:
         return _carries_content(write, change)
     return step.stage is WriteStage.CACHED and _is_stored_by_others(state, write, change, step.node)
 
@@ -74,5 +77,6 @@ def _is_stored_by_others(state: ClusterState, write: WriteProgress, change: File
 
 
 def _has_all_members(state: ClusterState, nodeid: int, done: Collection[int]) -> bool:
-    """Return whether `done` contains every member of the node's ring that is running pmxcfs."""
-    return all(member in done for member in state.nodes[nodeid].members if state.nodes[member].pmxcfs_alive)
+    """Return whether `done` contains every member of the node's ring whose pmxcfs can make progress."""
+    running = (member for member in state.nodes[nodeid].members if state.nodes[member].pmxcfs_alive)
+    return all(member in done or find_stall(state.spans, member, Part.PMXCFS) for member in running)

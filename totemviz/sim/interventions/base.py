@@ -95,7 +95,8 @@ class Intervention(
 
     def to_event_body(self, *, has_no_effect: bool = False) -> Intervened:
         """Return the body of the event that records this intervention."""
-        return Intervened(str(self.__struct_config__.tag), self.scripted, self.arguments, has_no_effect)
+        action = str(self.__struct_config__.tag)
+        return Intervened(action, self.scripted, self.arguments, has_no_effect, self.with_previous)
 
     def describe(self, format_nodes: NodeFormatter = format_node_ids) -> str:
         """Return the intervention as a command, such as `isolate node 3`."""

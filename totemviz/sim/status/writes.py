@@ -12,10 +12,13 @@ from totemviz.protocols.pmxcfs.linux_errno import strerror
 from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
 from totemviz.sim.status.board import Reporter, StatusBoard
 from totemviz.sim.status.hosts import LIFECYCLE_EVENTS
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 SLOW_WRITE_NS = 2 * SECOND
 """How long a write must wait to be reported."""
+
+_APPLY_NS = 1 * MS
+"""Enough time for a healthy node to receive a message and apply it."""
 
 _REASONS = {
     "too_few_votes": "because the value is below the total votes",
@@ -133,7 +136,14 @@ class WriteReporter(Reporter):
         dropped = [entry for entry in self._successful if entry in old and new.get(entry.inode) != entry]
         if dropped and isinstance(body, ChangeCommitted):
             self._board.report_moment(node, Status(Part.REPLICATION, State.TREE_REPLACED))
-        for entry in dropped:
+        self._report_lost(dropped)
+
+    def _report_lost(self, dropped: list[TreeEntry]) -> None:
+        """Report the writes that no node has. A write whose message is still in flight might yet be applied."""
+        if dropped and self._world.find_packets_in_flight(0, 0, "mcast"):
+            self._world.scheduler.after(_APPLY_NS, self._report_lost, dropped)
+            return
+        for entry in filter(self._successful.__contains__, dropped):
             if all(tree.get(entry.inode) != entry for tree in self._trees.values()):
                 write = self._successful.pop(entry)
                 self._board.report_moment(write.node, Status(Part.CLIENT, State.WRITE_LOST, detail=write.path))

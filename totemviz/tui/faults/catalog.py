@@ -90,6 +90,7 @@ class FaultMenuEntry(NamedTuple):
         node_field: The name of the intervention's field that receives the selected node.
         keywords: More words by which the search finds this entry, separated by spaces.
         command: The shell command whose arguments the user types, such as `ha-manager`, or "".
+        has_form: Whether the user fills in the form for a file, instead of one text field.
     """
 
     label: str
@@ -101,6 +102,7 @@ class FaultMenuEntry(NamedTuple):
     node_field: str = "node"
     keywords: str = ""
     command: str = ""
+    has_form: bool = False
 
     @property
     def needs_node(self) -> bool:

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from functools import partial
-from itertools import count
 
 import msgspec
 
@@ -16,7 +14,6 @@ from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.situation import find_refusal
 from totemviz.model.narration.status_commands import describe_missing_response, render_ha_manager_status
 from totemviz.model.state.token import InFlightPacket
-from totemviz.model.state.watched_values import find_watched_path
 from totemviz.model.steps.step import StepKind
 from totemviz.protocols.corosync.vote_table import compute_majority
 from totemviz.session.actions import AppliedActions, apply_actions_job
@@ -29,6 +26,7 @@ from totemviz.sim.interventions import (
     SendMessage,
     SetExpectedVotes,
     WriteFile,
+    WriteInPlace,
 )
 from totemviz.sim.interventions.base import QNETD
 from totemviz.tui.faults.catalog import (
@@ -42,14 +40,11 @@ from totemviz.tui.faults.catalog import (
     parse_write_prompt,
 )
 from totemviz.tui.faults.menu import FaultMenu
+from totemviz.tui.faults.suggested_write import suggest_write
 from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
 from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
 from totemviz.views.drawing.node_glyphs import get_node_letter
-
-MEMORY_STEP_MIB = 2048
-MAX_SUGGESTED_LENGTH = 60
-_MEMORY_LINE = re.compile(r"^memory: (\d{1,9})$", re.MULTILINE)
 
 
 class InterventionController:
@@ -62,12 +57,12 @@ class InterventionController:
         self.workspace = workspace
         self._last_nodeid = 0
 
-    def apply(self, interventions: Sequence[AnyIntervention], *, keeps_subject: bool = False) -> None:
+    def apply(self, interventions: Sequence[AnyIntervention], *, keeps_picture: bool = False) -> None:
         """Apply one or more faults or writes at the cursor, as one change that can be undone, and show a notice.
 
         If the cursor is in the past, this creates a new branch. If the first intervention is impossible, the notice
-        explains why, and nothing is applied. Any other impossible intervention is skipped. With `keeps_subject`, the
-        Cluster view keeps its subject, except after a disk fault or a write.
+        explains why, and nothing is applied. Any other impossible intervention is skipped. With `keeps_picture`, the
+        Cluster view keeps its picture, except after a disk fault, a write, or a message.
         """
         workspace = self.workspace
         session = self.workspace.session
@@ -77,7 +72,7 @@ class InterventionController:
         old_branch = session.branch
 
         def on_applied(actions: AppliedActions) -> None:
-            workspace.show_action(actions, keeps_subject=keeps_subject)
+            workspace.show_action(actions, keeps_picture=keeps_picture)
             self._announce(actions, is_new_branch=session.branch is not old_branch)
 
         workspace.run_job(apply_actions_job(workspace.simulation, interventions), on_applied)
@@ -87,7 +82,7 @@ class InterventionController:
         workspace = self.workspace
         session = workspace.session
         applied = actions.interventions
-        is_write = isinstance(applied[0], WriteFile)
+        is_write = isinstance(applied[0], WriteFile | WriteInPlace)
         state = session.cursor.state
         # A write isn't done yet. The narration describes its first stage, and why a command failed.
         write = state.writes[state.write_step.write] if state.write_step else None
@@ -147,46 +142,29 @@ class InterventionController:
         sender = max(in_token_order, key=lambda node: (node.corosync_alive, holder in node.members))
         self.apply([SendMessage(node=nodeid or sender.info.nodeid)])
 
-    def prompt_for_write(self, nodeid: int) -> None:
-        """Open a dialog in which the user describes a write to /etc/pve, and then apply that write.
+    def write_value(self, nodeid: int) -> None:
+        """Change one value in /etc/pve. If `nodeid` is 0, use the first node on which pmxcfs is running."""
+        self.apply([suggest_write(self.workspace.state, nodeid)])
 
-        `nodeid` is the node to suggest. If it is 0, the first online node is suggested.
+    def prompt_for_write(self, nodeid: int) -> None:
+        """Open a dialog in which the user describes a file, and then save that file as the web UI does.
+
+        `nodeid` is the node to suggest, as in `write_value`.
         """
         nodes = self.workspace.nodes
-        nodeid = nodeid or next((node.info.nodeid for node in nodes if not node.is_powered_off), 0)
-        path, content = self._suggest_write(nodeid or nodes[0].info.nodeid) if nodes else ("", "")
-        default_node = next((get_node_letter(node) for node in nodes if nodeid in (0, node.info.nodeid)), "")
+        suggestion = suggest_write(self.workspace.state, nodeid)
+        nodeid = suggestion.node
+        path = suggestion.path
+        content = suggestion.content
+        default_node = next((get_node_letter(node) for node in nodes if nodeid == node.info.nodeid), "")
         fields = (
             PromptField(f"Node ({', '.join(map(get_node_letter, nodes))})", default_node),
             PromptField("Path in /etc/pve", path),
             PromptField(r"Content (\n starts a new line)", content.replace("\n", r"\n")),
         )
         self.workspace.show_dialog(
-            PromptDialog("Write to /etc/pve", fields, partial(parse_write_prompt, nodes), "write"), self.apply
+            PromptDialog("Save a file in /etc/pve", fields, partial(parse_write_prompt, nodes), "save"), self.apply
         )
-
-    def _suggest_write(self, nodeid: int) -> tuple[str, str]:
-        """Return the path and the content of a write whose effect is easy to see.
-
-        In the sandbox, it gives the watched guest more memory. The lessons create a guest instead, with an unused VMID,
-        because pmxcfs rejects duplicates.
-        """
-        state = self.workspace.state
-        is_lesson = self.workspace.guiding_lesson is not None
-        if not is_lesson and (path := find_watched_path(state, nodeid)):
-            content = state.files.replicas[nodeid].entries[path].data.decode(errors="replace")
-            changed = _MEMORY_LINE.sub(self._suggest_memory_line(content), content, count=1)
-            if changed != content and len(changed) <= MAX_SUGGESTED_LENGTH and changed.replace("\n", "").isprintable():
-                return path, changed
-        used_names = {write.path.rsplit("/", 1)[-1] for write in state.writes.values()}
-        name = next(f"{vmid}.conf" for vmid in count(100) if f"{vmid}.conf" not in used_names)
-        return f"qemu-server/{name}", f"cores: 2\n{self._suggest_memory_line()}\n"
-
-    def _suggest_memory_line(self, current: str = "") -> str:
-        """Return a `memory:` line whose value exceeds those in `current` and in recent or pending writes."""
-        written = (write.content.decode(errors="replace") for write in self.workspace.state.writes.values())
-        sizes_mib = map(int, _MEMORY_LINE.findall("\n".join((current, *written))))
-        return f"memory: {max(sizes_mib, default=0) + MEMORY_STEP_MIB}"
 
     def list_fault_groups(self) -> dict[str, tuple[FaultMenuEntry, ...]]:
         """Return the entries of the fault menu by group name. The QDevice group is left out if there is no QDevice."""
@@ -204,7 +182,7 @@ class InterventionController:
             actions = [
                 action for step in run.lesson.steps for action in step.solution if isinstance(action, Intervention)
             ]
-            needed = tuple(fault for fault in ALL_FAULTS if any(map(fault.matches, actions)))
+            needed = tuple(fault for fault in ALL_FAULTS if not fault.has_form and any(map(fault.matches, actions)))
             others = {name: tuple(fault for fault in group if fault not in needed) for name, group in groups.items()}
             groups = {"In this lesson": needed, **others}
         if self.workspace.guiding_lesson is None:
@@ -218,7 +196,10 @@ class InterventionController:
 
         def on_result(interventions: tuple[AnyIntervention, ...]) -> None:
             self._last_nodeid = menu.nodeid
-            self.apply(interventions)
+            if interventions:
+                self.apply(interventions)
+            else:
+                self.prompt_for_write(menu.nodeid)
 
         self.workspace.show_dialog(menu, on_result)
 

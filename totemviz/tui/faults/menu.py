@@ -53,6 +53,8 @@ class NodeButton(Static):
 class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
     """A dialog for choosing a fault and its node. Its result is one intervention for each affected node.
 
+    The result is empty if the user has chosen the form for a file.
+
     Typing filters the list. A word that names a node, such as the "c" in "hang c", chooses that node.
 
     Args:
@@ -194,6 +196,9 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
             error = self.query_one("#error", Label)
             error.update(Content(f"{self._labels[self.nodeid]} is offline. Start it first, or choose another node."))
             error.display = True
+            return
+        if fault.has_form:
+            self.dismiss(())
             return
         if not fault.prompt:
             self.dismiss(self._build_interventions(fault, ""))

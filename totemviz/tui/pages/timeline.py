@@ -10,7 +10,7 @@ from textual.reactive import var
 
 from totemviz.model.analysis.why import Change, Topic, choose_topic, explain, find_card
 from totemviz.model.steps.focus import get_focus
-from totemviz.model.steps.layers import SUBJECT_LAYERS, Subject
+from totemviz.model.steps.layers import CASCADE_LAYERS
 from totemviz.model.steps.step import Step
 from totemviz.session.reruns import find_action_effects_job
 from totemviz.session.simulation import Simulation
@@ -229,7 +229,7 @@ class TimelineView(CanvasWidget, Navigable):
             return {}
         cascade = context.session.cascade
         cascade.read_until(context.session.now_ns)
-        focus = get_focus(SUBJECT_LAYERS[Subject.FAULT])
+        focus = get_focus(CASCADE_LAYERS)
         links = [*filter(focus.stops_at, cascade.links)] or cascade.links
         return {Stop(*link.moment): link for link in links}
 

@@ -19,6 +19,7 @@ from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import DelayPacket, DropPacket, DropToken, Intervention
 from totemviz.tui.faults.catalog import choose_default_node, list_node_faults
+from totemviz.tui.faults.suggested_write import suggest_write
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.pages.details.packet_page import list_packet_lines
 from totemviz.tui.widgets.context_menu import Action, ContextMenu, Surroundings
@@ -110,7 +111,7 @@ class ContextMenuController:
 
     def _offer(self, interventions: dict[str, Intervention]) -> dict[str, Action]:
         """Return an entry for each intervention that is allowed. A lesson allows only what its task asks for."""
-        apply = partial(self._screen.interventions.apply, keeps_subject=True)
+        apply = partial(self._screen.interventions.apply, keeps_picture=True)
         if self._can_choose_fault:
             return {label: partial(apply, [each]) for label, each in interventions.items()}
         run = self._workspace.guiding_lesson
@@ -166,6 +167,8 @@ class ContextMenuController:
             fault.label.format(node=name): fault.build_intervention(nodeid, fault.default, self._workspace.nodes)
             for fault in faults
         }
+        if faults and nodeid in state.files.replicas:
+            interventions[f"Write to /etc/pve on {name}"] = suggest_write(state, nodeid)
         entries = self._offer(interventions) | {"Show the details": partial(self._show_page, nodeid, "tab.node")}
         if self._can_choose_fault:
             return entries | {_MORE: partial(self._screen.interventions.show_fault_menu, nodeid)}

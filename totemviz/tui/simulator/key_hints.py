@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from totemviz.model.steps.layers import Subject
+from totemviz.model.steps.layers import Picture
 from totemviz.model.steps.sizes import StepSize
 from totemviz.tui.widgets.footer import KeyHint
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.names import Page
 
 _PAGE_KEYS = {
-    Page.CLUSTER: (KeyHint("subject"), KeyHint("tab.why")),
+    Page.CLUSTER: (KeyHint("tab.why"),),
     Page.TIMELINE: (
         KeyHint("compare.next"),
         KeyHint("tab.why"),
@@ -53,7 +53,7 @@ def choose_footer_hints(
     context: RenderContext,
     page: Page,
     step_size: StepSize,
-    subject: Subject,
+    picture: Picture,
     *,
     has_lesson: bool,
     suggested_model: str,
@@ -65,13 +65,15 @@ def choose_footer_hints(
         context: The current frame, with the session and the playback state.
         page: The visible view or page, whose own keys are included.
         step_size: The current step size, which a caption shows.
-        subject: The subject of the Cluster view. The fault picture has no messages to send or drop.
+        picture: The picture of the Cluster view, which decides whether a message or a write is the main action.
         has_lesson: Whether the user has left a lesson to experiment, and needs a key to return to it.
         suggested_model: The name of the host model to offer for comparison, or "".
         is_comparing: Whether the Timeline view has a second run, which the user needs a key to close.
     """
     session = context.session
     page_keys = _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
+    if page is Page.CLUSTER:
+        page_keys = KeyHint("subject", "cards" if picture is Picture.RING else "ring"), *page_keys
     hints = [KeyHint("lesson.next", "lesson", priority=1)] if has_lesson else []
     caption = "size" if step_size is StepSize.STEP else f"by {step_size}"
     # A small step changes almost nothing in the Timeline view, so the view's own keys matter more than the step size.
@@ -90,8 +92,9 @@ def choose_footer_hints(
         page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
     if not session.can_intervene:
         return *hints, *page_keys
-    if page is Page.CLUSTER and subject is Subject.FAULT:
-        return *hints, KeyHint("fault", priority=1), *page_keys, KeyHint("write")
+    if page is Page.CLUSTER and picture is Picture.CARDS:
+        hints += [KeyHint("write", priority=0 if suggested_model else 1), KeyHint("fault", priority=1)]
+        return *hints, *page_keys, KeyHint("packets")
     if page is Page.CLUSTER:
         # A narrow screen has space for only one of these beside the comparison, and the fault menu has the repairs.
         priority = 0 if suggested_model else 1

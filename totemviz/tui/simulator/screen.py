@@ -10,7 +10,6 @@ from textual.binding import Binding, BindingType
 from textual.geometry import Region
 
 from totemviz.model.steps.focus import get_focus
-from totemviz.model.steps.layers import Subject
 from totemviz.model.steps.sizes import STEP_DESCRIPTIONS, StepSize
 from totemviz.session.jobs import Job
 from totemviz.tui.commands.table import build_bindings
@@ -228,13 +227,11 @@ class SimulatorScreen(WorkspaceScreen):
         elif self.views.source is not None:
             self.views.source.move_page(pages)
 
-    def action_change_subject(self) -> None:
+    def action_switch_picture(self) -> None:
         if self._can_leave_lesson_path() and self._can_inspect():
             if self.page is Page.CLUSTER:
-                self.workspace.change_subject()
+                self.workspace.switch_picture()
             self.action_show(Page.CLUSTER)
-            names = (f"[{subject}]" if subject is self.workspace.subject else subject for subject in Subject)
-            self.workspace.show_notice(f"Subject: {' · '.join(names)}")
 
     def action_zoom(self) -> None:
         if isinstance(view := self.views.visible_content, Navigable) and (notice := view.zoom()):
@@ -380,7 +377,7 @@ class SimulatorScreen(WorkspaceScreen):
 
     def action_write(self) -> None:
         if self._can_change() and not self.interventions.apply_requested("write"):
-            self.interventions.prompt_for_write(self.selected_node)
+            self.interventions.write_value(self.selected_node)
 
     def action_inject_fault(self, search: str = "") -> None:
         """Open a node's menu in the Cluster view. In other views, or with a text to `search` for, list all faults."""

@@ -16,7 +16,7 @@ from textual.screen import Screen
 from textual.widgets import Input, Static
 
 from totemviz.events.events import Event
-from totemviz.model.steps.layers import ALL_LAYERS, SUBJECT_LAYERS, Layer, Subject, resolve_layers
+from totemviz.model.steps.layers import ALL_LAYERS, PICTURE_LAYERS, Layer, Picture, resolve_layers
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.stages import VISIT_STAGE_TYPES
 from totemviz.session.session import Session
@@ -293,9 +293,9 @@ class WorkspaceScreen(Screen[None]):
         self.narration.fit_outcome(self.size.width)
         self.set_class(len(context.state.nodes) + FRAME_HEIGHT > self.size.height, "-many-nodes")
         self._update_comparison()
-        layers = revealed if context.in_lesson else SUBJECT_LAYERS[workspace.subject]
+        layers = revealed if context.in_lesson else PICTURE_LAYERS[workspace.picture]
         self.views.show(context, self.palette, layers, time.monotonic() if context.playing else 0.0)
-        shows_ring = workspace.subject is Subject.TOKEN and not context.in_lesson
+        shows_ring = workspace.picture is Picture.RING and not context.in_lesson
         self.views.show_source(context, self.palette, is_wanted=shows_ring and self.wants_source)
         self.footer.hints = self._choose_key_hints(context)
 
@@ -313,7 +313,7 @@ class WorkspaceScreen(Screen[None]):
                 context,
                 self.page,
                 self.workspace.step_size,
-                self.workspace.subject,
+                self.workspace.picture,
                 has_lesson=self.workspace.lesson is not None,
                 suggested_model=self.workspace.suggested_model,
                 is_comparing=self.workspace.is_comparing,

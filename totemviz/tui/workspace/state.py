@@ -15,16 +15,16 @@ from textual.timer import Timer
 from totemviz.model.narration.formatting import format_sentence
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
-from totemviz.model.steps.layers import SUBJECT_LAYERS, Layer, Subject
+from totemviz.model.steps.layers import CASCADE_LAYERS, PICTURE_LAYERS, Layer, Picture
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import Moment, Step
 from totemviz.session.actions import AppliedActions, show_actions
 from totemviz.session.jobs import Job
 from totemviz.session.pacer import Pacer
+from totemviz.session.pictures import choose_opening_picture, choose_picture_after_action
 from totemviz.session.session import Session
 from totemviz.session.simulation import WARM_UP_NS, Simulation
 from totemviz.session.stepper import NO_LIMIT_NS, Arrival, Stepper
-from totemviz.session.subjects import choose_opening_subject, choose_subject_after_action
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.settings import Settings
 from totemviz.tui.widgets import dialogs
@@ -77,7 +77,7 @@ class Workspace:
     Attributes:
         session: The session on the screen.
         lesson: The lesson that the session belongs to, or None.
-        subject: What the Cluster view is about, unless a lesson decides that.
+        picture: Whether the Cluster view shows the ring or the cards, unless a lesson decides that.
         step_size: How far an arrow key moves.
         notice: A message to the user, which stays until the cursor moves.
         is_notice_optional: Whether the notice only suggests a key, so that a long headline can take its place.
@@ -125,7 +125,7 @@ class Workspace:
         self.return_to_dial: Callable[[], None] | None = None
         self.exit_message = ""
         self._saved_progress: object = None
-        self.subject = Subject.TOKEN
+        self.picture = Picture.RING
         self.step_size = StepSize.STEP
         self._has_explained_capture = False
         self._queued_presses = 0
@@ -178,10 +178,10 @@ class Workspace:
 
     @property
     def layers(self) -> frozenset[Layer]:
-        """The layers that determine the steps. They come from the lesson, the Timeline view, or the subject."""
+        """The layers that determine the steps. They come from the lesson, the Timeline view, or the picture."""
         if self.guiding_lesson is not None:
             return self.guiding_lesson.layers
-        return SUBJECT_LAYERS[Subject.FAULT if self.session.panel in (Page.TIMELINE, Page.WHY) else self.subject]
+        return CASCADE_LAYERS if self.session.panel in (Page.TIMELINE, Page.WHY) else PICTURE_LAYERS[self.picture]
 
     @property
     def stepper(self) -> Stepper:
@@ -241,7 +241,7 @@ class Workspace:
         self.lesson = lesson
         self._saved_progress = lesson.progress_key if lesson is not None else None
         self.picked_event_id = -1
-        self.subject = choose_opening_subject(session)
+        self.picture = choose_opening_picture(session)
         self.step_size = StepSize.STEP
         self._has_explained_capture = False
         self.is_comparing = False
@@ -298,7 +298,7 @@ class Workspace:
             if not session.is_growing:
                 timer.stop()
                 if self.session is session:
-                    self.subject = choose_opening_subject(session)
+                    self.picture = choose_opening_picture(session)
                     self.show_report(docked=session.panel == Page.TIMELINE)
             if self.session is session and not self.clock.playing:
                 self.refresh()
@@ -510,14 +510,14 @@ class Workspace:
         else:
             self._screen.app.push_screen(ProgressDialog(heading, runner), on_close)
 
-    # The subject
+    # The picture
 
-    def show_action(self, actions: AppliedActions, *, keeps_subject: bool = False) -> None:
-        """Choose a subject for the user's action, and show the action's first step.
+    def show_action(self, actions: AppliedActions, *, keeps_picture: bool = False) -> None:
+        """Choose a picture for the user's action, and show the action's first step.
 
-        With `keeps_subject`, the subject changes only if it can't show the result.
+        With `keeps_picture`, the picture changes only if it can't show the result.
         """
-        self.subject = choose_subject_after_action(self.state, self.subject, keeps_subject=keeps_subject)
+        self.picture = choose_picture_after_action(self.state, self.picture, keeps_picture=keeps_picture)
         if self.guiding_lesson is not None:  # The task might be complete as soon as the action has taken effect.
             self.session.advance(actions.interventions[0].settle_ns)
             self.guiding_lesson.update()
@@ -530,10 +530,9 @@ class Workspace:
         else:
             self.pause()
 
-    def change_subject(self) -> None:
-        """Switch to the next subject."""
-        subjects = list(Subject)
-        self.subject = subjects[(subjects.index(self.subject) + 1) % len(subjects)]
+    def switch_picture(self) -> None:
+        """Switch between the ring and the cards."""
+        self.picture = Picture.CARDS if self.picture is Picture.RING else Picture.RING
         if self.clock.pacer is not None:
             self.clock.pacer = self._create_pacer()
 

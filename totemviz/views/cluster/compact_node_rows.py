@@ -15,7 +15,7 @@ from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.contents import CARD_ROWS
 from totemviz.views.cluster.layout import CardGeometry, LayoutRow, lay_out_panels, lay_out_single_card
 from totemviz.views.cluster.node_card import draw_card
-from totemviz.views.cluster.panels.guarantees import draw_guarantees
+from totemviz.views.cluster.panels.trail import draw_trail
 from totemviz.views.cluster.parts import Column
 from totemviz.views.cluster.ring import (
     PathCell,
@@ -29,7 +29,7 @@ from totemviz.views.cluster.ring import (
     fit_labels,
     list_loop_cells,
 )
-from totemviz.views.cluster.rows.value import VALUE
+from totemviz.views.cluster.rows.pmxcfs import VALUE_COLUMN
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, PacketScene, RingScene, TokenMotion
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
@@ -53,10 +53,12 @@ class _PlacedColumn(NamedTuple):
 
 
 _OTHER_COLUMNS = (
+    VALUE_COLUMN,
+    Column("version", 11, 1, lambda _, node: node.version, "leader"),
     Column("QDevice", 10, 10, lambda scene, node: node.qdevice if scene.qdevice else NO_LABEL),
     Column("network", 14, 2, lambda _, node: node.link),
 )
-"""The columns for what full cards show outside their rows."""
+"""The columns for what has no row of its own on a full card."""
 
 
 def draw_node_rows(canvas: Canvas, scene: ClusterScene, selected: int) -> None:
@@ -66,7 +68,7 @@ def draw_node_rows(canvas: Canvas, scene: ClusterScene, selected: int) -> None:
     """
     focus = selected if selected in scene.nodes else _choose_focus(scene)
     card_width = next((width for minimum, width in _CARD_WIDTHS if canvas.width >= minimum), 0)
-    area = Region(2, 0, max(0, canvas.width - 4), max(0, canvas.height - 1))  # The guarantees get the last line.
+    area = Region(2, 0, max(0, canvas.width - 4), max(0, canvas.height - 1))  # The trail gets the last line.
     card_area = Region(area.right - card_width, 0, card_width, area.height)
     plan = lay_out_single_card(scene, card_area)
     right = card_area.x - 3 if plan else canvas.width
@@ -79,12 +81,12 @@ def draw_node_rows(canvas: Canvas, scene: ClusterScene, selected: int) -> None:
         _draw_focus_card(canvas, scene, scene.nodes[focus], card_area.x, plan, focus == selected)
     for panel, region in lay_out_panels(scene, Region.from_corners(2, bottom, right - 1, area.bottom)).items():
         panel.draw(canvas, scene, region)
-    draw_guarantees(canvas, scene, Region(2, area.bottom, area.width, 1))
+    draw_trail(canvas, scene, Region(0, area.bottom, canvas.width, 1))
 
 
 def _choose_focus(scene: ClusterScene) -> int:
     def rank(node: NodeScene) -> tuple[int, ...]:
-        is_writer = scene.write is not None and scene.write.node == node.nodeid
+        is_writer = node.client.state.tone in HUES
         problem_count = sum(label.tone is Tone.PROBLEM for label in node.labels)
         is_visited = node.has_turn and Layer.STAGES in scene.layers
         return bool(node.highlight), is_writer, problem_count, node.is_forming, is_visited
@@ -145,7 +147,7 @@ class _RowPainter:
     def _draw_headings(self, y: int) -> None:
         watched = self._scene.watched
         for column, x, width, _ in self._columns:
-            name = watched.file_name if watched and column is VALUE.column else column.name
+            name = watched.file_name if watched and column is VALUE_COLUMN else column.name
             self._canvas.put(x, y, choose_fitting_wording(width, name), Tone.FAINT)
             self._canvas.explain(x, y, width, column.term or column.name)
 

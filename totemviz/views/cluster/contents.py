@@ -6,14 +6,14 @@ the compact lines of a large cluster all follow these tables.
 
 from __future__ import annotations
 
-from totemviz.views.cluster.panels import checklist, commit_token, kept_copies, order_log
+from totemviz.views.cluster.panels import commit_token, kept_copies, order_log
 from totemviz.views.cluster.parts import CardRow, Panel
 from totemviz.views.cluster.rows import (
     corosync,
     gather_sets,
     high_availability,
     pmxcfs,
-    tree_version,
+    storage,
     value,
     window_share,
 )
@@ -21,21 +21,20 @@ from totemviz.views.cluster.rows import (
 CARD_ROWS: tuple[CardRow, ...] = (
     high_availability.GUESTS,
     high_availability.WATCHDOG,
-    high_availability.FEED,
+    high_availability.COUNTDOWN,
     high_availability.LOCK,
     pmxcfs.CLIENT,
     pmxcfs.FUSE,
     pmxcfs.HEADER,
-    value.VALUE,
-    value.NOTICE,
+    pmxcfs.NOTE,
+    storage.CACHE,
+    storage.LINE,
+    storage.DISK,
+    storage.LOG,
     value.ARRIVALS,
-    tree_version.VERSION,
-    pmxcfs.DISK,
-    pmxcfs.LOG,
     pmxcfs.CPG,
     corosync.HEADER,
     gather_sets.SETS,
-    corosync.TIMEOUT,
     corosync.ACTIVITY,
     corosync.QUEUE,
     window_share.SHARE,
@@ -48,5 +47,4 @@ PANELS: tuple[Panel, ...] = (
     kept_copies.COPIES,
     commit_token.MEMBERSHIP_CHANGE,
     order_log.ORDER_LOG,
-    checklist.CHECKLIST,
 )

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from totemviz.events.status import Part
+from totemviz.events.status import Part, State
 from totemviz.formatting import format_count, format_countdown, pluralize
 from totemviz.model.narration.formatting import format_seqs, get_window_size, shorten_seq
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import NO_ARU
 from totemviz.model.state.node import FORMING_STATES, DaemonState, NodeSnapshot
 from totemviz.model.state.rings import RingGroup, RingStatus
+from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.timers import find_timeout
 from totemviz.model.state.token import TokenPosition
 from totemviz.model.steps.layers import Layer
@@ -80,6 +81,8 @@ class CorosyncLabels:
             shows_queue = Layer.FILE in self._layers or Layer.SLOTS in self._layers
             return LayerLabels(self._label_phase(), self._label_forming(timer), queue if shows_queue else NO_LABEL)
         problem = statuses.label(Part.TOKEN) or statuses.label_if_unknown(Part.COROSYNC)
+        if timer and problem.kind == State.TOKEN_LATE:  # The node itself is healthy, and its timer says the same.
+            problem = NO_LABEL
         if problem or timer:
             return LayerLabels(problem, timer, queue)
         return self._label_operational(queue)
@@ -170,7 +173,7 @@ class CorosyncLabels:
 
     def _label_queue(self) -> Label:
         count = self._node.queue
-        if count <= 0 or not self._node.corosync_alive:
+        if count <= 0 or not self._node.corosync_alive or Layer.MESSAGES not in self._layers:
             return NO_LABEL
         wordings = f"send queue {'■' * min(count, 6)} {count}", f"■ {count} queued", f"■ {count}"
         return create_label("send_queue", Tone.DATA, *wordings, term="send queue")
@@ -218,7 +221,10 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
         yield votes
     if Layer.WINDOW in layers and ring.token is not None:
         yield _label_window(state, ring, ring.token.fcc)
-    if ring.might_have_more_nodes:
+    has_blocked_pmxcfs = any(find_stall(state.spans, nodeid, Part.PMXCFS) for nodeid in ring.nodeids)
+    if has_blocked_pmxcfs and not is_stalled and ring.position is not None:
+        yield create_label("ring", Tone.TOKEN, "the token keeps moving", "token moves", term="ring")
+    elif ring.might_have_more_nodes:
         yield create_label("ring", Tone.TOKEN, "the ring might have more nodes", "members unknown", term="ring")
     elif not (is_split and votes):
         yield create_label("ring", Tone.TOKEN, "logical ring", "ring", term="ring")

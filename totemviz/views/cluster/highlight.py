@@ -14,7 +14,7 @@ from totemviz.model.narration.status_text import fill_wording, list_labels
 from totemviz.model.state.spans import Span
 from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.step import Step
-from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, create_label
+from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, PlaceLabels, create_label
 from totemviz.views.cluster.status_labels import label_span, name_part
 from totemviz.views.drawing.palette import Tone
 
@@ -23,11 +23,15 @@ MARKER = "» "
 
 
 class _Place(NamedTuple):
-    """A label of `NodeScene`, or one `line` of a group of labels, and the layer that draws it."""
+    """A label of `NodeScene`, or one `line` of a group of labels, and the layer that draws it.
+
+    `is_standalone` says that no name of the part is drawn next to the label.
+    """
 
     layer: Layer | None
     field: str
     line: str = ""
+    is_standalone: bool = False
 
     def get(self, node: NodeScene) -> Label:
         value = getattr(node, self.field)
@@ -39,10 +43,10 @@ class _Place(NamedTuple):
         return replace(node, **{self.field: value})
 
 
-_TITLE = _Place(None, "status")
+_TITLE = _Place(None, "status", is_standalone=True)
 
 _PLACES = {
-    Part.DISK: _Place(Layer.DISK, "disk", "state"),
+    Part.DISK: _Place(Layer.DISK, "disk", "state", is_standalone=True),
     Part.FSYNC: _Place(Layer.DISK, "disk", "detail"),
     Part.PMXCFS: _Place(Layer.PMXCFS, "pmxcfs", "state"),
     Part.REPLICATION: _Place(Layer.PMXCFS, "pmxcfs", "state"),
@@ -75,7 +79,7 @@ def highlight_link(scene: ClusterScene, link: Step) -> ClusterScene:
                 continue
             label = _choose_label(scene, span, place.get(nodes[nodeid]))._replace(solid=True, is_highlight=True)
             standalone = name_part(label, span).add_prefix(MARKER)
-            node = place.put(nodes[nodeid], standalone if place is _TITLE else label.add_prefix(MARKER))
+            node = place.put(nodes[nodeid], standalone if place.is_standalone else label.add_prefix(MARKER))
             nodes[nodeid] = replace(node, highlight=standalone)
     return replace(scene, nodes=nodes)
 
@@ -84,7 +88,7 @@ def _remove_emphasis(node: NodeScene) -> NodeScene:
     for place in (_TITLE, *_PLACES.values()):
         if (label := place.get(node)).solid:
             node = place.put(node, label._replace(solid=False))
-    return node
+    return replace(node, values=PlaceLabels(*(value._replace(solid=False) for value in node.values)))
 
 
 def _list_nodes(scene: ClusterScene, span: Span) -> Iterable[int]:

@@ -31,13 +31,15 @@ GAP = 3
 MARGIN = 2
 _PANEL_GAP_PRIORITY = 7
 _MAX_PUZZLE_HEIGHT = 24
+_NETWORK_LAYERS = frozenset({Layer.MESSAGES, Layer.MEMBERSHIP, Layer.QUORUM})
+_TRAIL_LAYERS = frozenset({Layer.TIMERS, Layer.WATCHDOG, Layer.LOCK, Layer.SYNC, Layer.GUARANTEES})
 
 
 class LayoutRow(IntEnum):  # The members of a plain `Enum` are slow to hash.
     """A line of the Cluster view that isn't one of the `CARD_ROWS` or `PANELS`, in top-down order.
 
     The members from `TITLE` to `TAGS` are inside the cards. The card rows follow `TITLE`, and the panels precede
-    `GUARANTEES`.
+    `TRAIL`, which also has the guarantees.
     """
 
     QDEVICE = auto()
@@ -48,7 +50,7 @@ class LayoutRow(IntEnum):  # The members of a plain `Enum` are slow to hash.
     NETWORK = auto()
     MORE_LANES = auto()
     RETURN = auto()
-    GUARANTEES = auto()
+    TRAIL = auto()
 
 
 class _Gap(NamedTuple):
@@ -59,9 +61,9 @@ class _Gap(NamedTuple):
 
 _Part: TypeAlias = LayoutRow | CardRow | Panel | _Gap
 
-_QDEVICE, _TITLE, *_LOWER_ROWS, _GUARANTEES = LayoutRow
+_QDEVICE, _TITLE, *_LOWER_ROWS, _TRAIL = LayoutRow
 _PANELS_WITH_GAPS: list[_Part] = [part for panel in PANELS for part in (_Gap(panel), panel)]
-_TOP_DOWN: tuple[_Part, ...] = (_QDEVICE, _TITLE, *CARD_ROWS, *_LOWER_ROWS, *_PANELS_WITH_GAPS, _GUARANTEES)
+_TOP_DOWN: tuple[_Part, ...] = (_QDEVICE, _TITLE, *CARD_ROWS, *_LOWER_ROWS, *_PANELS_WITH_GAPS, _TRAIL)
 
 
 class _Candidate(NamedTuple):
@@ -111,20 +113,25 @@ class CardLayout:
         """Return the column in the middle of a node's card."""
         return self.columns[nodeid] + self.plan.width // 2
 
+    @property
+    def network_y(self) -> int:
+        """The screen row of the network. If it has no room, it shares the row in which the ring returns."""
+        return self.plan.rows.get(LayoutRow.NETWORK, self.plan.rows[LayoutRow.RETURN])
+
 
 class RoundLayout(NamedTuple):
-    """The regions of the round ring, of the panels under it, and of the line for the guarantees."""
+    """The regions of the round ring, of the panels under it, and of the trail if it fits."""
 
     ring: Region
     panels: dict[Panel, Region]
-    guarantees: Region
+    trail: Region | None
 
 
 def _list_card_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     yield _Candidate(LayoutRow.TITLE, 0)
     yield _Candidate(LayoutRow.RING, 0)
     for row in CARD_ROWS:
-        if row.layers <= scene.layers:
+        if row.layers <= scene.layers and row.unless not in scene.layers:
             yield from (_Candidate(row, *space) for space in row.spaces)
     if scene.shows_ring:
         yield _Candidate(LayoutRow.TAGS, 3)
@@ -140,7 +147,8 @@ def _list_panels(scene: ClusterScene) -> Iterator[_Candidate]:
 def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     yield from _list_card_rows(scene)
     yield _Candidate(LayoutRow.STEMS, 4)
-    yield _Candidate(LayoutRow.NETWORK, 0)
+    has_traffic = scene.layers & _NETWORK_LAYERS or scene.marked_packets is not None
+    yield _Candidate(LayoutRow.NETWORK, 0 if has_traffic else 3)
     yield _Candidate(LayoutRow.RETURN, 0)
     if scene.marked_packets is not None:
         lane_count = sum(bool(packet.content) for packet in scene.marked_packets)
@@ -149,8 +157,13 @@ def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     if scene.qdevice:
         yield _Candidate(LayoutRow.QDEVICE, 0, 2)
     yield from _list_panels(scene)
-    is_about_guarantees = Layer.GUARANTEES in scene.layers or scene.marked_packets is not None
-    yield _Candidate(LayoutRow.GUARANTEES, 1 if is_about_guarantees else 4)
+    yield _request_trail(scene)
+
+
+def _request_trail(scene: ClusterScene) -> _Candidate:
+    """Return the line of the trail, which gives way if a lesson is only about messages or about a single write."""
+    is_needed = scene.layers & _TRAIL_LAYERS or scene.marked_packets is not None
+    return _Candidate(LayoutRow.TRAIL, 1 if is_needed else 4)
 
 
 def _select_rows(candidates: list[_Candidate], height: int) -> dict[_Part, int] | None:
@@ -209,7 +222,7 @@ def lay_out_round_ring(scene: ClusterScene, width: int, height: int) -> RoundLay
     min_height = max(6, len(scene.nodes) + 2) + measure_panel_below(scene.layers, width)
     if not _has_round_ring(scene, width) or height < min_height:
         return None
-    candidates = [_Candidate(LayoutRow.RING, 0, min_height), *_list_panels(scene), _Candidate(LayoutRow.GUARANTEES, 8)]
+    candidates = [_Candidate(LayoutRow.RING, 0, min_height), *_list_panels(scene), _request_trail(scene)]
     for row in range(min_height, MAX_ROUND_RING_HEIGHT):
         is_spare = row >= GOOD_ROUND_RING_HEIGHT + 2
         candidates.append(_Candidate(LayoutRow.RING, 9 if is_spare else 2))
@@ -222,7 +235,7 @@ def lay_out_round_ring(scene: ClusterScene, width: int, height: int) -> RoundLay
     return RoundLayout(
         Region(0, ring.y, width, ring.height),
         {part: region for part, region in regions.items() if isinstance(part, Panel)},
-        regions.get(LayoutRow.GUARANTEES, Region(left, ring.bottom - 1, panel_width, 1)),
+        regions.get(LayoutRow.TRAIL),
     )
 
 

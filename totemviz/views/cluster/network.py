@@ -34,7 +34,7 @@ def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
 
 
 def _draw_split(canvas: Canvas, layout: CardLayout, left: int, right: int) -> None:
-    y = layout.plan.rows[LayoutRow.NETWORK]
+    y = layout.network_y
     start = layout.find_middle(left)
     end = layout.find_middle(right)
     for row in range(layout.plan.bottom, y):
@@ -47,7 +47,7 @@ def _draw_split(canvas: Canvas, layout: CardLayout, left: int, right: int) -> No
 
 
 def _draw_route(canvas: Canvas, packet: PacketScene, layout: CardLayout) -> None:
-    y = layout.plan.rows[LayoutRow.NETWORK]
+    y = layout.network_y
     tone = packet.label.tone
     source_x = layout.find_middle(packet.source)
     stems = sorted({source_x, *map(layout.find_middle, packet.targets)})
@@ -67,18 +67,17 @@ def _draw_copies(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
         packets = [*rightward, *leftward]
         for index, packet in enumerate(packets):
             width = (columns[right] - columns[left] - 2) // len(packets)
-            slot = Region(
-                layout.find_middle(left) + 2 + index * width, layout.plan.rows[LayoutRow.NETWORK], width - 1, 1
-            )
-            goes_right = index < len(rightward)
-            _draw_copy(canvas, packet, right if goes_right else left, slot, goes_right=goes_right)
+            slot = Region(layout.find_middle(left) + 2 + index * width, layout.network_y, width - 1, 1)
+            _draw_copy(canvas, scene, packet, right if index < len(rightward) else left, slot)
 
 
-def _draw_copy(canvas: Canvas, packet: PacketScene, target: int, slot: Region, *, goes_right: bool) -> None:
-    label = packet.label.fit(slot.width - 4)
-    text = f"{label} ▸" if goes_right else f"◂ {label}"
+def _draw_copy(canvas: Canvas, scene: ClusterScene, packet: PacketScene, target: int, slot: Region) -> None:
+    """Draw a copy with the names of its sender and its recipient, so that it doesn't seem to be relayed."""
+    order = list(scene.nodes)
+    route = f"{scene.nodes[packet.source].short_name}→{scene.nodes[target].short_name} "
+    text = choose_fitting_wording(slot.width - 2, *packet.label.add_prefix(route).wordings, *packet.label.wordings)
     width = cell_len(text) + 2
-    share = packet.progress if goes_right else 1 - packet.progress
+    share = packet.progress if order.index(packet.source) < order.index(target) else 1 - packet.progress
     x = slot.x + round(max(0, slot.width - width) * share)
     y = slot.y
     canvas.put_chip(x, y, text, packet.label.tone)

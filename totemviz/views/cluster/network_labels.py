@@ -6,14 +6,20 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import pairwise, product
 
 from totemviz.events.events import NORMAL_DELAY_NS
+from totemviz.events.message_contents import Purpose
 from totemviz.events.status import Part, State
 from totemviz.model.narration.formatting import shorten_seq
 from totemviz.model.narration.message_text import label_message
+from totemviz.model.narration.watched_value_text import format_value
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.deliveries import Message
+from totemviz.model.state.file_sync import SYNC_PURPOSES
 from totemviz.model.state.multicasts import MulticastProgress
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.spans import Span
-from totemviz.model.steps.layers import VALUE_ONLY, Layer
+from totemviz.model.state.watched_values import read_watched_value
+from totemviz.model.steps.layers import Layer
+from totemviz.model.steps.resync import carries_watched_file
 from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.units import MS
 from totemviz.views.cluster.scene import NO_LABEL, Label, PacketScene, create_label
@@ -68,19 +74,29 @@ def _list_multicasts(state: ClusterState, now_ns: int, layers: Collection[Layer]
 
 
 def _label_message(state: ClusterState, progress: MulticastProgress, layers: Collection[Layer]) -> Label:
-    """Return the label of a multicast, or `NO_LABEL` for routine traffic while the view focuses on writes."""
+    """Return the label of a multicast, or `NO_LABEL` for routine traffic on the cards."""
     message = state.deliveries.find_message(progress.ring_id, progress.seq)
-    is_about_writes = Layer.PMXCFS in layers and Layer.SYNC not in layers
-    if is_about_writes and message and not message.file_changes:
+    if Layer.PMXCFS in layers and message and not _concerns_files(state, message, layers):
         return NO_LABEL
     contents = label_message(state, message.contents) if message else ()
+    if message and carries_watched_file(state, message):
+        contents = format_value(read_watched_value(state, message.sender)) or contents[0], *contents
     seq = shorten_seq(progress.seq)
     number = f"{seq} again" if len(progress.send_event_ids) > 1 else seq
     wordings = *(f"{number}: {content}" for content in contents), f"message {number}", number, seq
-    if layers == VALUE_ONLY and contents:
-        wordings = *contents, *list_line_wordings(contents[-1])
-    tone = choose_message_tone(state, message) if Layer.SLOTS in layers or Layer.ARRIVALS in layers else Tone.DATA
+    if Layer.PMXCFS in layers and contents:  # The cards follow the content, and the ring follows the numbers.
+        numbered = wordings[:1] if Layer.SEQ in layers and not contents[1:] else ()
+        wordings = *numbered, *contents, *list_line_wordings(contents[-1])
+    has_own_color = Layer.SLOTS in layers or (Layer.FILE in layers and message and message.file_changes)
+    tone = choose_message_tone(state, message) if has_own_color else Tone.DATA
     return create_label("packet", Tone.MEMBERSHIP if progress.recovery_seq else tone, *wordings, term="multicast")
+
+
+def _concerns_files(state: ClusterState, message: Message, layers: Collection[Layer]) -> bool:
+    """Return whether a message changes a file, belongs to a resync, or is the user's test message."""
+    purposes = {content.purpose for content in message.contents}
+    is_resync = Layer.SYNC in layers and purposes & SYNC_PURPOSES and state.find_resync(state.time_ns)
+    return bool(message.file_changes or is_resync or Purpose.TEST_MESSAGE in purposes)
 
 
 def _list_latest_join(state: ClusterState, now_ns: int) -> Iterator[PacketScene]:
@@ -95,7 +111,10 @@ def _list_latest_join(state: ClusterState, now_ns: int) -> Iterator[PacketScene]
 
 def find_splits(problems: Sequence[Span], node_order: Sequence[int]) -> tuple[tuple[int, int], ...]:
     """Return the pairs of adjacent nodes in `node_order` that a network partition separates."""
-    cuts = (span for span in problems if span.state in (State.CUT, State.ISOLATED))
+    isolated = [span for span in problems if span.state is State.ISOLATED]
+    if len(isolated) == 1:  # A line to one neighbor would look like a single cut link, so the node has a label.
+        return ()
+    cuts = [*isolated, *(span for span in problems if span.state is State.CUT)]
     pairs = {frozenset((span.node, peer)) for span in cuts for peer in span.status.peers}
     splits = []
     for index, neighbors in enumerate(pairwise(node_order), 1):

@@ -19,6 +19,9 @@ from totemviz.views.drawing.text import choose_label
 FULL_CARD_WIDTH = 35
 """From this width on, a card has room for the long wordings and for the names of all stages."""
 
+BRANCH_INDENT = 2
+"""The columns at the left of config.db, in which the line between pmxcfs and corosync passes it."""
+
 
 class Space(NamedTuple):
     """A request for `height` lines, which are granted together or not at all.
@@ -57,12 +60,14 @@ class CardRow:
         spaces: The lines that the row wants. The first request is the minimum, and each further one adds lines.
         draw: Draws the row on one card, in the lines from `card.y` to `card.y + card.height`.
         column: The row's compact form, or None if it has none.
+        unless: A layer whose row includes this row, or None.
     """
 
     layers: set[Layer]
     spaces: Sequence[Space]
     draw: Callable[[Card], None]
     column: Column | None = None
+    unless: Layer | None = None
 
 
 @dataclass(frozen=True, eq=False)
@@ -145,15 +150,15 @@ class Card:
         """Give all lines of the row the background of a layer whose status is `state`."""
         self.canvas.shade(self.x, self.y, self.width, self.height, self.choose_background(state))
 
-    def put_header(self, name: str, state: Label, *, indent: int = 0, line: int = 0, term: str = "") -> range:
+    def put_header(self, name: str, state: Label, *, term: str = "") -> range:
         """Draw a line with `name` on the left and `state` on the right, and return the free columns between them.
 
         `term` is the glossary entry for the tooltip, if that isn't `name`.
         """
         canvas = self.canvas
-        x = self.x + indent
-        y = self.y + line
-        width = self.width - indent
+        x = self.x
+        y = self.y
+        width = self.width
         self.has_highlight |= state.is_highlight
         is_urgent = state.is_highlight or state.tone in (Tone.PROBLEM, Tone.MEMBERSHIP)
         if is_urgent and len(name) + len(state.wordings[-1]) >= width:
@@ -176,33 +181,34 @@ class Card:
             canvas.hotspots.append(state.create_hotspot(Region(x + len(name) + 1, y, room, 1)))
         return range(x + len(name) + 2, x + width - len(text) - 1 - bool(text))
 
-    def put_line(self, label: Label, state: Label, term: str = "", *, line: int = 0, indent: int = 0) -> None:
+    def put_line(self, label: Label, state: Label, term: str = "", *, indent: int = 0) -> None:
         """Draw `label` in a line of a layer whose status is `state`. `term` is the glossary entry for the tooltip."""
         x = self.x + indent
-        y = self.y + line
+        y = self.y
         width = self.width - indent
         self.canvas.fill(Region(x, y, width, 1), self.choose_background(state))
         self.has_highlight |= label.is_highlight
-        if label.is_highlight:
+        if label.is_highlight or (label.solid and indent):
             self.canvas.put_chip(x, y, label.fit(width - 2).ljust(width - 2), label.tone)
         else:
             self.canvas.put(x + 1, y, label.fit(width - 2), label.tone, bold=label.tone is Tone.PROBLEM)
         if term:
             self.canvas.explain(x, y, width, term)
 
-    def put_timer(self, label: Label, *, line: int = 0) -> None:
-        """Draw a bar for the running timer of a label, if it has one."""
-        if label.share is not None:
-            self.canvas.put_bar(self.x + 1, self.y + line, self.width - 2, label.share, label.tone)
+    def put_rail(self) -> None:
+        """Draw the line between pmxcfs and corosync in all lines of the row. It lights up while it is in use."""
+        cpg = self.node.cpg
+        if Layer.COROSYNC in self.scene.layers and not self.node.is_offline:
+            for y in range(self.y, self.y + self.height):
+                self.canvas.put(self.x + 1, y, "┃" if cpg else "│", cpg.tone if cpg else Tone.LINE)
 
-    def put_connector(self, label: Label, term: str) -> None:
-        """Draw the line between two layers, which `label` begins with. `term` is the glossary entry for the tooltip."""
-        text = label.fit(self.width - 3)
+    def put_connector(self, label: Label, term: str) -> int:
+        """Draw a label between two layers, and return the column after it. `term` is the entry for the tooltip."""
+        text = label.fit(self.width - 2)
         self.has_highlight |= label.is_highlight
-        if not label:
-            self.canvas.put(self.x + 2, self.y, "" if self.node.is_offline else "│", Tone.LINE)
-        elif label.solid:
-            self.canvas.put_chip(self.x + 1, self.y, text, label.tone)
-        else:
-            self.canvas.put(self.x + 2, self.y, text, label.tone, bold=label.tone is Tone.PROBLEM)
-        self.canvas.explain(self.x + 2, self.y, len(text), term)
+        self.canvas.explain(self.x + 1, self.y, len(text), term)
+        if not text:
+            return self.x
+        if label.solid:
+            return self.canvas.put_chip(self.x, self.y, text, label.tone)
+        return self.canvas.put(self.x + 1, self.y, text, label.tone, bold=label.tone is Tone.PROBLEM)

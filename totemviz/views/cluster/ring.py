@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from totemviz.model.state.rings import RingStatus
 from totemviz.model.steps.layers import Layer
+from totemviz.protocols.totem.states import GATHER
 from totemviz.views.cluster.corosync_labels import STAGE_NAMES
 from totemviz.views.cluster.layout import CardLayout, LayoutRow
 from totemviz.views.cluster.parts import FULL_CARD_WIDTH
@@ -89,7 +90,7 @@ def draw_stage_markers(
     row of the line.
     """
     stops = place_stage_markers(scene, node, x, width)
-    if not node.stop:
+    if not node.stop or not stops[0].name:
         canvas.put(x + width // 2, y, "○", choose_ring_color(ring))
         return
     tone = Tone.MEMBERSHIP if node.is_forming else Tone.TOKEN
@@ -216,6 +217,9 @@ def draw_ring(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: Card
     width = sum(len(text) + 4 for _, text in captions) - 2
     caption_area = Region(frame.x + (frame.width - width) // 2, bottom, width, 1)
     index = _find_token_index(scene, ring, layout, path, caption_area.grow((0, 2, 0, 2)))
+    if scene.state.nodes[ring.witness].state == GATHER:  # There is no ring until the nodes have agreed on one.
+        draw_captions(canvas, captions, caption_area.x, bottom)
+        return
     draw_ring_line(canvas, ring, path, index)
 
     color = choose_ring_color(ring)

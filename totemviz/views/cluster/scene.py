@@ -13,6 +13,7 @@ from totemviz.model.state.rings import RingStatus
 from totemviz.model.state.watched_line import WatchedLine
 from totemviz.model.state.writes import WriteProgress
 from totemviz.model.steps.layers import VALUE_ONLY, Layer
+from totemviz.model.steps.trail import Crumb
 from totemviz.short_names import shorten_names
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
@@ -99,6 +100,14 @@ class LayerLabels(NamedTuple):
     detail: Label = NO_LABEL
 
 
+class PlaceLabels(NamedTuple):
+    """The watched line in pmxcfs, in the page cache, and on the disk. A place that is unknown has `NO_LABEL`."""
+
+    memory: Label = NO_LABEL
+    cache: Label = NO_LABEL
+    disk: Label = NO_LABEL
+
+
 @dataclass(frozen=True, slots=True)
 class NodeScene:
     """Everything that the Cluster view shows about one node, mostly as a label or a group of labels for each layer.
@@ -110,14 +119,14 @@ class NodeScene:
         problem: One label for all of the node's problems, for pictures without cards.
         feed: The connection from the watchdog to the HA lock. `fuse` and `cpg` are the connections from pmxcfs to the
             layers above it and to corosync.
-        pmxcfs: Its status, what it has just applied, and what it waits for.
-        disk: Its status, its type, and how far the latest change has come in config.db.
+        pmxcfs: Its status, the temporary file that it has, and what it waits for.
+        disk: Its status, its type, and the words on the fsync line.
         corosync: Its status, what it is doing, and its send queue.
         timeout: The running token timeout or consensus timeout, which is faint while the ring is healthy.
         gap: The messages that the node is missing, and those that wait for them.
         stop: The current stage of the token visit or of the membership change, from 1. It is 0 if there is none.
-        value: The watched line on the node. `writer` names the node that wrote it, and `value_notice` says whether it
-            is outdated, differs, or was lost.
+        values: The watched line in each place. `value_notice` says whether it differs or was lost.
+        version: The node's version of /etc/pve, and its role in a resync.
         link: A problem with the packets that this node sends or receives.
         qdevice: The node's connection to the QDevice.
         highlight: A self-contained label that describes how the current cascade link affects the node.
@@ -143,9 +152,9 @@ class NodeScene:
     timeout: Label
     gap: Label
     stop: int
-    value: Label
-    writer: Label
+    values: PlaceLabels
     value_notice: Label
+    version: Label
     link: Label
     qdevice: Label
     highlight: Label = NO_LABEL
@@ -155,7 +164,7 @@ class NodeScene:
         """All labels of the node that aren't empty."""
         single = self.status, self.guests, self.watchdog, self.feed, self.lock, self.fuse, self.cpg
         blocks = *self.client, *self.pmxcfs, *self.disk, *self.corosync
-        return filter(None, (*single, *blocks, self.value, self.writer, self.value_notice, self.link, self.qdevice))
+        return filter(None, (*single, *blocks, *self.values, self.value_notice, self.link, self.qdevice))
 
     @property
     def has_turn(self) -> bool:
@@ -296,6 +305,7 @@ class ClusterScene:
         write: The write whose progress is shown, or None.
         watched: The line that the cards show, or None.
         guarantees: The verdict on each guarantee.
+        trail: The causes that have led to the current step.
         sender_tones: The shade of blue for the data that each node has written, by node ID.
         marked_packets: In a puzzle, the packets that are drawn in place of the network. Otherwise None.
     """
@@ -314,6 +324,7 @@ class ClusterScene:
     write: WriteProgress | None = None
     watched: WatchedLine | None = None
     guarantees: dict[Guarantee, Verdict] = field(default_factory=dict)
+    trail: Sequence[Crumb] = ()
     sender_tones: dict[int, Tone] = field(default_factory=dict)
     marked_packets: tuple[MarkedPacket, ...] | None = None
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import combinations
 
-from totemviz.events.status import Part
+from totemviz.events.status import Part, State
 from totemviz.formatting import format_count, format_countdown
 from totemviz.model.narration.formatting import format_node
 from totemviz.model.state.cluster import ClusterState
@@ -15,11 +15,15 @@ from totemviz.model.state.rings import RingGroup, RingStatus, group_rings
 from totemviz.model.state.watched_line import WatchedLine
 from totemviz.model.state.watched_values import choose_lost_line, find_watched_line
 from totemviz.model.state.writes import WriteProgress
-from totemviz.model.steps.layers import ALL_LAYERS, HA_LAYERS, SUBJECT_LAYERS, Layer
+from totemviz.model.steps.focus import get_focus
+from totemviz.model.steps.layers import ALL_LAYERS, HA_LAYERS, PICTURE_LAYERS, Layer
+from totemviz.model.steps.stages import VISIT_STAGE_TYPES
+from totemviz.model.steps.step import Step, StepKind
+from totemviz.model.steps.trail import Crumb, list_trail
 from totemviz.protocols.totem.states import COMMIT, RECOVERY
-from totemviz.session.subjects import choose_opening_subject
+from totemviz.session.pictures import choose_opening_picture
 from totemviz.units import MS
-from totemviz.views.cluster import ha_labels, network_labels
+from totemviz.views.cluster import ha_labels, network_labels, version_labels
 from totemviz.views.cluster.corosync_labels import (
     CorosyncLabels,
     label_ring,
@@ -38,7 +42,7 @@ from totemviz.views.cluster.scene import (
     TokenScene,
     create_label,
 )
-from totemviz.views.cluster.status_labels import DISK_PARTS, PMXCFS_PARTS, TITLE_PARTS, StatusLabels
+from totemviz.views.cluster.status_labels import PMXCFS_PARTS, TITLE_PARTS, StatusLabels
 from totemviz.views.cluster.value_labels import ValueLabels, choose_sender_tones, find_displayed_loss
 from totemviz.views.cluster.write_labels import WriteLabels, find_current_write, label_disk_type
 from totemviz.views.drawing.context import RenderContext
@@ -59,11 +63,11 @@ def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, p
 
     Args:
         context: The session and the playback state.
-        layers: The parts to show. With `ALL_LAYERS`, these are the parts of the subject that suits the run.
+        layers: The parts to show. With `ALL_LAYERS`, these are the parts of the picture that suits the run.
         phase: The wall-clock time in seconds, which moves the token during fast playback.
     """
     if layers == ALL_LAYERS:
-        layers = SUBJECT_LAYERS[choose_opening_subject(context.session)]
+        layers = PICTURE_LAYERS[choose_opening_picture(context.session)]
     scene = _SceneBuilder(context, layers, phase).build()
     return highlight_link(scene, context.step) if context.step and context.step.spans else scene
 
@@ -75,11 +79,21 @@ def _find_absent_layers(state: ClusterState) -> set[Layer]:
     has_ha = any(node.lrm_state for node in state.nodes.values()) or not all(span.is_neutral for span in watchdogs)
     if not (state.guests or has_ha):
         absent |= HA_LAYERS
-    if not any(node.disk for node in state.nodes.values()):
-        absent |= {Layer.WAL}
+    if not state.is_simulated:  # A recording shows neither the page cache nor the disk.
+        absent |= {Layer.DISK, Layer.WAL}
     if not state.has_pmxcfs:
-        absent |= {Layer.CLIENT, Layer.PMXCFS, Layer.FILE}
+        absent |= {Layer.CLIENT, Layer.FUSE, Layer.PMXCFS, Layer.FILE}
     return absent
+
+
+def _find_distracting_layers(state: ClusterState, layers: frozenset[Layer], step: Step | None) -> set[Layer]:
+    """Return the details of the token that the cards leave out, because the current step is about something else."""
+    if step is None or not {Layer.FILE, Layer.STAGES} <= layers:
+        return set()
+    if step.kind in (StepKind.OUTCOME, StepKind.SYNC) or step.spans:
+        return {Layer.STAGES, Layer.SEQ, Layer.MESSAGES}
+    is_visit = state.last_event is not None and isinstance(state.last_event.body, VISIT_STAGE_TYPES)
+    return set() if is_visit else {Layer.STAGES, Layer.SEQ}
 
 
 def _order_nodes(rings: Sequence[RingGroup]) -> list[int]:
@@ -97,8 +111,10 @@ class _SceneBuilder:
         self._phase = phase
         self._state = state
         self._now_ns = max(context.now_ns, state.time_ns)
-        self._is_lesson = context.in_lesson or layers not in SUBJECT_LAYERS.values()
-        self._layers = layers - _find_absent_layers(state)
+        self._is_lesson = context.in_lesson or layers not in PICTURE_LAYERS.values()
+        self._absent = layers & _find_absent_layers(state)
+        self._layers = layers - self._absent
+        self._label_layers = self._layers - _find_distracting_layers(state, self._layers, context.step)
         self._rings = group_rings(state)
         self._problems = state.spans.list_problems(self._now_ns)
         self._statuses = {nodeid: StatusLabels(state, nodeid, self._problems, self._now_ns) for nodeid in state.nodes}
@@ -130,8 +146,16 @@ class _SceneBuilder:
             write=self._write,
             watched=self._watched,
             guarantees=self._guarantees,
+            trail=self._list_trail(),
             sender_tones=choose_sender_tones(state),
         )
+
+    def _list_trail(self) -> list[Crumb]:
+        context = self._context
+        focus = get_focus(self._layers | self._absent)
+        moment = context.session.moment
+        links = context.session.cascade.iter_before(moment._replace(event_id=moment.event_id + 1))
+        return list_trail(self._state, self._now_ns, focus, context.step, links)
 
     # Nodes
 
@@ -140,13 +164,13 @@ class _SceneBuilder:
         nodeid = node.info.nodeid
         statuses = self._statuses[nodeid]
         write = WriteLabels(state, node, self._now_ns, self._write, self._watched)
-        shows_visit = not (self._is_circling(ring) or self._is_stalled(ring))
-        corosync = CorosyncLabels(state, node, ring.position if shows_visit else None, self._now_ns, self._layers)
-        applied = write.label_applied()
-        value = self._values.label_node(nodeid, is_new=applied.tone is Tone.SUCCESS)
-        watchdog = statuses.label(Part.WATCHDOG) or ha_labels.label_healthy_watchdog(state, node)
-        pmxcfs = self._label_pmxcfs(node, statuses) or write.label_memdb()
-        disk = statuses.label(*DISK_PARTS) or statuses.label_if_unknown(Part.DISK)
+        shows_visit = self._label_layers == self._layers and not (self._is_circling(ring) or self._is_stalled(ring))
+        position = ring.position if shows_visit else None
+        corosync = CorosyncLabels(state, node, position, self._now_ns, self._label_layers)
+        values = self._values.label_places(nodeid)
+        disk = statuses.label(Part.DISK)
+        disk = disk._replace(wordings=disk.add_prefix("disk ").wordings + disk.wordings)
+        unplaced_disk = disk if Layer.DISK in self._absent else NO_LABEL
         return NodeScene(
             nodeid=nodeid,
             short_name=format_node(state, nodeid),
@@ -154,23 +178,25 @@ class _SceneBuilder:
             is_offline=node.is_powered_off,
             is_forming=node.state in FORMING_STATES,
             problem=statuses.summarize(),
-            status=statuses.label(*TITLE_PARTS) or self._label_role(node),
+            status=statuses.label(*TITLE_PARTS) or unplaced_disk or self._label_role(node),
             guests=ha_labels.label_guests(state, nodeid, self._problems, self._now_ns),
-            watchdog=watchdog or statuses.label_if_unknown(Part.WATCHDOG),
+            watchdog=statuses.label(Part.WATCHDOG) or self._label_calm_watchdog(node, statuses),
             feed=self._label_feed(statuses),
             lock=statuses.label(Part.LOCK) or statuses.label_lock_timeout() or self._label_held_lock(node, statuses),
             client=write.label_client(),
             fuse=write.label_fuse() or self._label_waiting_writes(statuses),
-            pmxcfs=LayerLabels(pmxcfs, applied, self._label_storage(node, statuses)),
-            disk=LayerLabels(disk, label_disk_type(node), write.label_database()),
+            pmxcfs=LayerLabels(
+                self._label_pmxcfs(node, statuses), write.label_temporary_file(), _label_block(statuses)
+            ),
+            disk=LayerLabels(disk, label_disk_type(node), write.label_fsync_line(statuses, values)),
             cpg=statuses.label_wait("▲", [Part.COROSYNC], [Part.PMXCFS, Part.DISK]) or write.label_cpg(),
             corosync=corosync.label(statuses),
             timeout=corosync.label_timeout(statuses),
             gap=corosync.gap,
             stop=corosync.stop,
-            value=value.value,
-            writer=value.writer,
-            value_notice=value.notice,
+            values=values,
+            value_notice=self._values.label_notice(nodeid),
+            version=self._label_version(node),
             link=network_labels.label_link(state, node, statuses),
             qdevice=network_labels.label_qdevice_vote(node, statuses),
         )
@@ -187,10 +213,16 @@ class _SceneBuilder:
             return create_label("read_only", Tone.PROBLEM, "read-only")
         return statuses.label_if_unknown(Part.PMXCFS)
 
-    def _label_storage(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
-        wait = statuses.label_wait("▼", PMXCFS_PARTS, [Part.DISK])
-        has_given_up = wait and node.dcdb_mode == "ERROR"
-        return wait._replace(wordings=("▼ due to the disk", "▼")) if has_given_up else wait
+    def _label_version(self, node: NodeSnapshot) -> Label:
+        if Layer.SYNC not in self._layers:
+            return NO_LABEL
+        role = version_labels.label_sync_role(self._state, node, self._now_ns)
+        return role or (version_labels.label_version(node) if self._is_lesson else NO_LABEL)
+
+    def _label_calm_watchdog(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
+        is_wanted = self._is_lesson or self._context.selected_node == node.info.nodeid
+        healthy = ha_labels.label_healthy_watchdog(self._state, node) if is_wanted else NO_LABEL
+        return healthy or statuses.label_if_unknown(Part.WATCHDOG)
 
     def _label_feed(self, statuses: StatusLabels) -> Label:
         """Return why the watchdog isn't being updated, or `NO_LABEL`."""
@@ -240,8 +272,10 @@ class _SceneBuilder:
         is_stalled = self._is_stalled(ring)
         members = self._state.nodes[ring.witness].members
         is_unidentified = len(ring.nodeids) == 1 and members and ring.witness not in members  # Its ID is unknown.
-        fields = label_token_fields(self._state, ring, self._layers)
-        captions = tuple(label_ring(self._state, ring, self._layers, is_stalled=is_stalled))
+        fields = label_token_fields(self._state, ring, self._label_layers)
+        is_calm = not (self._problems or self._is_lesson or self._state.qdevice)
+        layers = self._layers - {Layer.QUORUM} if is_calm else self._layers
+        captions = tuple(label_ring(self._state, ring, layers, is_stalled=is_stalled))
         return RingScene(
             nodeids=ring.nodeids,
             status=RingStatus.NONE if is_unidentified else ring.status,
@@ -288,6 +322,15 @@ class _SceneBuilder:
             tags = (create_label("token_delayed", Tone.TOKEN, f"delayed {delay}", delay),)
         progress = network_labels.measure_progress(self._state, position.node, position.target, age_ns)
         return TokenScene(TokenMotion.IN_FLIGHT, position.node, tags, progress)
+
+
+def _label_block(statuses: StatusLabels) -> Label:
+    """Return a label if pmxcfs is blocked by its disk."""
+    wait = statuses.label_wait("▼", [Part.PMXCFS], [Part.DISK])
+    is_blocked = wait and statuses.label(Part.PMXCFS).kind == State.PMXCFS_BLOCKED
+    return (
+        wait._replace(wordings=("▼ blocked by the disk", "▼ blocked by disk", "▼ blocked")) if is_blocked else NO_LABEL
+    )
 
 
 def _choose_guarantees(state: ClusterState) -> dict[Guarantee, Verdict]:

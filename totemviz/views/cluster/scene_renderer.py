@@ -7,11 +7,12 @@ from dataclasses import replace
 from totemviz.model.state.guarantees import Status
 from totemviz.model.state.rings import RingStatus
 from totemviz.views.cluster.compact_node_rows import draw_node_rows
-from totemviz.views.cluster.layout import CardLayout, LayoutRow, lay_out_cards, lay_out_round_ring
+from totemviz.views.cluster.layout import MARGIN, CardLayout, LayoutRow, lay_out_cards, lay_out_round_ring
 from totemviz.views.cluster.marked_packets import draw_marked_packets
 from totemviz.views.cluster.network import draw_network, draw_qdevice
 from totemviz.views.cluster.node_card import draw_card
-from totemviz.views.cluster.panels.guarantees import draw_broken_guarantees, draw_guarantees
+from totemviz.views.cluster.panels.guarantees import draw_broken_guarantees
+from totemviz.views.cluster.panels.trail import draw_trail
 from totemviz.views.cluster.ring import draw_ring
 from totemviz.views.cluster.round_ring import RoundRing
 from totemviz.views.cluster.scene import ClusterScene
@@ -36,7 +37,10 @@ def draw_scene(scene: ClusterScene, width: int, height: int, *, selected: int = 
         RoundRing(canvas, scene, round_layout.ring).draw(selected)
         for panel, region in round_layout.panels.items():
             panel.draw(canvas, scene, region)
-        draw_guarantees(canvas, scene, round_layout.guarantees)
+        if round_layout.trail:
+            draw_trail(canvas, scene, round_layout.trail)
+        else:
+            draw_broken_guarantees(canvas, scene, Region(MARGIN, round_layout.ring.bottom - 1, width - MARGIN, 1))
     elif layout := lay_out_cards(scene, width, height):
         _draw_cards(canvas, scene, layout, selected)
         _draw_panels(canvas, scene, layout)
@@ -53,7 +57,7 @@ def _draw_cards(canvas: Canvas, scene: ClusterScene, layout: CardLayout, selecte
     contents = [packet.content for packet in scene.marked_packets or ()]
     has_marked_token = not all(contents)
     is_broken = any(verdict.status is Status.BROKEN for verdict in scene.guarantees.values())
-    are_captions_covered = has_marked_token or (is_broken and LayoutRow.GUARANTEES not in layout.plan.rows)
+    are_captions_covered = has_marked_token or (is_broken and LayoutRow.TRAIL not in layout.plan.rows)
     for ring in scene.rings:
         if scene.shows_ring and ring.status is not RingStatus.NONE:
             draw_ring(canvas, scene, replace(ring, captions=()) if are_captions_covered else ring, layout)
@@ -68,7 +72,7 @@ def _draw_panels(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
     width = max(layout.columns.values()) + layout.plan.width - left
     for panel, lines in layout.plan.panels.items():
         panel.draw(canvas, scene, Region(left, lines.start, width, len(lines)))
-    if LayoutRow.GUARANTEES in rows:
-        draw_guarantees(canvas, scene, Region(left, rows[LayoutRow.GUARANTEES], width, 1))
+    if LayoutRow.TRAIL in rows:
+        draw_trail(canvas, scene, Region(left - 1, rows[LayoutRow.TRAIL], width + 2, 1))
     else:
         draw_broken_guarantees(canvas, scene, Region(left, rows[LayoutRow.RETURN], width, 1))

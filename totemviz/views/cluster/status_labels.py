@@ -17,7 +17,6 @@ from totemviz.views.drawing.palette import Tone
 
 TITLE_PARTS = (Part.HOST, Part.QUORUM, Part.MEMBERSHIP, Part.CLOCK, Part.HA)
 PMXCFS_PARTS = (Part.PMXCFS, Part.REPLICATION)
-DISK_PARTS = (Part.DISK, Part.FSYNC)
 LINK_PARTS = (Part.NETWORK, Part.KNET)
 """The parts in each of these groups share one position on a card, which shows the first notable status."""
 
@@ -80,6 +79,11 @@ class StatusLabels:
         span = self.find(*parts)
         return NO_LABEL if span is None else label_span(self._state, span, self._now_ns)
 
+    def find_wait_for_disk(self) -> Span | None:
+        """Return the span of the daemon that is itself blocked in a call to the disk, or None."""
+        blocked = (span for span in self._problems if span.state in (State.PMXCFS_BLOCKED, State.COROSYNC_BLOCKED))
+        return next((span for span in blocked if not span.status.peers), None)
+
     def format_time_left(self, part: Part) -> str:
         """Return the time until the deadline of a part's notable span, or "" if it has none."""
         span = self.find(part)
@@ -109,7 +113,7 @@ class StatusLabels:
             for cause in trace_wait(self._state.spans, span, self._now_ns):
                 if cause.node == self._nodeid and cause.status.part in awaited:
                     arrow += " ≈" if span.is_inferred or cause.is_inferred else ""
-                    title = _get_title(cause)
+                    title = "pmxcfs" if cause.status.part in PMXCFS_PARTS else _get_title(cause)
                     wordings = f"{arrow} waits for {title}", f"{arrow} needs {title}", f"{arrow} waits"
                     return create_label("waits", Tone.PROBLEM, *wordings)
         return NO_LABEL

@@ -1,9 +1,8 @@
-"""The labels for the watched line on each node: its value, who wrote it, and whether it differs or was lost."""
+"""The labels for the watched line on each node: its value in each place, and whether it differs or was lost."""
 
 from __future__ import annotations
 
 from itertools import cycle
-from typing import NamedTuple
 
 from totemviz.events.message_contents import Purpose
 from totemviz.model.narration.formatting import format_node, format_nodes
@@ -12,22 +11,18 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.deliveries import Message
 from totemviz.model.state.files import StoredWrite
 from totemviz.model.state.guarantees import Status, Verdict
-from totemviz.model.state.watched_line import Presence, WatchedLine, has_line
+from totemviz.model.state.places import read_places
+from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue, has_line
 from totemviz.model.state.watched_values import read_content, read_watched_value
-from totemviz.views.cluster.scene import NO_LABEL, Label, create_label
+from totemviz.views.cluster.scene import NO_LABEL, Label, PlaceLabels, create_label
 from totemviz.views.drawing.palette import SENDER_TONES, Tone
 
 # How many characters of a key remain if it has to be shortened.
 _MIN_KEY_LENGTH = 3
 _MAX_KEY_LENGTH = 24
 
-
-class NodeValue(NamedTuple):
-    """The watched line on a node, the name of its writer, and a remark. Each label can be `NO_LABEL`."""
-
-    value: Label = NO_LABEL
-    writer: Label = NO_LABEL
-    notice: Label = NO_LABEL
+_ERASED = create_label("erased", Tone.PROBLEM, "erased")
+_UNKNOWN = create_label("unknown", Tone.FAINT, "?")
 
 
 def choose_sender_tones(state: ClusterState) -> dict[int, Tone]:
@@ -76,42 +71,38 @@ class ValueLabels:
         self._values = {nodeid: read_watched_value(state, nodeid, watched) for nodeid in state.nodes if watched}
         self._tones = choose_sender_tones(state)
         self._lost = find_displayed_loss(state)
-        self._newest = max(state.files.replicas, key=lambda nodeid: state.nodes[nodeid].version, default=0)
 
-    def label_node(self, nodeid: int, is_new: bool) -> NodeValue:
-        """Return the labels for a node. `is_new` says whether the node has just applied the displayed write."""
-        if self._watched is None or self._state.nodes[nodeid].is_powered_off:
-            return NodeValue()
-        value = self._values[nodeid]
-        presence = value.presence
-        writer = value.writer
-        if presence is Presence.UNKNOWN:
-            return NodeValue()
-        notice = self._label_difference(nodeid) or self._label_loss(nodeid) or self._label_delay(nodeid)
-        tone = self._tones.get(writer, Tone.DATA)
+    def label_places(self, nodeid: int) -> PlaceLabels:
+        """Return the value in each place of a node."""
+        if self._watched is None:
+            return PlaceLabels()
+        memory, cache, disk = map(self._label_value, read_places(self._state, nodeid, self._watched))
+        if self._label_difference(nodeid).kind == "value_differs":
+            memory = memory._replace(tone=Tone.PROBLEM, solid=True)
+        if not self._state.is_simulated:
+            return PlaceLabels(memory)
+        if self._state.nodes[nodeid].is_powered_off:
+            return PlaceLabels(_ERASED, _ERASED, disk or _UNKNOWN)
+        return PlaceLabels(memory, cache or _UNKNOWN, disk or _UNKNOWN)
+
+    def _label_value(self, value: WatchedValue) -> Label:
+        assert self._watched is not None
+        if value.presence is Presence.UNKNOWN:
+            return NO_LABEL
         if not (text := format_value(value)):
-            wordings = list_absence_wordings(self._watched, presence)
-            text_tone = Tone.PROBLEM if notice.kind == "value_differs" else Tone.DIM
-            return NodeValue(create_label("no_value", text_tone, *wordings), NO_LABEL, notice)
-        name = format_node(self._state, writer)
-        mark = "" if nodeid in self._state.files.replicas else "≈ "  # Otherwise, only the message was seen.
-        signature = create_label("writer", tone, f"{mark}from {name}", f"{mark}by {name}", mark + name)
-        return NodeValue(
-            create_label(
-                "value",
-                Tone.PROBLEM if notice.kind == "value_differs" else tone,
-                *_list_shortened_lines(text),
-                solid=is_new and not notice,
-            ),
-            # An imported file has no writer.
-            signature if writer and not self._has_failed_to_write(writer) else NO_LABEL,
-            notice,
+            return create_label("no_value", Tone.DIM, *list_absence_wordings(self._watched, value.presence))
+        if not value.writer:
+            return create_label("value", Tone.TEXT, *_list_shortened_lines(text))
+        label = create_label(
+            "new_value", self._tones.get(value.writer, Tone.DATA), *_list_shortened_lines(text), solid=True
         )
+        return label if self._state.is_simulated else label.add_prefix("≈ ")  # Only the message was seen.
 
-    def _has_failed_to_write(self, nodeid: int) -> bool:
-        """Return whether a node's last write to the watched file has failed."""
-        writes = (write for write in reversed(self._state.writes.values()) if write.node == nodeid)
-        return next((write.failed for write in writes if self._watched and self._watched.matches(write.path)), False)
+    def label_notice(self, nodeid: int) -> Label:
+        """Return whether the value in a node's pmxcfs differs or was lost, or else `NO_LABEL`."""
+        if self._watched is None or self._values[nodeid].presence is Presence.UNKNOWN:
+            return NO_LABEL
+        return self._label_difference(nodeid) or self._label_loss(nodeid)
 
     def _has_same_value(self, nodeid: int, other: int) -> bool:
         ours = self._values[nodeid]
@@ -144,8 +135,3 @@ class ValueLabels:
             wordings = [f"✕ the change to {name} is lost", f"✕ change to {name} lost"]
         wordings += [f"✕ {format_node(self._state, self._lost.node)}'s write lost", "✕ write lost"]
         return create_label("write_lost_here", Tone.PROBLEM, *wordings, solid=True)
-
-    def _label_delay(self, nodeid: int) -> Label:
-        if self._verdict.status is not Status.PENDING or self._has_same_value(nodeid, self._newest):
-            return NO_LABEL
-        return create_label("value_behind", Tone.DIM, "◌ not up to date", "◌ outdated")

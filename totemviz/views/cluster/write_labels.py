@@ -1,25 +1,31 @@
-"""The labels on the path of a write: the client, FUSE, memdb, config.db, and CPG."""
+"""The labels on the path of a write: the client, FUSE, the temporary file, the fsync line, and CPG."""
 
 from __future__ import annotations
 
 from itertools import islice
 
+from totemviz.events.events import DiskWrittenBack
+from totemviz.events.status import Part
 from totemviz.formatting import format_countdown, format_duration
 from totemviz.model.narration.watched_value_text import format_value
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.watched_line import WatchedLine
 from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.protocols.pmxcfs.linux_errno import strerror
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 from totemviz.units import MS, SECOND
-from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, create_label
+from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, PlaceLabels, create_label
+from totemviz.views.cluster.status_labels import StatusLabels
 from totemviz.views.cluster.value_labels import find_displayed_loss, list_line_wordings
 from totemviz.views.drawing.palette import Tone
 
 RESULT_VISIBLE_NS = 3 * SECOND
-"""How long a card shows an applied change or the result of an earlier write."""
+"""How long a card shows the result of an earlier write."""
 MAX_CONCURRENT_WRITES = 4
+MAX_QUEUE_SQUARES = 8
+DEFAULT_DISK = "nvme"
 
 
 def find_current_write(state: ClusterState) -> WriteProgress | None:
@@ -31,8 +37,8 @@ def find_current_write(state: ClusterState) -> WriteProgress | None:
 
 
 def label_disk_type(node: NodeSnapshot) -> Label:
-    """Return the type of a node's disk, such as "USB stick", or `NO_LABEL` if it is unknown."""
-    if not node.disk:
+    """Return the type of a node's disk, such as "USB stick", or `NO_LABEL` if it is unknown or the default."""
+    if node.disk in ("", DEFAULT_DISK):
         return NO_LABEL
     profile = DISK_PROFILES.get(node.disk)
     return create_label("disk_type", Tone.FAINT, profile.short_title if profile else node.disk)
@@ -61,7 +67,7 @@ class WriteLabels:
         self._node = node
         self._nodeid = node.info.nodeid
         self._now_ns = now_ns
-        self._write = None if node.is_powered_off else write
+        self._write = write
         self._watched = watched
         self._stage = self._find_stage()
         self._own_write = self._find_own_write()
@@ -74,27 +80,20 @@ class WriteLabels:
             return None
         if step.node == self._nodeid:
             return step.stage
-        if step.stage is WriteStage.DURABLE and self._nodeid in self._write.changes[step.change].durable:
-            return step.stage
-        is_shared = step.stage is WriteStage.CACHED and self._write.node not in (step.node, self._nodeid)
-        return step.stage if is_shared and self._is_cached(self._write.changes[step.change]) else None
-
-    def _is_cached(self, change: FileOperationProgress) -> bool:
-        return self._nodeid in change.applied and change.get_version(self._nodeid) <= self._node.committed_version
+        is_durable = step.stage is WriteStage.DURABLE and self._nodeid in self._write.changes[step.change].durable
+        return step.stage if is_durable else None
 
     def _find_own_write(self) -> WriteProgress | None:
-        """Return the write that the view follows, or this node's latest write if the view follows another node.
-
-        In the latter case, return None unless the write is pending, recent, or lost.
-        """
-        if self._write is None or self._write.node == self._nodeid:
-            return self._write
-        write = next((write for write in reversed(self._state.writes.values()) if write.node == self._nodeid), None)
+        """Return this node's latest write if it is pending, recent, or lost, or if nothing has happened since."""
+        own = (write for write in reversed(self._state.writes.values()) if write.node == self._nodeid)
+        write = self._write if self._write is None or self._write.node == self._nodeid else next(own, None)
         if write is None:
             return None
         lost = find_displayed_loss(self._state)
-        is_lost = lost is not None and lost.write == write.write  # Its OK is what makes the loss remarkable.
-        return write if is_lost or write.finished_ns < 0 or self._is_recent(write.finished_ns) else None
+        if lost is not None and lost.write == write.write:  # Its OK is what makes the loss remarkable.
+            return write
+        is_latest = write.started_ns >= self._state.last_intervention_ns and not self._node.is_powered_off
+        return write if is_latest or write.finished_ns < 0 or self._is_recent(write.finished_ns) else None
 
     def _find_applied_change(self) -> FileOperationProgress | None:
         """Return the latest operation that this node has applied, if it belongs to a write to the displayed file."""
@@ -130,7 +129,7 @@ class WriteLabels:
         if write.failed:
             return create_label("client_failed", Tone.PROBLEM, "✕ failed")
         if not self._is_recent(write.finished_ns):  # A green OK would suggest that another write would succeed too.
-            return create_label("client_ok", Tone.DIM, "got its OK", "got OK")
+            return create_label("client_ok", Tone.DIM, "got its OK", "got OK", "OK")
         took = format_duration(write.finished_ns - write.started_ns)
         return create_label("client_ok", Tone.SUCCESS, f"✓ OK after {took}", "✓ OK")
 
@@ -145,46 +144,58 @@ class WriteLabels:
             return create_label("fuse_call", Tone.DATA, "▼ FUSE passes the call on", "▼ FUSE")
         return NO_LABEL
 
-    def label_memdb(self) -> Label:
-        """Return the label that lights up while pmxcfs applies a change."""
-        is_applying = self._stage is WriteStage.APPLIED
-        return create_label("applies", Tone.DATA, "memdb", solid=True) if is_applying else NO_LABEL
-
-    def label_applied(self) -> Label:
-        """Return what the node has just applied to memdb. Until the rename, that is only the temporary file."""
+    def label_temporary_file(self) -> Label:
+        """Return the content of the temporary file of a save, until it is renamed."""
         write = self._write
         change = self._change
-        if write is None or change is None or not self._is_recent(change.applied[self._nodeid]):
+        if write is None or change is None or change in write.list_effective_changes() or self._node.is_powered_off:
             return NO_LABEL
-        if self._nodeid in change.copied:
-            return create_label("applied", Tone.SUCCESS, "✓ updated by state transfer", "✓ copied")
-        if change in write.list_effective_changes():
-            return create_label("applied", Tone.SUCCESS, "✓ applied")
         contents = self._list_written(write) if change.operation == "write" else ("empty",)
-        return create_label("temporary", Tone.DATA, *(f"temp file: {content}" for content in contents), "temp file")
+        wordings = (f"{name}: {content}" for content in contents for name in ("temp file", "temp"))
+        return create_label("temporary", Tone.DATA, *wordings, "temp file", solid=self._stage is WriteStage.APPLIED)
 
-    def label_database(self) -> Label:
-        """Return whether the change is in the page cache or on the disk, or that an fsync is in progress."""
-        change = self._change
-        is_acting = self._stage in (WriteStage.CACHED, WriteStage.SYNCING, WriteStage.DURABLE)
-        if self._node.fsync_since_ns >= 0:
-            waited_ns = self._now_ns - self._node.fsync_since_ns
-            wordings = [f"fsync {format_countdown(waited_ns)}"] if waited_ns else []
-            return create_label("fsync", Tone.DATA, *wordings, "fsync", solid=is_acting)
-        if change is None or change.operation in ("create", "truncate"):
-            return NO_LABEL
-        if self._nodeid in change.durable:
-            return create_label("durable", Tone.SUCCESS, "✓ durable", "durable", "✓", solid=is_acting)
-        if self._is_cached(change):
-            return create_label("cached", Tone.DATA, "in page cache", "in RAM", "RAM", solid=is_acting)
+    def label_fsync_line(self, statuses: StatusLabels, places: PlaceLabels) -> Label:
+        """Return the call that crosses the line between the page cache and the disk, or that none has yet."""
+        node = self._node
+        is_syncing = node.fsync_since_ns >= 0
+        if span := statuses.find_wait_for_disk():
+            is_log_write = span.status.part is Part.PMXCFS and node.last_wrote_wal
+            call = "fsync" if is_syncing else "log write" if is_log_write else "write"
+            wordings = f"{span.status.detail or call} hangs", f"{call} hangs", "hangs"
+            return create_label("call_hangs", Tone.PROBLEM, *wordings)
+        if is_syncing:
+            return create_label("fsync", Tone.DATA, "▼ fsync", solid=self._stage is WriteStage.SYNCING)
+        if self._stage is WriteStage.DURABLE:
+            is_flush = self._state.last_event is not None and isinstance(self._state.last_event.body, DiskWrittenBack)
+            wordings = ("▼ Linux flushes it", "▼ flushed") if is_flush else ("▼ fsync returns", "▼ fsync")
+            return create_label("durable", Tone.SUCCESS, *wordings)
+        if places.cache.wordings != places.disk.wordings and not node.is_powered_off:
+            return create_label("cached", Tone.DIM, "no fsync yet", "no fsync")
         return NO_LABEL
 
     def label_cpg(self) -> Label:
-        """Return the label for the line from pmxcfs to corosync, if a change is passing through."""
+        """Return what is passing between pmxcfs and corosync, or is waiting for pmxcfs."""
+        write = self._write
+        change = write.changes[-1] if write and write.changes and not self._node.is_powered_off else None
+        content = self._list_written(write)[0] if write and change and change.operation == "write" else "change"
+        is_unapplied = change is not None and self._nodeid in change.delivered.keys() - {*change.applied, *change.lost}
+        if find_stall(self._state.spans, self._nodeid, Part.PMXCFS):
+            return self._label_backlog(content if is_unapplied else "")
         if self._stage is WriteStage.DELIVERED:
-            wordings = "▲ CPG delivers the change", "▲ CPG delivers", "▲ CPG"
-            return create_label("cpg_delivers", Tone.DATA, *wordings, solid=True)
-        if self._stage is WriteStage.QUEUED:
-            wordings = "▼ CPG queues the change", "▼ CPG queues it", "▼ CPG"
-            return create_label("cpg_queues", Tone.DATA, *wordings, solid=True)
+            return create_label("cpg_delivers", Tone.DATA, f"▲ {content} via CPG", "▲ via CPG", "▲ CPG", solid=True)
+        if write is self._own_write and write and change and change.submitted_ns >= 0 > change.seq and not write.failed:
+            wordings = f"▼ {content} via CPG", "▼ via CPG", "▼ CPG"
+            return create_label("cpg_queues", Tone.DATA, *wordings, solid=self._stage is WriteStage.QUEUED)
         return NO_LABEL
+
+    def _label_backlog(self, content: str) -> Label:
+        """Return the messages that wait for a pmxcfs that doesn't respond. `content` names the user's change."""
+        count = self._state.files.count_backlog(self._nodeid)
+        if not count:
+            return NO_LABEL
+        squares = "■" * min(count, MAX_QUEUE_SQUARES)
+        wordings = [f"▲ {squares} {count} queued", f"▲ {count} queued"]
+        if content:
+            others = f" +{count - 1}" if count > 1 else ""
+            wordings[:0] = f"▲ {content}{others} queued", f"▲ {content}{others}"
+        return create_label("backlog", Tone.DATA, *wordings, solid=self._stage is WriteStage.DELIVERED)

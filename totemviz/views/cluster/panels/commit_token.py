@@ -8,7 +8,6 @@ from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.state.commit_table import CommitRow, CommitTable, read_commit_table
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.effects import RingId
-from totemviz.views.cluster.panels.file_sync import draw_file_sync
 from totemviz.views.cluster.parts import Panel, Space
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
@@ -24,7 +23,7 @@ _MIN_VERDICT_WIDTH = 14
 
 def _find_table(scene: ClusterScene) -> CommitTable | None:
     """Return the table of the largest ring that is forming. A node that forms a ring alone has nothing to compare."""
-    tables = (read_commit_table(scene.state, ring.nodeids) for ring in scene.rings if Layer.MEMBERSHIP in scene.layers)
+    tables = (read_commit_table(scene.state, ring.nodeids) for ring in scene.rings)
     return max((table for table in tables if table and len(table.rows) > 1), key=lambda t: len(t.rows), default=None)
 
 
@@ -49,8 +48,6 @@ def _name_old_ring(table: CommitTable, ring_id: RingId) -> str:
 def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     if table := _find_table(scene):
         _draw_table(canvas, scene, table, region)
-    else:
-        draw_file_sync(canvas, scene, region)
 
 
 def _draw_table(canvas: Canvas, scene: ClusterScene, table: CommitTable, region: Region) -> None:
@@ -94,5 +91,4 @@ def _draw_entry(canvas: Canvas, scene: ClusterScene, table: CommitTable, row: Co
         canvas.put_line(x, top + 2, [aru], x + _CELL_WIDTH)
 
 
-MEMBERSHIP_CHANGE = Panel({Layer.MEMBERSHIP, Layer.SYNC}, lambda _: [Space(1, len(_NAMES))], _draw)
-"""The commit token while a ring forms, and afterward the synchronization of /etc/pve."""
+MEMBERSHIP_CHANGE = Panel({Layer.MEMBERSHIP}, lambda _: [Space(1, len(_NAMES))], _draw)

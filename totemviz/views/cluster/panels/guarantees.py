@@ -34,11 +34,11 @@ def draw_broken_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) 
     return x
 
 
-def draw_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
-    """Draw the broken guarantees in a region of one line, followed by the others if the scene shows them."""
+def draw_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
+    """Draw the broken guarantees in one line, and the others if the scene shows them. Return the next free column."""
     x = draw_broken_guarantees(canvas, scene, region)
     if Layer.GUARANTEES not in scene.layers:
-        return
+        return x
     marks = {Status.HOLDING: (" ✓ ", Tone.SUCCESS), Status.PENDING: (" ◌ ", Tone.HEAD)}
     for guarantee, verdict in scene.guarantees.items():
         name = _NAMES[guarantee]
@@ -46,3 +46,4 @@ def draw_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> None
         if applies and verdict.status in marks and x + len(name) + 3 <= canvas.width:
             canvas.explain(x, region.y, len(name) + 3, name)
             x = canvas.put_line(x, region.y, [marks[verdict.status], (name, Tone.FAINT)])
+    return x

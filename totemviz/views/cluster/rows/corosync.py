@@ -7,7 +7,7 @@ from typing import NamedTuple
 from totemviz.model.state.node import FORMING_STATES
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.corosync_labels import STAGE_NAMES
-from totemviz.views.cluster.parts import Card, CardRow, Column, Space, draw_timeout_bar
+from totemviz.views.cluster.parts import FULL_CARD_WIDTH, Card, CardRow, Column, Space, draw_timeout_bar
 from totemviz.views.cluster.rows.pmxcfs import CPG
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
 from totemviz.views.drawing.geometry import Region
@@ -52,10 +52,17 @@ def place_stage_markers(scene: ClusterScene, node: NodeScene, x: int, width: int
     return stops
 
 
+def _label_stage(node: NodeScene) -> Label:
+    name = STAGE_NAMES[node.stop - 1]
+    return create_label("stage", Tone.TOKEN, f"{node.stop} {name}", name, solid=True)
+
+
 def _draw_header(card: Card) -> None:
     state = card.node.corosync.state
     if CPG not in card.rows and Layer.PMXCFS in card.scene.layers and card.node.cpg.solid and not state:
         state = card.node.cpg  # Every step of a write needs a highlight, even without space for the connector.
+    if state.kind == "has_token" and Layer.STAGES in card.scene.layers and card.width < FULL_CARD_WIDTH:
+        state = _label_stage(card.node)
     bottom = card.frame.bottom - (1 if card.canvas.flat else 0)
     card.canvas.shade(card.x, card.y, card.width, bottom - card.y, card.choose_background(state))
     card.put_header("corosync", state)
@@ -65,24 +72,23 @@ def _summarize(scene: ClusterScene, node: NodeScene) -> Label:
     """Return the state of corosync or, because a compact row has no title, the status of the node."""
     state, activity, _ = node.corosync
     if state.kind == "has_token" and Layer.STAGES in scene.layers:
-        return create_label("stage", Tone.TOKEN, f"{node.stop} {STAGE_NAMES[node.stop - 1]}")
+        return _label_stage(node)._replace(solid=False)
     problems = (label for label in (node.status, state, activity) if label.tone is Tone.PROBLEM)
     return node.highlight or next(problems, state or node.status)
 
 
 def _draw_activity(card: Card) -> None:
     state, activity, queue = card.node.corosync
-    if queue and QUEUE not in card.rows and Layer.MESSAGES in card.scene.layers and not card.node.stop:
+    timeout = card.node.timeout
+    is_timer_running = bool(timeout) and timeout.tone is not Tone.FAINT
+    if queue and QUEUE not in card.rows and not (card.node.stop or is_timer_running):
         activity = queue
     bar_width = 0
-    if Layer.TIMERS in card.scene.layers and TIMEOUT not in card.rows and activity in (NO_LABEL, card.node.timeout):
+    has_bar = Layer.TIMERS in card.scene.layers and (is_timer_running or card.scene.is_lesson)
+    if has_bar and activity in (NO_LABEL, timeout):
         bar_width = card.width // 3
-        draw_timeout_bar(card.canvas, card.node.timeout, Region(card.x + 1, card.y, bar_width - 1, 1))
+        draw_timeout_bar(card.canvas, timeout, Region(card.x + 1, card.y, bar_width - 1, 1))
     card.put_line(activity, state, activity.term, indent=bar_width)
-
-
-def _draw_timeout(card: Card) -> None:
-    draw_timeout_bar(card.canvas, card.node.timeout, Region(card.x + 1, card.y, card.width - 2, 1))
 
 
 def _draw_queue(card: Card) -> None:
@@ -107,7 +113,6 @@ def _draw_stage_names(card: Card) -> None:
 
 HEADER = CardRow({Layer.COROSYNC}, [Space(0)], _draw_header, Column("status", 14, 0, _summarize, "corosync"))
 ACTIVITY = CardRow({Layer.COROSYNC}, [Space(2)], _draw_activity)
-TIMEOUT = CardRow({Layer.TIMERS}, [Space(5)], _draw_timeout)
-QUEUE = CardRow({Layer.COROSYNC, Layer.MESSAGES}, [Space(3)], _draw_queue)
-STAGES = CardRow({Layer.STAGES}, [Space(2)], _draw_stage_names)
+QUEUE = CardRow({Layer.COROSYNC, Layer.MESSAGES}, [Space(4)], _draw_queue)
+STAGES = CardRow({Layer.STAGES}, [Space(4)], _draw_stage_names)
 PHASES = CardRow({Layer.MEMBERSHIP}, [Space(3)], _draw_stage_names)

@@ -1,36 +1,45 @@
-"""The rows for the guests, the watchdog, and the HA lock."""
+"""The rows for the guests, the watchdog, and the HA lock. A row without a label stays blank, except in a lesson."""
 
 from __future__ import annotations
 
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.parts import Card, CardRow, Column, Space
+from totemviz.views.cluster.scene import Label
+
+
+def _draw_header(card: Card, name: str, label: Label) -> None:
+    if label or card.scene.is_lesson:
+        card.put_header(name, label)
 
 
 def _draw_guests(card: Card) -> None:
-    card.put_header("guests", card.node.guests)
+    _draw_header(card, "guests", card.node.guests)
 
 
 def _draw_watchdog(card: Card) -> None:
+    _draw_header(card, "watchdog", card.node.watchdog)
+
+
+def _draw_countdown(card: Card) -> None:
+    """Draw what the watchdog waits for, and a bar that drains toward its deadline."""
     watchdog = card.node.watchdog
+    feed = card.node.feed
+    if watchdog.share is None:
+        card.put_connector(feed, "watchdog")
+        return
     card.fill(watchdog)
-    card.put_header("watchdog", watchdog)
-    if card.height > 1:
-        card.put_timer(watchdog, line=1)
+    end = card.put_connector(feed.narrow_to(card.width // 2) if feed.kind == "waits" else feed, "watchdog")
+    card.canvas.put_bar(end + 1, card.y, card.right - end - 2, 1 - watchdog.share, watchdog.tone)
 
 
-def _draw_feed(card: Card) -> None:
-    card.put_connector(card.node.feed, "watchdog")
+def draw_lock(card: Card) -> None:
+    """Draw the HA lock in the current row."""
+    _draw_header(card, "HA lock", card.node.lock)
 
 
-def _draw_lock(card: Card) -> None:
-    card.put_header("HA lock", card.node.lock)
-
-
-GUESTS = CardRow(
-    {Layer.GUESTS}, [Space(0), Space(8)], _draw_guests, Column("guests", 10, 8, lambda _, node: node.guests)
-)
+GUESTS = CardRow({Layer.GUESTS}, [Space(0)], _draw_guests, Column("guests", 10, 8, lambda _, node: node.guests))
 WATCHDOG = CardRow(
-    {Layer.WATCHDOG}, [Space(0), Space(3)], _draw_watchdog, Column("watchdog", 10, 3, lambda _, node: node.watchdog)
+    {Layer.WATCHDOG}, [Space(0)], _draw_watchdog, Column("watchdog", 10, 3, lambda _, node: node.watchdog)
 )
-FEED = CardRow({Layer.WATCHDOG, Layer.LOCK}, [Space(2)], _draw_feed)
-LOCK = CardRow({Layer.LOCK}, [Space(0)], _draw_lock)
+COUNTDOWN = CardRow({Layer.WATCHDOG}, [Space(2)], _draw_countdown)
+LOCK = CardRow({Layer.LOCK}, [Space(0)], draw_lock, unless=Layer.CLIENT)

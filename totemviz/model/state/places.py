@@ -1,0 +1,59 @@
+"""The value of the watched line in each place of a node: in pmxcfs, in the page cache, and on the disk."""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import NamedTuple
+
+from totemviz.model.state.cluster_data import ClusterData
+from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue
+from totemviz.model.state.watched_values import read_from_tree, read_watched_value
+from totemviz.model.state.writes import WriteProgress
+
+_MAX_RECENT_WRITES = 4
+
+
+class Places(NamedTuple):
+    """The watched line in the places of one node. A place that is empty or unknown has `Presence.UNKNOWN`.
+
+    Only a new value has a `writer`. A value is new if the latest write produced it, or if a recent write produced it
+    and it hasn't reached the node's disk.
+
+    Attributes:
+        memory: What a client reads from pmxcfs.
+        cache: What a restarted pmxcfs would load.
+        disk: What the node would load after a power failure.
+    """
+
+    memory: WatchedValue
+    cache: WatchedValue
+    disk: WatchedValue
+
+
+def read_places(state: ClusterData, nodeid: int, line: WatchedLine) -> Places:
+    """Return what a node has in `line`. A recording shows neither the page cache nor the disk."""
+    memory = read_watched_value(state, nodeid, line)
+    cache = read_from_tree(state, state.databases.cached.get(nodeid), line)
+    disk = read_from_tree(state, state.databases.on_disk.get(nodeid), line)
+    if not state.is_simulated:
+        return Places(memory, cache, disk)
+    node = state.nodes[nodeid]
+    if node.dcdb_mode == "UPDATE" and node.fsync_since_ns >= 0:  # pmxcfs reports the leader's tree after the fsync.
+        cache = WatchedValue(Presence.UNKNOWN)
+    written = [_read_written(write, line) for write in list_recent_writes(state, line)]
+
+    def mark(value: WatchedValue) -> WatchedValue:
+        is_new = value in written[:1] or (value in written and value != disk)
+        return value if is_new else value._replace(writer=0)
+
+    return Places(mark(memory), mark(cache), mark(disk))
+
+
+def list_recent_writes(state: ClusterData, line: WatchedLine) -> list[WriteProgress]:
+    """Return the user's latest writes to the file with `line`, newest first."""
+    latest = islice(reversed(state.writes.values()), _MAX_RECENT_WRITES)
+    return [write for write in latest if line.matches(write.path)]
+
+
+def _read_written(write: WriteProgress, line: WatchedLine) -> WatchedValue:
+    return line.select(write.content)._replace(writer=write.node)

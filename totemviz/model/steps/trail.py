@@ -1,0 +1,236 @@
+"""The trail: the chain of causes that ends at the current step, such as `C disk stalls → C pmxcfs blocked`.
+
+A fault's trail follows `Span.causes`. A write and a resync have a trail of their stages.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from itertools import islice
+from typing import NamedTuple
+
+from totemviz.events.actions import apply_to_nodes, describe_action_card, get_action_row
+from totemviz.events.state_table import Severity
+from totemviz.events.status import State
+from totemviz.formatting import pluralize
+from totemviz.model.narration.formatting import format_node, format_nodes
+from totemviz.model.narration.status_text import fill_wording
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.durability import is_background, is_only_cached, list_followed_writes
+from totemviz.model.state.file_sync import FileSync
+from totemviz.model.state.node import FORMING_STATES
+from totemviz.model.state.periods import list_periods
+from totemviz.model.state.spans import Span
+from totemviz.model.state.writes import WriteProgress
+from totemviz.model.steps.focus import Focus
+from totemviz.model.steps.layers import Layer
+from totemviz.model.steps.step import Step, StepKind
+from totemviz.protocols.totem.config import ProtocolRule
+
+_MAX_SEARCHED_LINKS = 20
+
+
+class Crumb(NamedTuple):
+    """One entry of the trail.
+
+    Attributes:
+        text: A few words, such as `C pmxcfs blocked`.
+        severity: `FAULT` or `WARNING` for a problem, `HEALTHY` for a recovery or a success, and otherwise `INFO`.
+        short_text: The words without the node that the previous entry has named, or "".
+    """
+
+    text: str
+    severity: Severity = Severity.INFO
+    short_text: str = ""
+
+
+def list_trail(state: ClusterState, now_ns: int, focus: Focus, step: Step | None, links: Iterable[Step]) -> list[Crumb]:
+    """Return the trail at the cursor, starting with the root cause. It is empty if nothing is going on.
+
+    Args:
+        state: The cluster state at the cursor.
+        now_ns: The time at the cursor.
+        focus: The visible contents of the picture.
+        step: The step at the cursor, or None between two steps.
+        links: The cascade links up to the cursor, with the latest first.
+    """
+    if not focus.parts:  # The lesson hasn't introduced any part of a node.
+        return []
+    trail = _Trail(state, now_ns)
+    link = next((each for each in islice(links, _MAX_SEARCHED_LINKS) if _has_entry(each)), None)
+    if step is not None and step.spans:
+        return trail.trace_link(step)
+    if step is not None and step.kind is StepKind.OUTCOME:
+        return trail.trace_outcome(step) or trail.trace_write(focus)
+    if step is not None and step.kind is StepKind.UNAFFECTED_TOKEN:
+        return [*trail.trace_link(link), Crumb("the token keeps moving")]
+    if step is not None and step.kind is StepKind.MEMBERSHIP:
+        return trail.trace_phase(link)
+    is_write_step = step is not None and (step.kind is StepKind.WRITE or bool(list_followed_writes(state)))
+    causes = trail.trace_link(link) if trail.has_trouble and not is_write_step else []
+    return trail.trace_resync(focus) or causes or trail.trace_write(focus)
+
+
+def _has_entry(link: Step) -> bool:
+    action = link.spans[0].intervention
+    return action is None or get_action_row(action).card is not None
+
+
+class _Change(NamedTuple):
+    """Spans in the same state that begin together or, if `is_end`, that end together."""
+
+    spans: Sequence[Span]
+    is_end: bool = False
+
+    @property
+    def card(self) -> tuple[str, str] | None:
+        row = self.spans[0].row
+        return row.end_card if self.is_end else row.card
+
+    @property
+    def wording(self) -> str:
+        row = self.spans[0].row
+        if self.card is not None:
+            return " ".join(self.card)
+        return row.end_text if self.is_end else row.text
+
+    @property
+    def severity(self) -> Severity:
+        if self.is_end:
+            return Severity.HEALTHY
+        return Severity.INFO if self.spans[0].has_recovered else self.spans[0].row.severity
+
+
+class _Trail:
+    def __init__(self, state: ClusterState, now_ns: int) -> None:
+        self._state = state
+        self._spans = state.spans
+        self._now_ns = now_ns
+        self._name_nodes = partial(format_nodes, state)
+
+    @property
+    def has_trouble(self) -> bool:
+        return bool(self._spans.list_problems(self._now_ns))
+
+    # Faults
+
+    def trace_link(self, link: Step | None) -> list[Crumb]:
+        if link is None or link.spans[0].id not in self._spans:
+            return []
+        spans = [self._spans[span.id] for span in link.spans]
+        return self._trace(_Change(spans, link.kind is StepKind.ENDS))
+
+    def trace_phase(self, link: Step | None) -> list[Crumb]:
+        """Return the chain that led to a membership change, followed by the phase of the node that has just acted."""
+        assert self._state.last_event is not None
+        node = self._state.nodes[self._state.last_event.node]
+        timeouts = [span for span in self._spans.list_problems(self._now_ns) if span.state is State.TOKEN_TIMEOUT]
+        causes = self._trace(_Change(timeouts)) if timeouts else self.trace_link(link)
+        return [*causes, Crumb(node.state.lower() if node.state in FORMING_STATES else "new membership")]
+
+    def trace_outcome(self, step: Step) -> list[Crumb]:
+        """Return the chain that led to the worst effect."""
+        start_id = step.experiment.start_id if step.experiment else 0
+        periods = list_periods(self._spans, self._now_ns)
+        effects = [period for period in periods if period.id >= start_id and period.row.card and period.is_outcome]
+        worst = min(effects, key=lambda period: period.rank, default=None)
+        return [] if worst is None else self._trace(_Change([self._spans[worst.id]]))
+
+    def _trace(self, last: _Change) -> list[Crumb]:
+        chain = [last]
+        while cause := self._find_cause(chain[-1]):
+            chain.append(cause)
+        # A state without a card only restates its cause.
+        shown = [each for each in chain if each is last or each is chain[-1] or each.card]
+        crumbs = []
+        named = 0
+        for change in reversed(shown):
+            crumbs.append(self._describe(change, named))
+            named = change.spans[0].node
+        return [crumb for crumb in crumbs if crumb.text]
+
+    def _find_cause(self, change: _Change) -> _Change | None:
+        """Return the most direct cause of a change, which is the latest one."""
+        span = change.spans[0]
+        causes = [self._spans[cause] for cause in span.causes]
+        if not change.is_end:
+            return _Change([causes[-1]]) if causes else None
+        if span.ended_by:
+            return _Change([self._spans[span.ended_by[-1]]])
+        recovered = [cause for cause in causes if cause.has_recovered and (cause.end_id or 0) < (span.end_id or 0)]
+        return _Change(recovered[-1:], is_end=True) if recovered else None
+
+    def _describe(self, change: _Change, named: int) -> Crumb:
+        """Return the entry for a change. `named` is the ID of the node of the previous entry."""
+        span = change.spans[0]
+        if span.intervention is not None:
+            is_fault = any(span.id in problem.roots for problem in self._spans.list_problems(self._now_ns))
+            return Crumb(self._describe_action(change.spans), Severity.WARNING if is_fault else Severity.INFO)
+        fill = partial(fill_wording, change.wording, change.spans, self._name_nodes, self._now_ns, duration="")
+        mark = "≈ " if span.is_inferred else ""
+        text = fill()
+        is_same_node = {each.node for each in change.spans} == {named}
+        short_text = fill(who="") if is_same_node else ""
+        return Crumb(text and mark + text, change.severity, short_text and mark + short_text)
+
+    def _describe_action(self, spans: Sequence[Span]) -> str:
+        action = spans[0].intervention
+        assert action is not None
+        if get_action_row(action).card is None:  # This is ordinary use, such as a write.
+            return ""
+        if spans[1:]:
+            action = apply_to_nodes(action, sorted({span.node for span in spans}))
+        return " ".join(describe_action_card(action, self._name_nodes))
+
+    # Writes
+
+    def trace_write(self, focus: Focus) -> list[Crumb]:
+        """Return how far the user's latest write has come, unless another action has followed it."""
+        state = self._state
+        write = next(reversed(state.writes.values()), None)
+        if write is None or Layer.FILE not in focus.layers or is_background(state, write):
+            return []
+        is_superseded = 0 <= write.finished_ns < state.last_intervention_ns and state.write_step is None
+        return [] if is_superseded else list(self._iter_write_stages(write))
+
+    def _iter_write_stages(self, write: WriteProgress) -> Iterator[Crumb]:
+        yield Crumb(f"write on {format_node(self._state, write.node)}")
+        if write.failed:
+            yield Crumb("fails", Severity.FAULT)
+            return
+        for change in write.changes[-1:]:
+            if change.seq >= 0:
+                yield Crumb("multicast")
+            elif change.submitted_ns >= 0:
+                yield Crumb("waits for the token")
+        for change in write.list_effective_changes()[-1:]:
+            nodes = self._state.nodes
+            if in_ram := sorted(nodeid for nodeid in change.applied if not nodes[nodeid].is_powered_off):
+                yield Crumb(f"in RAM on {self._name_nodes(in_ram)}")
+            if change.durable:
+                yield Crumb(f"on disk on {self._name_nodes(sorted(change.durable))}", Severity.HEALTHY)
+            elif any(is_only_cached(change, node) for node in nodes.values()):
+                yield Crumb("OK, but not on disk yet" if write.finished_ns >= 0 else "not on disk yet")
+
+    # Resyncs
+
+    def trace_resync(self, focus: Focus) -> list[Crumb]:
+        """Return the stages of the synchronization that is bringing a node up to date."""
+        sync = self._state.find_resync(self._now_ns) if Layer.SYNC in focus.layers else None
+        return [] if sync is None else list(self._iter_resync_stages(sync))
+
+    def _iter_resync_stages(self, sync: FileSync) -> Iterator[Crumb]:
+        state = self._state
+        yield Crumb("versions differ")
+        if not sync.is_decided(state.nodes):
+            return
+        leader = format_node(state, sync.leader)
+        yield Crumb(f"{leader} leads (highest version)", short_text=f"{leader} leads")
+        if ProtocolRule.STATE_TRANSFER in state.missing_rules:
+            yield Crumb("nothing is sent", Severity.FAULT)
+        elif count := sync.update_count:
+            entries = f"{count} {'entry' if count == 1 else 'entries'}"
+            yield Crumb(f"{leader} sends only what differs: {entries}", short_text=f"{leader} sends {entries}")
+        if updated := sync.list_updated(state.nodes, is_simulated=state.is_simulated):
+            yield Crumb(f"{self._name_nodes(updated)} {pluralize(updated, 'is', 'are')} up to date", Severity.HEALTHY)

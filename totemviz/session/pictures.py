@@ -1,0 +1,70 @@
+"""Chooses between the ring and the cards. The picture changes only when a session opens or the user acts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from totemviz.events.events import Intervened
+from totemviz.events.state_table import Severity
+from totemviz.events.status import State
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.durability import list_followed_writes
+from totemviz.model.state.guarantees import Guarantee, Status, check_guarantees
+from totemviz.model.steps.layers import PANEL_PICTURES, Picture
+from totemviz.model.steps.step import Step
+from totemviz.session.session import Session
+from totemviz.session.simulation import DISK_FAULT_ACTIONS, Simulation
+
+_WRITE_ACTIONS = ("write", "write_in_place", "mkdir", "rename", "delete", "create_guest")
+_PACKET_ACTIONS = ("drop_token", "drop_message", "drop_packet", "delay_packet", "duplicate_packet", "reorder_packet")
+
+
+def choose_opening_picture(session: Session) -> Picture:
+    """Return the picture that best suits the whole run, including events after the cursor."""
+    if session.panel in PANEL_PICTURES:
+        return PANEL_PICTURES[session.panel]
+    state = session.cursor.state
+    if _has_diverged(state):
+        return Picture.CARDS
+    if isinstance(session, Simulation):
+        return _choose_for_actions(each.to_event_body() for each in session.to_scenario().interventions)
+    session.cascade.read_until(session.now_ns)
+    return Picture.CARDS if state.is_from_logs else _choose_for_links(session.cascade.links)
+
+
+def choose_picture_after_action(state: ClusterState, current: Picture, *, keeps_picture: bool = False) -> Picture:
+    """Return the picture that shows the user's latest action.
+
+    Args:
+        state: The cluster after the action.
+        current: The picture before the action.
+        keeps_picture: Whether to keep the current picture if it can show the result, as after a click in it.
+    """
+    assert state.last_intervention is not None
+    action = state.last_intervention.body
+    assert isinstance(action, Intervened)
+    needs_own_picture = action.action in (*_WRITE_ACTIONS, *DISK_FAULT_ACTIONS, "send")
+    is_following_write = current is Picture.CARDS and bool(list_followed_writes(state))
+    if not needs_own_picture and (keeps_picture or is_following_write):
+        return current
+    return _choose_for_actions([action])
+
+
+def _choose_for_actions(actions: Iterable[Intervened]) -> Picture:
+    is_about_packets = all(action.action in (*_PACKET_ACTIONS, "send") for action in actions)
+    return Picture.RING if is_about_packets else Picture.CARDS
+
+
+def _choose_for_links(links: Iterable[Step]) -> Picture:
+    spans = [span for link in links for span in (*link.spans, *link.effects)]
+    if actions := [span.intervention for span in spans if span.intervention]:  # This is a saved or exported run.
+        return _choose_for_actions(actions)
+    states = {span.state for span in spans}
+    has_fault = any(span.row.severity is Severity.FAULT for span in spans)
+    is_about_writes = State.FILE_WRITTEN in states and State.MESSAGE_RESENT not in states
+    return Picture.CARDS if has_fault or is_about_writes else Picture.RING
+
+
+def _has_diverged(state: ClusterState) -> bool:
+    """Return whether a missing rule has made the replicas differ."""
+    return bool(state.missing_rules) and check_guarantees(state)[Guarantee.SAME_FILES].status is Status.BROKEN

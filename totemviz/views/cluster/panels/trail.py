@@ -1,0 +1,43 @@
+"""The last line of the Cluster view, which has the guarantees and the trail of causes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from rich.cells import cell_len
+
+from totemviz.events.state_table import Severity
+from totemviz.model.steps.trail import Crumb
+from totemviz.views.cluster.panels.guarantees import draw_guarantees
+from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import TINT, Blend, Tone
+from totemviz.views.drawing.text import truncate
+
+_ARROW = " → "
+_TONES = {Severity.FAULT: Tone.PROBLEM, Severity.WARNING: Tone.PROBLEM, Severity.HEALTHY: Tone.SUCCESS}
+
+
+def _fit(trail: Sequence[Crumb], width: int) -> list[str]:
+    """Return the texts that fit into `width` cells. The root and the latest entries are kept the longest."""
+    root, *others = (crumb.short_text or crumb.text for crumb in trail)
+    candidates = [
+        [crumb.text for crumb in trail],
+        [root, *others],
+        *([root, "…", *others[start:]] for start in range(1, len(others))),
+    ]
+    fitting = (texts for texts in candidates if cell_len(_ARROW.join(texts)) <= width)
+    return next(fitting, [truncate(trail[-1].text, width)])
+
+
+def draw_trail(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
+    """Draw the guarantees in a region of one line, followed by the trail, whose last entry stands out."""
+    x = draw_guarantees(canvas, scene, region) + 1
+    if not scene.trail or x >= region.right:
+        return
+    *earlier, last = _fit(scene.trail, region.right - x - 1)
+    for text in earlier:
+        x = canvas.put_line(x, region.y, [(text, Tone.TEXT), (_ARROW, Tone.DIM)])
+    tone = _TONES.get(scene.trail[-1].severity, Tone.DATA)
+    canvas.put(x - 1, region.y, f" {last} ", tone, Blend(Tone.PAGE, tone, TINT), bold=True)

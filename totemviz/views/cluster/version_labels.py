@@ -1,0 +1,42 @@
+"""The label for a node's version of /etc/pve, and for its role in a resync."""
+
+from __future__ import annotations
+
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.file_sync import SyncRole
+from totemviz.model.state.node import NodeSnapshot
+from totemviz.views.cluster.scene import NO_LABEL, Label, create_label
+from totemviz.views.drawing.palette import Tone
+
+_TONES: dict[SyncRole | None, Tone] = {
+    SyncRole.LEADER: Tone.HEAD,
+    SyncRole.OLDER: Tone.DATA,
+    SyncRole.UPDATED: Tone.SUCCESS,
+}
+
+
+def label_sync_role(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Label:
+    """Return the version that a node has announced in a resync, with its role, or `NO_LABEL` outside a resync."""
+    nodeid = node.info.nodeid
+    sync = state.find_file_sync(nodeid, now_ns)
+    if sync is None or nodeid not in sync.versions or sync.versions[nodeid].version < 0:
+        return NO_LABEL
+    version = sync.versions[nodeid].version
+    if not state.is_simulated and sync.might_have_updated(node):
+        return create_label("tree_version", Tone.DIM, f"was version {version}", f"was {version}", term="leader")
+    if not sync.is_decided(state.nodes):
+        return create_label("tree_version", Tone.HEAD, f"version {version}", f"v{version}", term="leader")
+    role = sync.find_role(node, is_simulated=state.is_simulated)
+    text = (
+        f"{version} → {sync.versions[sync.leader].version}" if role is SyncRole.UPDATED else f"{version} {role or ''}"
+    )
+    tone = _TONES.get(role, Tone.DIM)
+    return create_label(
+        "tree_version", tone, f"version {text}", f"v{text}", solid=role is SyncRole.LEADER, term="leader"
+    )
+
+
+def label_version(node: NodeSnapshot) -> Label:
+    """Return a node's current version, or `NO_LABEL` if that is unknown."""
+    is_known = node.version >= 0 and node.pmxcfs_alive
+    return create_label("version", Tone.DIM, f"version {node.version}", term="leader") if is_known else NO_LABEL
