@@ -51,7 +51,7 @@ STORIES = {
 
 
 def start(story: str, model: HostModel, seconds: float) -> Simulation:
-    return simulate(seconds, *STORIES[story][0], host_model=model, ha=HaSpec(guests={100: 1}, managed=False))
+    return simulate(seconds, *STORIES[story][0], host_model=model, ha=HaSpec(guests={"100": 1}, managed=False))
 
 
 def iter_moments(story: str, model: HostModel) -> Iterator[Simulation]:

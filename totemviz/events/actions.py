@@ -83,7 +83,8 @@ def describe_action_card(action: Intervened, format_nodes: NodeFormatter) -> lis
 
 def apply_to_nodes(action: Intervened, nodeids: Sequence[int]) -> Intervened:
     """Return a copy of an intervention with its node replaced by `nodeids`, for use in descriptions."""
-    return msgspec.structs.replace(action, arguments=action.arguments | {"node": [*filter(None, nodeids)]})
+    arguments = action.arguments | {"node": [*filter(None, nodeids)]}
+    return msgspec.structs.replace(action, arguments=arguments, with_previous=False)
 
 
 def _render(source: str, action: Intervened, format_nodes: NodeFormatter) -> str:

@@ -515,7 +515,10 @@ class LessonRun:
         if isinstance(self.session, Simulation) and not self.near_miss_text:
             for performed in self._list_task_interventions(self.session):
                 upcoming = next((action for action in remaining if isinstance(action, Intervention)), None)
-                if upcoming is not None and upcoming.to_event_body() == performed.to_event_body():
+                if upcoming is not None and (type(upcoming), upcoming.arguments) == (
+                    type(performed),
+                    performed.arguments,
+                ):
                     remaining = remaining[remaining.index(upcoming) + 1 :]
         return remaining
 

@@ -9,6 +9,7 @@ from typing import Any, Protocol, TypeAlias
 from totemviz.events import events as ev
 from totemviz.events.status import Part, State, Status
 from totemviz.sim.host.host import Host, HostEnvironment
+from totemviz.sim.scheduler import ScheduledAction
 
 Listener: TypeAlias = Callable[[int, Any], None]
 """Called with the node ID and the body of an event, as soon as it has been recorded."""
@@ -27,6 +28,9 @@ class ReportedWorld(HostEnvironment, Protocol):
 
     hosts: dict[int, Host]
     has_ha: bool
+
+    def find_packets_in_flight(self, sent: ev.EventId, target: int, kind: str) -> list[ScheduledAction]:
+        """Return the pending deliveries of a packet."""
 
 
 class StatusBoard:

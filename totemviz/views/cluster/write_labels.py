@@ -167,8 +167,7 @@ class WriteLabels:
             return create_label("fsync", Tone.DATA, "▼ fsync", solid=self._stage is WriteStage.SYNCING)
         if self._stage is WriteStage.DURABLE:
             is_flush = self._state.last_event is not None and isinstance(self._state.last_event.body, DiskWrittenBack)
-            wordings = ("▼ Linux flushes it", "▼ flushed") if is_flush else ("▼ fsync returns", "▼ fsync")
-            return create_label("durable", Tone.SUCCESS, *wordings)
+            return create_label("durable", Tone.SUCCESS, "▼ flushed" if is_flush else "▼ fsync done")
         if places.cache.wordings != places.disk.wordings and not node.is_powered_off:
             return create_label("cached", Tone.DIM, "no fsync yet", "no fsync")
         return NO_LABEL
