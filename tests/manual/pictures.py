@@ -160,7 +160,7 @@ def show_timeline_after(duration_s: int) -> Callable[[ScreenRecorder], Awaitable
 
 
 async def show_distant_write(recorder: ScreenRecorder) -> None:
-    await recorder.press("w", "enter")
+    await recorder.press("w")
     recorder.capture(2)
     await step_until(recorder, "write(1).done and write(1).applied == 3", StepSize.HOP, duration_s=1.2)
 

@@ -11,7 +11,7 @@ from tests.tiers import IS_NIGHTLY
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events import events as ev
 from totemviz.events.status import State
-from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
+from totemviz.model.steps.layers import CASCADE_LAYERS, PICTURE_LAYERS, Picture
 from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.jobs import run_job
@@ -32,9 +32,9 @@ from totemviz.tui.faults.catalog import (
 )
 from totemviz.units import SECOND, Duration
 
-MAX_PRESSES = {Picture.CARDS: 25, Picture.RING: 40, Picture.CARDS: 40}
+MAX_PRESSES = {Picture.CARDS: 25, Picture.RING: 40}
 MAX_RANDOM_PRESSES = 50
-CARDS_AND_RING = pytest.mark.parametrize("subject", [Picture.CARDS, Picture.RING])
+CARDS_AND_RING = pytest.mark.parametrize("picture", [Picture.CARDS, Picture.RING])
 
 DAMAGE = {
     do.StartNode: do.CutPower(node=3),
@@ -45,10 +45,10 @@ DAMAGE = {
 """What each kind of repair needs to repair."""
 
 
-def start(subject: Picture = Picture.RING, **options) -> Tour:
+def start(picture: Picture = Picture.RING, **options) -> Tour:
     session = Simulation(*build_scenario(ClusterOptions(**options)))
     session.warm_up()
-    return Tour(Stepper(session, PICTURE_LAYERS[subject]))
+    return Tour(Stepper(session, PICTURE_LAYERS[picture]))
 
 
 def build(tour: Tour, entry: FaultMenuEntry, nodeid: int) -> do.Intervention:
@@ -56,9 +56,9 @@ def build(tour: Tour, entry: FaultMenuEntry, nodeid: int) -> do.Intervention:
     return entry.build_intervention(nodeid, entry.default.format(half="A"), nodes)
 
 
-def check_ending(tour: Tour, intervention: do.Intervention, subject: Picture) -> None:
+def check_ending(tour: Tour, intervention: do.Intervention, picture: Picture) -> None:
     tour.act(intervention)
-    tour.finish(MAX_RANDOM_PRESSES if intervention.is_random else MAX_PRESSES[subject])
+    tour.finish(MAX_RANDOM_PRESSES if intervention.is_random else MAX_PRESSES[picture])
     tour.check_cascade()
 
 
@@ -77,9 +77,9 @@ def step_to_stage(tour: Tour, stage: int) -> int:
 @pytest.mark.slow
 @CARDS_AND_RING
 @pytest.mark.parametrize("entry", [*ALL_FAULTS, *list_link_faults(3, 1, "the link")], ids=lambda entry: entry.label)
-def test_entry_of_the_fault_menu(entry: FaultMenuEntry, subject: Picture) -> None:
+def test_entry_of_the_fault_menu(entry: FaultMenuEntry, picture: Picture) -> None:
     has_qdevice = entry in FAULT_GROUPS[QDEVICE_GROUP]
-    tour = start(subject, nodes=2 if has_qdevice else 3, qdevice=has_qdevice)
+    tour = start(picture, nodes=2 if has_qdevice else 3, qdevice=has_qdevice)
     intervention = build(tour, entry, 2 if has_qdevice else 3)
     is_qnetd_repair = intervention == do.SetQdevicePower(power="on")
     damage = do.SetQdevicePower(power="off") if is_qnetd_repair else DAMAGE.get(entry.kind)
@@ -88,8 +88,8 @@ def test_entry_of_the_fault_menu(entry: FaultMenuEntry, subject: Picture) -> Non
         tour.act(damage)
         tour.session.advance(30 * SECOND)
         tour = Tour(tour.stepper)
-    check_ending(tour, intervention, subject)
-    if subject is Picture.CARDS and damage is None:
+    check_ending(tour, intervention, picture)
+    if picture is Picture.CARDS and damage is None:
         tour.check_way_back()
         assert tour.stepper.back() and tour.session.moment == tour.frames[0].moment
 
@@ -215,7 +215,7 @@ def test_impossible_action_is_refused_and_creates_no_branch(intervention: do.Int
 
 
 def test_clock_stays_if_nothing_is_going_to_happen() -> None:
-    tour = start(Picture.CARDS)
+    tour = Tour(Stepper(start().session, CASCADE_LAYERS))
     assert (tour.forward(), len(tour.frames)) == (Arrival.IDLE, 1)
     check_ending(tour, do.DropToken(), Picture.CARDS)
     outcome = tour.session.moment

@@ -27,22 +27,27 @@ NODE = 3
 PATH = "nodes/pve1/qemu-server/100.conf"
 STORAGE_EVENTS = (pmxcfs.ChangeApplied, pmxcfs.ChangeCommitted, ev.FsyncStarted, ev.FsyncFinished, ev.DiskWrittenBack)
 MAX_MOMENTS = 12
+CONTENT = "cores: 4\nmemory: 2048\n"
 
 
 def write(seconds: float) -> do.WriteInPlace:
-    return do.WriteInPlace(at=at(seconds), node=1, path=PATH, content="cores: 4\n")
+    return do.WriteInPlace(at=at(seconds), node=1, path=PATH, content=CONTENT)
 
 
 STORIES = {
     "write": ([write(3)], 3, 3.1),
     "flush": ([write(3)], 4, 40),
-    "save": ([do.WriteFile(at=at(3), node=1, path=PATH, content="cores: 4\n")], 3, 3.1),
+    "save": ([do.WriteFile(at=at(3), node=1, path=PATH, content=CONTENT)], 3, 3.1),
     "stall": ([do.StallDisk(at=at(3), node=NODE, duration=at(2)), write(3)], 3, 6),
     "lying disk": ([do.InjectDiskFault(at=at(3), node=NODE, fault="lies"), write(3)], 3, 3.1),
     "full disk": ([do.InjectDiskFault(at=at(3), node=NODE, fault="full"), write(3)], 3, 3.1),
     "resync": ([do.CutLinks(at=at(3), nodes=(NODE,)), write(12), do.RestoreLinks(at=at(13))], 13, 25),
     "checkpoint": (
-        [do.WriteFile(at=at(3), node=1, path=PATH, content="cores: {n}\n", count=130, interval=at(0.001))],
+        [
+            do.WriteFile(
+                at=at(3), node=1, path=PATH, content="cores: 1{n}\nmemory: 2048\n", count=130, interval=at(0.001)
+            )
+        ],
         3,
         5,
     ),

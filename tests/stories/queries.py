@@ -12,7 +12,7 @@ from totemviz.events.events import WORLD
 from totemviz.events.status import State, Status
 from totemviz.model.analysis.why import Change, Reason, choose_topic, explain
 from totemviz.model.state.spans import Span
-from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
+from totemviz.model.steps.layers import resolve_layers
 from totemviz.session import reruns
 from totemviz.session.export.transcript import TranscriptFilter, narrate_timeline
 from totemviz.session.jobs import run_job
@@ -60,10 +60,10 @@ def narrate(player: Player, *kinds: str) -> str:
     return "\n".join(narrate_timeline(timeline, TranscriptFilter(kinds, events=event_ids)))
 
 
-def show_steps(player: Player, subject: str = "fault") -> str:
+def show_steps(player: Player, show: str = "fault") -> str:
     viewer = player.session.create_viewer()
     viewer.seek(viewer.timeline.position_at(player.previous_ns), player.previous_ns)
-    stepper = Stepper(viewer, PICTURE_LAYERS[Picture(subject)], skips_idle_ring=True)
+    stepper = Stepper(viewer, resolve_layers([show]), skips_idle_ring=True)
     steps = stepper.iter_steps(player.session.cursor_time_ns)
     return "\n".join(f"{step.moment.time_ns / SECOND:6.1f} s  {stepper.headline[0]}" for step in steps)
 

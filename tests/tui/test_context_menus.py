@@ -144,7 +144,7 @@ async def test_menus_of_a_recording_only_inspect() -> None:
 @pytest.mark.slow
 async def test_simultaneous_writes_default_to_different_values() -> None:
     async with drive(TotemvizApp(session := started())) as user:
-        await user.press("w", "enter", "up", "enter", "w", "enter")  # A command's key also works in a node's menu.
+        await user.press("w", "up", "enter", "w")  # A command's key also works in a node's menu.
         first, second = (applied.intervention for applied in session.world.applied)
         assert (first.node, second.node) == (1, 3)
         assert first.content != second.content

@@ -6,6 +6,7 @@ import pytest
 
 from tests.tui.harness import drive
 from tests.tui.sessions import started
+from tests.tui.test_steps import open_sandbox
 from totemviz.errors import UserError
 from totemviz.events.events import NodeInfo
 from totemviz.model.state.node import NodeSnapshot
@@ -138,9 +139,36 @@ async def test_fault_on_all_nodes_is_undone_and_redone_as_one_change() -> None:
         assert len(list_applied(session)) == 3
 
 
-async def test_write_uses_the_selected_node_and_rejects_a_bad_path() -> None:
+async def test_write_key_and_menu_change_one_value_in_place_on_the_selected_node() -> None:
+    async with drive(open_sandbox(), (80, 24)) as user:
+        await user.press("n", "n", "w")
+        assert user.app.screen is user.simulator
+        await user.press("n", "enter")
+        await user.click_text("Write to /etc/pve on C")
+        session = user.workspace.session
+        assert [(type(each), each.node) for each in list_applied(session)] == [
+            (do.WriteInPlace, 2),
+            (do.WriteInPlace, 3),
+        ]
+        assert [each.content.splitlines()[0] for each in list_applied(session)] == ["cores: 4", "cores: 6"]
+        session.advance(SECOND)
+        assert [(len(write.changes), write.failed) for write in session.cursor.state.writes.values()] == [
+            (1, False)
+        ] * 2
+
+
+async def test_write_key_creates_a_guest_if_there_is_none() -> None:
     async with drive(TotemvizApp(session := started())) as user:
-        await user.press("n", "n", "w", "tab")
+        for _ in range(2):
+            await user.press("w")
+            session.advance(SECOND)
+        assert [type(each) for each in list_applied(session)] == [do.WriteFile, do.WriteInPlace]
+        assert not any(write.failed for write in session.cursor.state.writes.values())
+
+
+async def test_form_saves_a_file_on_the_selected_node_and_rejects_a_bad_path() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        await user.press("n", "n", "x", *"save", "enter", "tab")
         await user.submit("a/../b")
         assert not list_applied(session)
         await user.press("ctrl+u")
@@ -166,7 +194,7 @@ async def test_packet_in_flight_and_links_can_be_changed() -> None:
 async def test_change_in_the_past_creates_a_branch_that_can_be_compared_and_left() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         main = session.branch
-        await user.press("g", *"-1s", "enter", "w", "enter")
+        await user.press("g", *"-1s", "enter", "w")
         assert session.branch is not main
         await user.command("branches")
         await user.press("up", "c")

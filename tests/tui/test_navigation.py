@@ -260,7 +260,7 @@ async def test_click_outside_closes_a_menu_but_not_a_prompt() -> None:
         await user.press("s")
         await user.click(0, 1)
         assert user.app.screen is user.simulator
-        await user.press("w")
+        await user.press("x", *"save", "enter")
         await user.click(0, 1)
         assert "Path in /etc/pve" in user.text
 

@@ -96,7 +96,7 @@ async def test_track_offers_its_first_lesson(entries: list[str], lesson: str) ->
 @pytest.mark.slow
 async def test_work_is_autosaved_when_something_else_is_opened_and_can_be_resumed() -> None:
     async with drive(TotemvizApp(first := started())) as user:
-        await user.press("w", "enter", "3")
+        await user.press("w", "3")
         await user.command("sandbox")
         assert not user.workspace.simulation.world.applied
         await user.press("escape")
@@ -112,7 +112,7 @@ async def test_work_is_autosaved_when_something_else_is_opened_and_can_be_resume
 @pytest.mark.slow
 async def test_run_is_copied_as_a_string_and_saved_as_a_file() -> None:
     async with drive(TotemvizApp(started())) as user:
-        await user.press("w", "enter")
+        await user.press("w")
         await user.command("share")
         await user.press("enter")
         assert len(load_scenario_from_share_string(user.app.clipboard)[0].interventions) == 1

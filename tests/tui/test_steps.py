@@ -1,4 +1,4 @@
-"""The keys that step and play, and the subject that they follow."""
+"""The keys that step and play, and the picture that they follow."""
 
 from __future__ import annotations
 
@@ -50,17 +50,17 @@ async def list_states(user: User, key: str, count: int) -> list[State]:
     return states
 
 
-async def test_subject_changes_only_when_the_user_acts_or_asks() -> None:
+async def test_picture_changes_only_when_the_user_acts_or_asks() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
         await act(user, HANG, keeps_picture=True)
         assert (workspace.picture, workspace.step.kind) == (Picture.CARDS, StepKind.ACTION)
-        assert "v subject" in user.lines[-1]
+        assert "v ring" in user.lines[-1]
         moment = workspace.session.moment
         await user.press("v")
         assert (workspace.picture, workspace.session.moment) == (Picture.RING, moment)
 
-        await user.press("w", "enter")
+        await user.press("w", "right")
         assert workspace.picture is Picture.CARDS
         nodes = user.simulator.views.visible_content.scene.nodes
         assert nodes[1].corosync.detail and nodes[3].disk.state.kind == State.DISK_HUNG, "both are drawn"

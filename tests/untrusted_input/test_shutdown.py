@@ -108,8 +108,6 @@ def test_failed_autosave_warns_and_prints_share_string(tmp_path, options):
             terminal.wait_until_shown("measured model")
             terminal.wait_until_hidden(BOOTING_NOTICE)
             terminal.press("w")
-            terminal.wait_until_shown("Path in /etc/pve")
-            terminal.press("\r")
             terminal.wait_for_output("being saved")
             assert terminal.quit() == 0
         string = re.search(rb"totemviz1\.[\w-]+", terminal.output)

@@ -281,8 +281,6 @@ def check_sharing_and_resuming(user: BrowserUser) -> None:
     page.wait_for_selector(FREE_PLAY_SELECTOR)
     user.wait_for_text("Packet  Source")
     user.press("w")
-    user.wait_for_text("Path in /etc/pve")
-    user.press("Enter")
     user.wait_for_text("to see what happens")
     page.click("text=Resume a session")
     user.wait_for_text("enter resume")

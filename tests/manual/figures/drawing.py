@@ -27,7 +27,7 @@ Part: TypeAlias = CardRow | Panel | LayoutRow
 Focus: TypeAlias = Panel | str | int | tuple[Part | str, int]
 """What to outline: a panel, whatever has a glossary term as its tooltip, a node ID, or a (part or term, node ID)."""
 
-RING = tuple(row for row in LayoutRow if row not in (LayoutRow.QDEVICE, LayoutRow.TITLE, LayoutRow.GUARANTEES))
+RING = tuple(row for row in LayoutRow if row not in (LayoutRow.QDEVICE, LayoutRow.TITLE, LayoutRow.TRAIL))
 """The lines of the ring and the network."""
 
 COROSYNC = (pmxcfs.CPG, corosync.HEADER, corosync.ACTIVITY, corosync.QUEUE, corosync.STAGES, *RING)

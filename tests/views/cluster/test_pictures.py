@@ -33,7 +33,7 @@ from totemviz.model.steps.layers import ALL_LAYERS, PICTURE_LAYERS, SHOW_NAMES, 
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
-from totemviz.views.cluster.rows.pmxcfs import CHECKPOINT_BYTES
+from totemviz.views.cluster.rows.storage import CHECKPOINT_BYTES
 from totemviz.views.cluster.scene import TokenMotion
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
@@ -63,7 +63,7 @@ def get_context(situation: str) -> RenderContext:
         ("qdevice", SMALL, "fault"),
         ("five-split", SMALL, "fault"),
         ("hung-disk", PHONE, "auto"),
-        ("write-returned", LESSON, "checklist"),
+        ("write-returned", LESSON, "disk"),
     ],
     ids=lambda value: "x".join(map(str, value)) if isinstance(value, tuple) else value,
 )
@@ -115,10 +115,10 @@ def test_nodes_hold_still_through_a_write_an_isolation_and_a_reset():
     places = {}
     for _ in range(40):
         context = RenderContext(session, session.cursor_time_ns)
-        for subject, size in product(Picture, (SMALL, LARGE)):
-            canvas = draw_scene(build_scene(context, PICTURE_LAYERS[subject]), *size)
+        for picture, size in product(Picture, (SMALL, LARGE)):
+            canvas = draw_scene(build_scene(context, PICTURE_LAYERS[picture]), *size)
             regions = [(spot.nodeid, spot.region) for spot in canvas.hotspots if spot.nodeid][:3]
-            assert places.setdefault((subject, size), regions) == regions
+            assert places.setdefault((picture, size), regions) == regions
         session.advance(at(2))
     assert session.cursor.state.nodes[2].is_powered_off
 
@@ -147,15 +147,19 @@ def test_log_gauge_is_full_when_sqlite_calls_fsync_and_then_starts_over():
     writes = do.WriteFile(at=at(3), node=1, content="{n}" * 2000, count=400, interval=at(0.01))
     session = seek(simulate(3.1, writes, nodes=1), ev.FsyncStarted)
     assert 1 <= session.cursor.state.nodes[1].wal_bytes / CHECKPOINT_BYTES < 1.02
-    assert "checkpoint" in render(RenderContext(session, session.cursor_time_ns), SMALL, resolve_layers(["wal"]))
+    for file, is_copying in ("config.db-wal", False), ("config.db", True):
+        assert session.cursor.event.body.file == file
+        picture = render(RenderContext(session, session.cursor_time_ns), SMALL, resolve_layers(["wal"]))
+        assert "fsync" in picture and ("checkpoint" in picture) == is_copying
+        seek(session, ev.FsyncStarted)
     seek(session, ev.WriteFinished, times=2)
     assert session.cursor.state.nodes[1].wal_bytes / CHECKPOINT_BYTES < 0.1
 
 
-@pytest.mark.parametrize("subject", Picture)
-def test_broken_guarantee_is_shown_in_every_subject_and_the_others_are_hidden(subject):
+@pytest.mark.parametrize("picture", Picture)
+def test_broken_guarantee_is_shown_in_every_picture_and_the_others_are_hidden(picture):
     for size in SMALL, PHONE, LESSON:
-        canvas = draw_scene(build_scene(get_context("order-differs"), PICTURE_LAYERS[subject]), *size)
+        canvas = draw_scene(build_scene(get_context("order-differs"), PICTURE_LAYERS[picture]), *size)
         terms = {spot.term for spot in canvas.hotspots}
         assert "same order" in terms
         assert "none of your writes are lost" not in terms
@@ -168,9 +172,9 @@ def test_lost_write_and_differing_node_are_spelled_out_at_every_size(size):
 
 
 @pytest.mark.parametrize("size", [(200, 56), LARGE, (80, 19)], ids=str)
-def test_disk_is_a_side_branch_on_the_labeled_path_of_a_write(size):
-    picture = render(get_context("write"), size)
-    assert re.search(r"FUSE.*memdb.*│ *╰.*config\.db.*CPG.*corosync", picture, re.DOTALL)
+def test_card_has_the_places_of_a_value_in_order_with_the_fsync_line_between_the_last_two(size):
+    picture = render(get_context("write-returned"), size)
+    assert re.search(r"client.*pmxcfs.*│ +(page )?cache.*│─+ no fsync yet ─.*│ +disk.*corosync", picture, re.DOTALL)
 
 
 def test_file_contents_cannot_control_the_terminal_or_shift_the_picture():

@@ -38,7 +38,8 @@ def read_places(state: ClusterData, nodeid: int, line: WatchedLine) -> Places:
     if not state.is_simulated:
         return Places(memory, cache, disk)
     node = state.nodes[nodeid]
-    if node.dcdb_mode == "UPDATE" and node.fsync_since_ns >= 0:  # pmxcfs reports the leader's tree after the fsync.
+    is_committing = node.fsync_since_ns >= 0 and not node.only_wal_header_written
+    if node.dcdb_mode == "UPDATE" and is_committing:  # pmxcfs reports the leader's tree only after the fsync.
         cache = WatchedValue(Presence.UNKNOWN)
     written = [_read_written(write, line) for write in list_recent_writes(state, line)]
 

@@ -157,13 +157,9 @@ def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     if scene.qdevice:
         yield _Candidate(LayoutRow.QDEVICE, 0, 2)
     yield from _list_panels(scene)
-    yield _request_trail(scene)
-
-
-def _request_trail(scene: ClusterScene) -> _Candidate:
-    """Return the line of the trail, which gives way if a lesson is only about messages or about a single write."""
-    is_needed = scene.layers & _TRAIL_LAYERS or scene.marked_packets is not None
-    return _Candidate(LayoutRow.TRAIL, 1 if is_needed else 4)
+    # The trail gives way if a lesson is only about messages, or about a single write.
+    needs_trail = scene.layers & _TRAIL_LAYERS or scene.marked_packets is not None
+    yield _Candidate(LayoutRow.TRAIL, 1 if needs_trail else 4)
 
 
 def _select_rows(candidates: list[_Candidate], height: int) -> dict[_Part, int] | None:
@@ -222,7 +218,7 @@ def lay_out_round_ring(scene: ClusterScene, width: int, height: int) -> RoundLay
     min_height = max(6, len(scene.nodes) + 2) + measure_panel_below(scene.layers, width)
     if not _has_round_ring(scene, width) or height < min_height:
         return None
-    candidates = [_Candidate(LayoutRow.RING, 0, min_height), *_list_panels(scene), _request_trail(scene)]
+    candidates = [_Candidate(LayoutRow.RING, 0, min_height), *_list_panels(scene), _Candidate(LayoutRow.TRAIL, 3)]
     for row in range(min_height, MAX_ROUND_RING_HEIGHT):
         is_spare = row >= GOOD_ROUND_RING_HEIGHT + 2
         candidates.append(_Candidate(LayoutRow.RING, 9 if is_spare else 2))

@@ -188,8 +188,10 @@ class _SceneBuilder:
             pmxcfs=LayerLabels(
                 self._label_pmxcfs(node, statuses), write.label_temporary_file(), _label_block(statuses)
             ),
-            disk=LayerLabels(disk, label_disk_type(node), write.label_fsync_line(statuses, values)),
-            cpg=statuses.label_wait("▲", [Part.COROSYNC], [Part.PMXCFS, Part.DISK]) or write.label_cpg(),
+            disk=LayerLabels(
+                disk, label_disk_type(node), write.label_fsync_line(statuses, values) or statuses.label(Part.FSYNC)
+            ),
+            cpg=statuses.label_wait("┗", [Part.COROSYNC], [Part.PMXCFS, Part.DISK]) or write.label_cpg(),
             corosync=corosync.label(statuses),
             timeout=corosync.label_timeout(statuses),
             gap=corosync.gap,
@@ -229,7 +231,7 @@ class _SceneBuilder:
         if daemon := statuses.label(Part.HA_DAEMON):
             return daemon.add_prefix("✕ ")
         wait = statuses.label_wait("▼", [Part.WATCHDOG], [Part.LOCK, *_WRITE_PATH])
-        return wait and wait._replace(wordings=("▼ waits for the HA lock", "▼ waits for lock", "▼ waits"))
+        return wait and wait._replace(wordings=("▼ waits for the HA lock", "▼ waits for lock", "▼ needs lock", "▼"))
 
     def _label_held_lock(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
         if statuses.label_wait("", [Part.WATCHDOG], _WRITE_PATH):
@@ -242,9 +244,8 @@ class _SceneBuilder:
     def _label_waiting_writes(self, statuses: StatusLabels) -> Label:
         """Return what the visible rows above pmxcfs are waiting for, or `NO_LABEL`."""
         waiting = [Part.LOCK, Part.WATCHDOG] if Layer.LOCK in self._layers else []
-        if Layer.CLIENT in self._layers:
-            return statuses.label_wait("▼", [Part.CLIENT, *waiting], _WRITE_PATH)
-        return statuses.label_wait("▼", waiting, _WRITE_PATH) or statuses.label(Part.CLIENT).add_prefix("▼ ")
+        wait = statuses.label_wait("▼", [Part.CLIENT, *waiting], _WRITE_PATH)
+        return wait or statuses.label(Part.CLIENT).add_prefix("▼ ")
 
     # Rings
 

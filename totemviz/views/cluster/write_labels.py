@@ -181,7 +181,7 @@ class WriteLabels:
         if find_stall(self._state.spans, self._nodeid, Part.PMXCFS):
             return self._label_backlog(content if is_unapplied else "")
         if self._stage is WriteStage.DELIVERED:
-            return create_label("cpg_delivers", Tone.DATA, f"▲ {content} via CPG", "▲ via CPG", "▲ CPG", solid=True)
+            return create_label("cpg_delivers", Tone.DATA, f"┗ {content} via CPG", "┗ via CPG", "┗ CPG", solid=True)
         if write is self._own_write and write and change and change.submitted_ns >= 0 > change.seq and not write.failed:
             wordings = f"▼ {content} via CPG", "▼ via CPG", "▼ CPG"
             return create_label("cpg_queues", Tone.DATA, *wordings, solid=self._stage is WriteStage.QUEUED)
@@ -193,8 +193,8 @@ class WriteLabels:
         if not count:
             return NO_LABEL
         squares = "■" * min(count, MAX_QUEUE_SQUARES)
-        wordings = [f"▲ {squares} {count} queued", f"▲ {count} queued"]
+        wordings = [f"┗ {squares} {count} queued", f"┗ {count} queued"]
         if content:
             others = f" +{count - 1}" if count > 1 else ""
-            wordings[:0] = f"▲ {content}{others} queued", f"▲ {content}{others}"
+            wordings[:0] = f"┗ {content}{others} queued", f"┗ {content}{others}"
         return create_label("backlog", Tone.DATA, *wordings, solid=self._stage is WriteStage.DELIVERED)

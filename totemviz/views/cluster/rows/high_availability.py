@@ -28,7 +28,7 @@ def _draw_countdown(card: Card) -> None:
         card.put_connector(feed, "watchdog")
         return
     card.fill(watchdog)
-    end = card.put_connector(feed.narrow_to(card.width // 2) if feed.kind == "waits" else feed, "watchdog")
+    end = card.put_connector(feed.narrow_to(card.width // 2 + 1) if feed.kind == "waits" else feed, "watchdog")
     card.canvas.put_bar(end + 1, card.y, card.right - end - 2, 1 - watchdog.share, watchdog.tone)
 
 
