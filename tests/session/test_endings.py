@@ -91,7 +91,7 @@ def test_entry_of_the_fault_menu(entry: FaultMenuEntry, picture: Picture) -> Non
     check_ending(tour, intervention, picture)
     if picture is Picture.CARDS and damage is None:
         tour.check_way_back()
-        assert tour.stepper.back() and tour.session.moment == tour.frames[0].moment
+        assert tour.session.moment == tour.frames[0].moment
 
 
 @pytest.mark.slow

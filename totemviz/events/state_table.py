@@ -70,6 +70,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         is_moment: Whether the state has no duration. A moment doesn't replace the state of its part.
         is_outcome: Whether the state can be the result of an incident, and not only a step toward one.
         detail_matters: Whether reports with different details are different facts, which never share a card.
+        names_detail: Whether the step in which the state begins gives the detail in parentheses.
         after: How long the state must last to be notable, because a healthy cluster passes through it too.
         spread: How much later other nodes can enter or leave the state for the same reason, and still share a step.
         is_erratic: Whether the state's effects come and go, so that the cluster might never settle.
@@ -99,6 +100,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     is_moment: bool = False
     is_outcome: bool = True
     detail_matters: bool = False
+    names_detail: bool = False
     after: Duration = Duration(0)
     spread: Duration = Duration(0)
     is_erratic: bool = False

@@ -49,6 +49,7 @@ class FileSync(NamedTuple):
             left out.
         update_count: The number of entries that the leader has sent, without the root.
         finished_ns: The time at which the leader sent its last update, or -1.
+        earlier_outdated: The (node ID, version) pairs that were outdated in earlier synchronizations of the same ring.
     """
 
     membership: Membership
@@ -58,6 +59,18 @@ class FileSync(NamedTuple):
     updates: tuple[str, ...] = ()
     update_count: int = 0
     finished_ns: int = -1
+    earlier_outdated: frozenset[tuple[int, TreeVersion]] = frozenset()
+
+    @property
+    def outdated_versions(self) -> frozenset[tuple[int, TreeVersion]]:
+        """The (node ID, version) pairs of the nodes that have announced another version than the leader."""
+        best = self.versions.get(self.leader)
+        return frozenset(pair for pair in self.versions.items() if best not in (None, pair[1]))
+
+    @property
+    def is_retry(self) -> bool:
+        """Whether all outdated nodes have failed to adopt the leader's tree before, as with a full disk."""
+        return bool(self.outdated_versions) and self.outdated_versions <= self.earlier_outdated
 
     @property
     def has_differences(self) -> bool:
@@ -70,9 +83,8 @@ class FileSync(NamedTuple):
         return bool(self.leader) and (self.finished_ns >= 0 or self.update_count > 0 or not is_comparing)
 
     def list_outdated(self) -> list[int]:
-        """Return the IDs of the nodes that have announced another version than the leader."""
-        best = self.versions.get(self.leader)
-        return [nodeid for nodeid, version in sorted(self.versions.items()) if best not in (None, version)]
+        """Return the IDs of the nodes in `outdated_versions`, in order."""
+        return sorted(nodeid for nodeid, _ in self.outdated_versions)
 
     def list_updated(self, nodes: Mapping[int, NodeSnapshot], *, is_simulated: bool) -> list[int]:
         """Return the IDs of the nodes that are known to have adopted the leader's tree."""
@@ -107,7 +119,9 @@ def advance_sync(sync: FileSync | None, message: Message, group: Collection[int]
     """
     for content in message.contents:
         if content.purpose is Purpose.SYNC_START:
-            sync = FileSync(message.membership, tuple(sorted(group or message.membership.members)), {})
+            participants = tuple(sorted(group or message.membership.members))
+            earlier = sync.earlier_outdated | sync.outdated_versions if sync else frozenset()
+            sync = FileSync(message.membership, participants, {}, earlier_outdated=earlier)
         elif sync is not None and content.is_complete:
             sync = _add_content(sync, message.sender, content, time_ns)
     return sync

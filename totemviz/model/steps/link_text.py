@@ -46,7 +46,14 @@ def describe_link(step: Step, state: ClusterState, phraser: Phraser) -> tuple[st
     is_on_time = step.moment.time_ns - max(times_ns) <= MAX_UNDATED_NS
     if is_on_time and step.waited_ns >= SECOND and state.has_times:
         clause = f"{format_duration(step.waited_ns)} later, {clause}"
-    return clause, _date_change(step, state, times_ns), [*filter(None, details)]
+    return clause, [*_name_detail(step), *_date_change(step, state, times_ns)], [*filter(None, details)]
+
+
+def _name_detail(step: Step) -> list[str]:
+    """Return a note such as `writing config.db-wal`, if the state asks for one and all its spans agree."""
+    details = {span.status.detail for span in step.spans}
+    is_named = step.kind is StepKind.BEGINS and step.spans[0].row.names_detail and len(details) == 1
+    return [*filter(None, details)] if is_named else []
 
 
 def _date_change(step: Step, state: ClusterState, times_ns: Sequence[int]) -> list[str]:

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from totemviz.events import events as ev
 from totemviz.events.message_contents import BACKGROUND_PURPOSES, FOREGROUND_PURPOSES, MessageContent, Purpose
+from totemviz.events.state_table import Severity
 from totemviz.events.status import State
 from totemviz.events.timeline import Timeline
 from totemviz.model.state.cluster import ClusterState
@@ -39,7 +40,7 @@ STALL_FACTOR = 1.25
 
 def choose_followed_purposes(layers: frozenset[Layer], *, has_foreground: bool) -> frozenset[Purpose]:
     """Return the purposes of the messages that get steps. Background messages do only if there are no others."""
-    if Layer.FILE in layers:  # The picture of a write draws no other messages.
+    if Layer.FILE in layers:  # The cards draw no other messages.
         return frozenset({Purpose.FILE_CHANGE})
     return FOREGROUND_PURPOSES if has_foreground else FOREGROUND_PURPOSES | BACKGROUND_PURPOSES
 
@@ -138,6 +139,8 @@ class RecordedStages:
             is_step = self.focus.has_visits and event.body.lasted_ns != ev.UNKNOWN
             return _create_step(event, StepKind.EVENT) if is_step else None
         stage = find_stage(self.state, self.focus)
+        if self._tells_cascade():
+            return stage if stage is not None and stage.kind is StepKind.SYNC else None
         is_phase = stage is not None and stage.kind is StepKind.MEMBERSHIP
         if self._is_repair_failing() and not is_phase:
             return None
@@ -149,6 +152,13 @@ class RecordedStages:
             return self._filter_visit_stage(stage)
         kind = self._classify_packet(event)
         return None if kind is None else _create_step(event, kind)
+
+    def _tells_cascade(self) -> bool:
+        """Return whether the cards show a fault, which the steps of the cluster's own writes would bury."""
+        if Layer.FILE not in self.focus.layers or not self.focus.has_visits:
+            return False
+        problems = self.state.spans.list_problems(self.state.time_ns)
+        return any(span.row.severity is Severity.FAULT for span in problems)
 
     def _is_repair_failing(self) -> bool:
         """Return whether the aru has been stuck for so long that further laps only repeat the request."""

@@ -39,7 +39,7 @@ def find_resync_stage(state: ClusterState) -> ResyncStage | None:
     if event is None or not isinstance(event.body, MessagesMulticast | DfsmModeChanged | ChangeCommitted):
         return None
     sync = state.find_file_sync(event.node, state.time_ns)
-    if sync is None or not sync.leader:
+    if sync is None or not sync.leader or sync.is_retry:
         return None
     others = [state.nodes[nodeid] for nodeid in sync.list_outdated() if nodeid != event.node and nodeid in state.nodes]
     match event.body:
@@ -82,7 +82,7 @@ def describe_resync_stage(state: ClusterState) -> list[str]:
     names = format_nodes(state, outdated)
     match find_resync_stage(state):
         case ResyncStage.COMPARED:
-            return ["The nodes compare their versions of /etc/pve.", _describe_versions(state, sync)]
+            return ["The nodes compare their versions of /etc/pve.", *_describe_versions(state, sync)]
         case ResyncStage.LEADER_CHOSEN:
             return [f"{leader} leads the resync, because it has the highest version.", *_describe_tie(state, sync)]
         case ResyncStage.SENT:
@@ -91,16 +91,16 @@ def describe_resync_stage(state: ClusterState) -> list[str]:
     return [f"{names} now {verb} the same files as {leader}.", "The leader's files replace the outdated ones."]
 
 
-def _describe_versions(state: ClusterState, sync: FileSync) -> str:
+def _describe_versions(state: ClusterState, sync: FileSync) -> list[str]:
     holders: dict[int, list[int]] = {}
     for nodeid, tree in sorted(sync.versions.items()):
         holders.setdefault(tree.version, []).append(nodeid)
-    clauses = (
+    clauses = [
         f"{format_nodes(state, nodeids)} {pluralize(nodeids, 'has', 'have')} version {version}"
         for version, nodeids in sorted(holders.items(), reverse=True)
         if version >= 0
-    )
-    return f"{', and '.join(clauses)}."
+    ]
+    return [f"{', and '.join(clauses)}."] if clauses else []
 
 
 def _describe_tie(state: ClusterState, sync: FileSync) -> list[str]:

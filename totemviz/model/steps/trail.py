@@ -151,7 +151,7 @@ class _Trail:
         return [crumb for crumb in crumbs if crumb.text]
 
     def _find_cause(self, change: _Change) -> _Change | None:
-        """Return the most direct cause of a change, which is the latest one."""
+        """Return the most direct cause of a change, which is the latest one. A recovery without one follows its start."""
         span = change.spans[0]
         causes = [self._spans[cause] for cause in span.causes]
         if not change.is_end:
@@ -159,7 +159,7 @@ class _Trail:
         if span.ended_by:
             return _Change([self._spans[span.ended_by[-1]]])
         recovered = [cause for cause in causes if cause.has_recovered and (cause.end_id or 0) < (span.end_id or 0)]
-        return _Change(recovered[-1:], is_end=True) if recovered else None
+        return _Change(recovered[-1:], is_end=True) if recovered else _Change(change.spans)
 
     def _describe(self, change: _Change, named: int) -> Crumb:
         """Return the entry for a change. `named` is the ID of the node of the previous entry."""

@@ -51,6 +51,9 @@ def is_at_write_stop(state: ClusterState, layers: frozenset[Layer]) -> bool:
         return is_effective and _has_all_members(state, step.node, change.durable)
     if step.stage is WriteStage.APPLIED and Layer.DISK not in layers:  # Only the value shows the progress.
         return is_effective
+    if step.node == write.node and step.stage in (WriteStage.APPLIED, WriteStage.CACHED):
+        # Only pmxcfs shows the temporary file. Its rename moves the value through all places.
+        return is_effective or step.stage is WriteStage.APPLIED
     is_held_up = step.stage is WriteStage.DELIVERED and find_stall(state.spans, step.node, Part.PMXCFS)
     if step.node == write.node or is_held_up:
         return _carries_content(write, change)

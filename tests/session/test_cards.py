@@ -1,0 +1,150 @@
+"""What the cards and the trail show while the user steps through a write, a stall, and a resync."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+import pytest
+
+from tests.session.test_endings import start
+from tests.session.tour import Frame, Tour
+from totemviz.events.status import State
+from totemviz.model.steps.layers import Picture
+from totemviz.model.steps.step import StepKind
+from totemviz.session.actions import apply_actions_job, show_actions
+from totemviz.session.jobs import run_job
+from totemviz.sim import interventions as do
+from totemviz.tui.faults.suggested_write import suggest_write
+from totemviz.units import SECOND, Duration
+from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.drawing.context import RenderContext
+
+OLD = "cores: 2"
+NEW = "cores: 4"
+STALL = do.StallDisk(node=3, duration=Duration(30 * SECOND))
+
+
+def read_scene(tour: Tour) -> ClusterScene:
+    context = RenderContext(tour.session, tour.session.cursor_time_ns, step=tour.stepper.step)
+    return build_scene(context, tour.stepper.layers)
+
+
+def read_values(tour: Tour, nodeid: int) -> tuple[str, ...]:
+    return tuple(value.wordings[0] for value in read_scene(tour).nodes[nodeid].values)
+
+
+def write(tour: Tour, nodeid: int) -> None:
+    tour.act(suggest_write(tour.session.cursor.state, nodeid))
+
+
+def step_to(tour: Tour, goal: StepKind | State) -> Frame:
+    for _ in range(30):
+        tour.forward()
+        step = tour.frames[-1].step
+        if goal in (step.kind, *(span.state for span in step.spans)):
+            return tour.frames[-1]
+    raise AssertionError(f"no step for {goal}")
+
+
+def step_to_ok(tour: Tour) -> None:
+    while any(each.finished_ns < 0 for each in tour.session.cursor.state.writes.values()):
+        tour.forward()
+
+
+@pytest.mark.parametrize(
+    ("model", "at_ok"),
+    [("measured", (NEW, NEW, OLD)), pytest.param("article", (NEW, NEW, NEW), marks=pytest.mark.slow)],
+)
+def test_new_value_moves_down_one_place_at_a_time(model: str, at_ok: tuple[str, ...]) -> None:
+    tour = start(Picture.CARDS, host_model=model)
+    write(tour, 2)
+    seen = {}
+    while not tour.stepper.is_at_outcome:
+        (progress,) = tour.session.cursor.state.writes.values()
+        seen.setdefault(progress.finished_ns >= 0, []).append(read_values(tour, 2))
+        tour.forward()
+    assert seen[True][0] == at_ok
+    distinct = list(dict.fromkeys(seen[False] + seen[True]))
+    assert distinct == [(OLD, OLD, OLD), (NEW, OLD, OLD), (NEW, NEW, OLD), (NEW, NEW, NEW)]
+
+
+def test_power_cut_on_all_nodes_is_one_step_that_leaves_only_the_old_value() -> None:
+    tour = start(Picture.CARDS)
+    write(tour, 1)
+    step_to_ok(tour)
+    tour.forward()
+    show_actions(tour.stepper, run_job(apply_actions_job(tour.session, [do.CutPower(node=each) for each in (1, 2, 3)])))
+    assert [span.node for span in tour.stepper.step.spans] == [1, 2, 3]
+    assert {read_values(tour, nodeid) for nodeid in (1, 2, 3)} == {("erased", "erased", OLD)}
+    assert read_scene(tour).nodes[1].client.state.kind == "client_ok"
+
+
+def test_write_that_is_still_in_flight_survives_a_reboot_of_its_writer() -> None:
+    tour = start(Picture.CARDS)
+    write(tour, 1)
+    step_to_ok(tour)
+    tour.act(do.CutPower(node=1))
+    tour.act(do.StartNode(node=1))
+    tour.session.advance(15 * SECOND)
+    assert read_values(tour, 1)[0] == NEW
+    assert State.WRITE_LOST not in {span.state for span in tour.session.cursor.state.spans}
+
+
+def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queue_up() -> None:
+    tour = start(Picture.CARDS)
+    tour.act(STALL)
+    blocked = step_to(tour, State.PMXCFS_BLOCKED)
+    assert "config.db-wal" in blocked.headline[0]
+    assert all("hangs" in picture and "fsync" not in picture for picture in blocked.pictures)
+    step_to(tour, StepKind.UNAFFECTED_TOKEN)
+    assert read_scene(tour).nodes[3].has_turn
+    step_to(tour, State.WATCHDOG_OVERDUE)
+    write(tour, 1)
+    while NEW not in read_scene(tour).nodes[3].cpg.wordings[0]:
+        tour.forward()
+    assert [read_values(tour, nodeid)[0] for nodeid in (1, 3)] == [NEW, OLD]
+    assert [step.kind for step in tour.steps].count(StepKind.UNAFFECTED_TOKEN) == 1
+
+
+def test_stall_in_the_article_model_blocks_an_fsync_and_the_token() -> None:
+    tour = start(Picture.CARDS, host_model="article")
+    tour.act(STALL)
+    assert all("fsync" in picture for picture in step_to(tour, State.TOKEN_STUCK).pictures)
+    assert StepKind.UNAFFECTED_TOKEN not in {step.kind for step in tour.steps}
+    expected = "disk", "fsync", "pmxcfs", "corosync", "token"
+    assert all(part in crumb.text for part, crumb in zip(expected, read_scene(tour).trail, strict=True))
+
+
+@pytest.mark.parametrize("picture", Picture)
+def test_trail_is_drawn_at_every_step_of_a_fault_and_starts_at_its_root(picture: Picture) -> None:
+    tour = start(picture)
+    tour.act(do.CutLinks(nodes=(3,)))
+    trails = []
+    for _ in range(12):
+        tour.forward()
+        trail = read_scene(tour).trail
+        assert all(trail[0].text in each for each in tour.frames[-1].pictures)
+        trails.append([crumb.text for crumb in trail])
+    assert {trail[0] for trail in trails} == {"C isolated"}
+    assert sum(before != after for before, after in pairwise(trails)) >= 6
+
+
+@pytest.mark.parametrize(("count", "away"), [(3, 1), pytest.param(5, 4, marks=pytest.mark.slow)])
+def test_resync_compares_versions_chooses_a_leader_and_sends_the_value(count: int, away: int) -> None:
+    tour = start(Picture.CARDS, nodes=count)
+    tour.act(do.CutLinks(nodes=(away,)))
+    step_to(tour, State.WATCHDOG_OVERDUE)
+    write(tour, 2)
+    step_to_ok(tour)
+    tour.act(do.RestoreLinks())
+    stages = []
+    for _ in range(4):
+        step_to(tour, StepKind.SYNC)
+        scene = read_scene(tour)
+        leaders = [nodeid for nodeid, node in scene.nodes.items() if "leader" in node.version.wordings[0]]
+        is_value_sent = any(NEW in packet.label.wordings for packet in scene.packets)
+        stages.append((leaders, is_value_sent, read_values(tour, away)[0]))
+        assert all(node.version for node in scene.nodes.values())
+    leader = 2 if away == 1 else 1
+    assert stages == [([], False, OLD), ([leader], False, OLD), ([leader], True, OLD), ([leader], False, NEW)]
