@@ -16,7 +16,7 @@ from operator import attrgetter
 
 from totemviz.events.actions import get_action_row, measure_action_ns
 from totemviz.events.events import Event, EventId, Intervened, NodeAdded
-from totemviz.events.status import State, Status
+from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.model.state.settling import QUIET_NS
 from totemviz.model.state.spans import Span, SpanLog
@@ -41,12 +41,14 @@ class Cascade:
         timeline: The events, which can still grow.
         links: The cascade links so far, in order. New events with the same timestamp can extend the last one.
         due_ns: When the next wave stops waiting, or None if there is none. There might be no event at that time.
+        troubled_parts: The kinds of parts that have reported anything but a neutral state so far.
     """
 
     def __init__(self, timeline: Timeline) -> None:
         self.timeline = timeline
         self.links: list[Step] = []
         self.due_ns: int | None = None
+        self.troubled_parts: set[Part] = set()
         self._spans = SpanLog()
         self._event_count = 0
         self._waves: list[Wave] = []
@@ -140,6 +142,7 @@ class Cascade:
                 return
             self._read_end(previous, moment)
         if not span.is_neutral:
+            self.troubled_parts.add(span.status.part)
             self._read_start(previous, span, moment)
 
     def _continue_problem(self, previous: Span, span: Span) -> bool:

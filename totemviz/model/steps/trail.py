@@ -77,6 +77,11 @@ def _has_entry(link: Step) -> bool:
     return action is None or get_action_row(action).card is not None
 
 
+def _is_alike(first: Span, second: Span) -> bool:
+    """Return whether two spans are the same change on different nodes."""
+    return (first.state, first.status.name) == (second.state, second.status.name)
+
+
 class _Change(NamedTuple):
     """Spans in the same state that begin together or, if `is_end`, that end together."""
 
@@ -151,11 +156,13 @@ class _Trail:
         return [crumb for crumb in crumbs if crumb.text]
 
     def _find_cause(self, change: _Change) -> _Change | None:
-        """Return the most direct cause of a change, which is the latest one. A recovery without one follows its start."""
+        """Return the most direct cause of a change. A recovery without a cause follows its own start."""
         span = change.spans[0]
         causes = [self._spans[cause] for cause in span.causes]
         if not change.is_end:
-            return _Change([causes[-1]]) if causes else None
+            latest = [self._spans[cause] for each in change.spans for cause in each.causes[-1:]]
+            alike = [cause for cause in latest if _is_alike(cause, latest[0])]
+            return _Change(alike) if alike else None
         if span.ended_by:
             return _Change([self._spans[span.ended_by[-1]]])
         recovered = [cause for cause in causes if cause.has_recovered and (cause.end_id or 0) < (span.end_id or 0)]
@@ -179,7 +186,7 @@ class _Trail:
         assert action is not None
         if get_action_row(action).card is None:  # This is ordinary use, such as a write.
             return ""
-        if spans[1:]:
+        if len({span.node for span in spans}) > 1:
             action = apply_to_nodes(action, sorted({span.node for span in spans}))
         return " ".join(describe_action_card(action, self._name_nodes))
 

@@ -37,16 +37,12 @@ def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span], now
         if healthy := [name for name in running if state.spans.get_state(WORLD, Part.GUEST, name) is State.OK]:
             wordings[:0] = map(", ● ".join, product(wordings, _list_names(healthy)))
         return status._replace(wordings=(*wordings, status.wordings[-1]))
-    if not state.guests and state.spans.get_state(nodeid, Part.DISK) is State.UNKNOWN:  # The host isn't in sight.
-        return create_label("unknown", Tone.FAINT, "?")
-    return create_label("guests", Tone.TEXT, *_list_names(running)).add_prefix("● ") if running else NO_LABEL
+    is_shown = running and not state.nodes[nodeid].is_powered_off
+    return create_label("guests", Tone.TEXT, *_list_names(running)).add_prefix("● ") if is_shown else NO_LABEL
 
 
 def _list_hosts(state: ClusterState, guest: GuestSnapshot) -> Collection[int]:
-    """Return the nodes on which to show a guest.
-
-    After a node fails, its guest is still shown there until a later step reports the guest's outage.
-    """
+    """Return the nodes on which to show a guest. A guest that has stopped stays until a step reports its outage."""
     span = state.spans.get_current(WORLD, Part.GUEST, guest.name)
     return guest.runs_on or (span.status.peers if span and span.state is State.OK else ())
 

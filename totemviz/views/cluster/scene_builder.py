@@ -22,6 +22,7 @@ from totemviz.model.steps.step import Step, StepKind
 from totemviz.model.steps.trail import Crumb, list_trail
 from totemviz.protocols.totem.states import COMMIT, RECOVERY
 from totemviz.session.pictures import choose_opening_picture
+from totemviz.session.session import Session
 from totemviz.units import MS
 from totemviz.views.cluster import ha_labels, network_labels, version_labels
 from totemviz.views.cluster.corosync_labels import (
@@ -72,12 +73,15 @@ def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, p
     return highlight_link(scene, context.step) if context.step and context.step.spans else scene
 
 
-def _find_absent_layers(state: ClusterState) -> set[Layer]:
-    """Return the layers that the cluster isn't known to have."""
+def _find_absent_layers(session: Session) -> set[Layer]:
+    """Return the layers that the cluster isn't known to have. For HA, all of a recording counts, so no node moves."""
+    state = session.cursor.state
     absent: set[Layer] = set()
-    watchdogs = (span for span in state.spans if span.status.part in (Part.WATCHDOG, Part.LOCK, Part.HA))
-    has_ha = any(node.lrm_state for node in state.nodes.values()) or not all(span.is_neutral for span in watchdogs)
-    if not (state.guests or has_ha):
+    cascade = session.cascade
+    if state.is_recorded:
+        cascade.read_until(session.now_ns)
+    has_lrm = any(node.lrm_state for node in state.nodes.values())
+    if not (state.guests or has_lrm or cascade.troubled_parts & {Part.WATCHDOG, Part.LOCK, Part.HA}):
         absent |= HA_LAYERS
     if not state.is_simulated:  # A recording shows neither the page cache nor the disk.
         absent |= {Layer.DISK, Layer.WAL}
@@ -112,7 +116,7 @@ class _SceneBuilder:
         self._state = state
         self._now_ns = max(context.now_ns, state.time_ns)
         self._is_lesson = context.in_lesson or layers not in PICTURE_LAYERS.values()
-        self._absent = layers & _find_absent_layers(state)
+        self._absent = layers & _find_absent_layers(context.session)
         self._layers = layers - self._absent
         self._label_layers = self._layers - _find_distracting_layers(state, self._layers, context.step)
         self._rings = group_rings(state)
@@ -235,11 +239,10 @@ class _SceneBuilder:
 
     def _label_held_lock(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
         if statuses.label_wait("", [Part.WATCHDOG], _WRITE_PATH):
-            return ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.PROBLEM)
-        if self._is_lesson or self._context.selected_node == node.info.nodeid:
-            return ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.FAINT)
-        # If the watchdog's state is known, a lock that has never been reported isn't in use.
-        return statuses.label_if_unknown(Part.WATCHDOG) and statuses.label_if_unknown(Part.LOCK)
+            age = ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.PROBLEM)
+            return age or create_label("lock_age", Tone.PROBLEM, "waits")
+        is_wanted = self._is_lesson or self._context.selected_node == node.info.nodeid
+        return ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.FAINT) if is_wanted else NO_LABEL
 
     def _label_waiting_writes(self, statuses: StatusLabels) -> Label:
         """Return what the visible rows above pmxcfs are waiting for, or `NO_LABEL`."""
