@@ -12,8 +12,10 @@ from totemviz.lessons.dials.experiment import Experiment
 from totemviz.model.debugger.conditions import Condition, compile_condition
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.kept_copies import CopyStatus, get_copy_status
+from totemviz.model.state.places import Places, read_places
 from totemviz.model.state.token import TokenVisit
-from totemviz.model.state.watched_values import read_watched_value
+from totemviz.model.state.watched_line import WatchedValue
+from totemviz.model.state.watched_values import find_watched_line
 from totemviz.model.steps.layers import ROUND_RING_LAYERS, Picture, resolve_layers
 from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.totem.effects import Log
@@ -34,14 +36,13 @@ B = 2
 C = 3
 SEARCH_LIMIT_NS = 200 * SECOND
 
-VM_100 = """
-ha = { guests = { 100 = 1 }, managed = false }
-interventions = [{ at = "2s", action = "write_in_place", node = 1, content = "cores: 2\\nmemory: 2048\\n" }]
-"""
-"""Scenario settings that show the memory of VM 100 on every node.
+UNCHANGED_VM_100 = "ha = { guests = { 100 = 1 }, managed = false }\n"
+"""Scenario settings that show the number of cores of VM 100 on every node."""
 
-The first write after a start also syncs the header of the write-ahead log, so it happens before the figure begins.
+VM_100 = f"""{UNCHANGED_VM_100}
+interventions = [{{ at = "2s", action = "write_in_place", node = 1, content = "cores: 2\\nmemory: 2048\\n" }}]
 """
+"""The same settings with a first write, which the figure doesn't show because it also syncs the write-ahead log."""
 
 HA_GUESTS = "ha = { nodes = [1, 2, 3] }\n"
 """Scenario settings that run the HA-managed VMs 110, 120, and 130 on the nodes A, B, and C."""
@@ -175,10 +176,24 @@ class Story:
         return (self.session.cursor_time_ns - self._intervened_ns) / SECOND
 
     @property
-    def memory(self) -> tuple[int, ...]:
-        """The memory of VM 100 in the files of each node, or 0 for a node that has no files."""
-        lines = (read_watched_value(self.state, nodeid).text for nodeid in sorted(self.state.nodes))
-        return tuple(int(line.removeprefix("memory: ") or 0) for line in lines)
+    def values(self) -> tuple[int, ...]:
+        """The watched number in pmxcfs on each node, or 0 for a node that has no files."""
+        return tuple(_read_number(places.memory) for places in self._list_places())
+
+    @property
+    def cached_values(self) -> tuple[int, ...]:
+        """The watched number in the page cache of each node, or 0 for a node that is offline."""
+        return tuple(_read_number(places.cache) for places in self._list_places())
+
+    @property
+    def disk_values(self) -> tuple[int, ...]:
+        """The watched number on the disk of each node."""
+        return tuple(_read_number(places.disk) for places in self._list_places())
+
+    def _list_places(self) -> list[Places]:
+        line = find_watched_line(self.state)
+        assert line is not None
+        return [read_places(self.state, nodeid, line) for nodeid in sorted(self.state.nodes)]
 
     def has_logged(self, nodeid: int, text: str) -> bool:
         """Return whether a node has logged a message with this text since the latest call of `do`."""
@@ -208,6 +223,10 @@ class Story:
         return {nodeid for nodeid in world.hosts if world.guests.is_running(f"vm:{vmid}", nodeid)}
 
 
-def set_memory(nodeid: int, memory: int) -> AnyIntervention:
-    """Return an intervention that changes the memory of VM 100 with a single message."""
-    return WriteInPlace(node=nodeid, content=f"cores: 2\nmemory: {memory}\n")
+def _read_number(value: WatchedValue) -> int:
+    return int(value.text.partition(":")[2] or 0)
+
+
+def set_cores(nodeid: int, cores: int) -> AnyIntervention:
+    """Return an intervention that changes the number of cores of VM 100 with a single message."""
+    return WriteInPlace(node=nodeid, content=f"cores: {cores}\nmemory: 2048\n")

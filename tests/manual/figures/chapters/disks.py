@@ -2,29 +2,30 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.story import HA_GUESTS, VM_100, A, B, C, Story, set_memory
+from tests.manual.figures.story import HA_GUESTS, UNCHANGED_VM_100, VM_100, A, B, C, Story, set_cores
 from totemviz.events.status import Part, State
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.experiment import Experiment
 from totemviz.sim import interventions as do
-from totemviz.views.cluster.rows import corosync, gather_sets, pmxcfs
+from totemviz.views.cluster.layout import LayoutRow
+from totemviz.views.cluster.rows import corosync, gather_sets, pmxcfs, storage
 from totemviz.views.cluster.rows.high_availability import LOCK, WATCHDOG
-from totemviz.views.cluster.rows.value import NOTICE, VALUE
 
 HANG_DISK = do.InjectDiskFault(node=C, fault="stuck")
 
 
 def tell_article_model(story: Story) -> None:
-    story.start('host_model = "article"', at_s=3)
-    story.show("disk", hide=[VALUE, NOTICE])
-    story.do(HANG_DISK, do.WriteFile(node=A))
+    story.start(f'{VM_100}host_model = "article"', at_s=3)
+    story.show("disk")
+    story.do(HANG_DISK, set_cores(A, 4))
     story.run_until("happened(fsync_started, C)")
     story.step(
-        "In the **article model**, each write needs an `fsync` on each node. The disk on node C hangs, so C's call "
-        "doesn't return.",
+        "In the **article model**, each write needs an `fsync` on each node. The disk on node C hangs, so the new "
+        "value can't cross the fsync line there.",
+        story.cached_values[-1] == 4 and story.disk_values[-1] == 2,
         story.session.scenario.host_model == "article",
         "node(C).fsync >= 0s",
-        focus=[(pmxcfs.DISK, C)],
+        focus=[(storage.LINE, C), (storage.DISK, C)],
     )
     story.wait(2)
     story.step(
@@ -42,21 +43,24 @@ def tell_article_model(story: Story) -> None:
 
 def tell_hung_disk(story: Story) -> None:
     story.start(f"seed = 7\n{HA_GUESTS}", at_s=18.5)  # This run is close to the median of the measured ones.
-    story.show("disk", "watchdog", "lock", hide=[VALUE, NOTICE, corosync.ACTIVITY, corosync.QUEUE])
+    story.show("disk", "watchdog", "lock", hide=[corosync.ACTIVITY, corosync.QUEUE])
     story.do(HANG_DISK)
     story.run_until("node(C).blocked > 500ms")
     story.step(
-        "In the **measured model**, the disk on node C hangs again. Within seconds, pmxcfs blocks while it writes to "
-        "config.db.",
+        "In the **measured model**, the disk on node C hangs again. Within seconds, pmxcfs blocks. The call that "
+        "hangs is a write to the log of config.db, not an `fsync`.",
+        story.state.nodes[C].last_wrote_wal and story.state.nodes[C].fsync_since_ns < 0,
         story.elapsed_s < 10,
-        focus=[(pmxcfs.HEADER, C), (pmxcfs.DISK, C)],
+        focus=[(pmxcfs.NOTE, C), (storage.LINE, C)],
     )
     story.wait(15)
     story.run_until("happened(token_received, C)")
     story.step(
-        "Corosync doesn't wait for pmxcfs, so C keeps passing the token. To A and B, the node looks healthy.",
+        "Corosync doesn't wait for pmxcfs. It queues the messages and keeps passing the token, so C looks healthy to "
+        "A and B.",
+        story.state.files.count_backlog(C) > 0,
         "every(members == 3) and token.node == C and node(C).blocked > 15s",
-        focus=[(corosync.HEADER, C)],
+        focus=[(pmxcfs.CPG, C), (corosync.HEADER, C)],
     )
     story.wait(20)
     story.step(
@@ -126,36 +130,40 @@ def tell_slow_node(story: Story) -> None:
     story.show("client", "disk", hide=[corosync.ACTIVITY, corosync.QUEUE])
     story.do(HANG_DISK)
     story.wait(8)
-    story.do(set_memory(C, 4096))
+    story.do(set_cores(C, 4))
     story.wait(5)
     story.step(
-        "The disk on node C hangs, and pmxcfs blocks. A client on C has been waiting for 5 seconds.",
+        "The disk on node C hangs. All nodes have applied a write from C, but C's pmxcfs blocks while it stores the "
+        "change. The client has been waiting for 5 seconds.",
+        story.values == (4, 4, 4) and story.cached_values == (4, 4, 2),
         "not write(2).done and node(C).blocked > 4s",
         round(story.elapsed_s) == 5,
         focus=[(pmxcfs.CLIENT, C)],
     )
-    story.do(set_memory(A, 8192))
-    story.run_until("write(3).applied == 2")
+    story.do(set_cores(A, 8))
+    story.run_until("write(3).applied == 2", "happened(change_committed, B)")
     story.step(
-        "A write on A still succeeds within a millisecond, because A doesn't wait for C to apply it.",
+        "A write on A still succeeds within a millisecond, because A doesn't wait for C to apply it. On C, the "
+        "change waits in a queue.",
+        story.values == (8, 8, 4),
         "write(3).done and not write(3).failed and write(3).age < 1ms",
-        focus=[(pmxcfs.CLIENT, A)],
+        focus=[(pmxcfs.CLIENT, A), (pmxcfs.CPG, C)],
     )
     story.wait(1)
     story.do(do.RepairDisk(node=C))
     story.run_until("write(3).applied == 3")
     story.wait(0.1)
     story.step(
-        "The disk responds again. Corosync has queued the messages for C's pmxcfs, which now applies them in order.",
-        story.memory == (8192, 8192, 8192),
+        "The disk responds again. C's pmxcfs applies the queued messages in order, and its client gets an OK.",
+        story.values == (8, 8, 8),
         "write(2).done",
-        focus=[(VALUE, C)],
+        focus=[(pmxcfs.HEADER, C)],
     )
 
 
 def tell_ring_id(story: Story) -> None:
-    story.start(at_s=20)
-    story.show("disk", hide=[VALUE, NOTICE, gather_sets.SETS, corosync.QUEUE])
+    story.start(UNCHANGED_VM_100, at_s=20)
+    story.show("disk", hide=[pmxcfs.FUSE, pmxcfs.NOTE, gather_sets.SETS, corosync.QUEUE, LayoutRow.TRAIL])
     story.do(do.StopClusterServices(node=A))
     story.wait(5)
     story.do(HANG_DISK)
@@ -163,7 +171,7 @@ def tell_ring_id(story: Story) -> None:
     story.step(
         "The disk on node C hangs while A's cluster services are stopped. B and C still pass the token.",
         "not node(A).corosync and node(B).members == 2 and node(C).members == 2 and token.age < 1s",
-        focus=[(pmxcfs.DISK, C)],
+        focus=[(storage.LINE, C), (storage.DISK, C)],
     )
     story.do(do.StartNode(node=A))
     story.run_until("node(C).blocked > 500ms")

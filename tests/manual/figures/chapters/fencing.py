@@ -39,12 +39,14 @@ def tell_fencing(story: Story) -> None:
         focus=[(GUESTS, C)],
     )
     story.run_until("happened(watchdog_expired, C)")
+    story.wait(0.1)
     story.step(
         "About 60 seconds after the last renewal, the watchdog expires. The reset is now certain.",
         60 <= story.elapsed_s <= 62,
         focus=[(WATCHDOG, C)],
     )
     story.run_until("happened(guest_stopped, C)")
+    story.wait(0.1)
     story.step(
         "About 10 seconds later, the watchdog resets C, which stops VM 130. C has **fenced** itself, well before its "
         "lock expires.",
@@ -58,7 +60,7 @@ def tell_fencing(story: Story) -> None:
 def tell_failover(story: Story) -> None:
     # The times depend on when in their rounds the HA services notice the failure. This run is like the measured ones.
     story.start('ha = { nodes = [3], boot_time = "2min" }', at_s=23.5)
-    story.show("quorum", "guests", "lock", hide=_DETAILS)
+    story.show("quorum", "guests", "lock", hide=[*_DETAILS, LayoutRow.TRAIL])
     story.do(do.CutLinks(nodes=(C,)))
     story.run_until("node(A).members == 2", "happened(sync_completed, B)")
     story.step(

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from tests.manual.figures.drawing import COROSYNC
-from tests.manual.figures.story import VM_100, A, B, C, Story, set_memory
+from tests.manual.figures.story import VM_100, A, B, C, Story, set_cores
 from totemviz.sim import interventions as do
 from totemviz.units import SECOND, Duration
+from totemviz.views.cluster.layout import LayoutRow
 from totemviz.views.cluster.panels.order_log import ORDER_LOG
-from totemviz.views.cluster.rows import corosync
-from totemviz.views.cluster.rows.pmxcfs import CLIENT, CPG, FUSE
-from totemviz.views.cluster.rows.value import NOTICE, VALUE
+from totemviz.views.cluster.rows import corosync, pmxcfs
 
 
 def tell_paused_node(story: Story) -> None:
@@ -34,12 +33,12 @@ def tell_paused_node(story: Story) -> None:
 
 def tell_virtual_synchrony(story: Story) -> None:
     story.start(VM_100)
-    story.show("pmxcfs", "order", "configurations", hide=[NOTICE, *COROSYNC])
-    story.do(do.DropMessage(target=C), set_memory(A, 4096))
+    story.show("pmxcfs", "order", "configurations", hide=[pmxcfs.NOTE, *COROSYNC, LayoutRow.TRAIL])
+    story.do(do.DropMessage(target=C), set_cores(A, 4))
     story.run_until("write(2).applied == 2")
     story.step(
         "Node A sends message 43. B delivers it, but the packet for C is lost.",
-        story.memory == (4096, 4096, 2048),
+        story.values == (4, 4, 2),
         "node(B).aru == 43",
         focus=[ORDER_LOG],
     )
@@ -47,15 +46,15 @@ def tell_virtual_synchrony(story: Story) -> None:
     story.wait(2)
     story.step(
         "A loses power, and the token stops before C can request the message. B and C now have different histories.",
-        story.memory[1:] == (4096, 2048),
+        story.values[1:] == (4, 2),
         "token.lost",
-        focus=[(VALUE, B), (VALUE, C)],
+        focus=[(pmxcfs.HEADER, B), (pmxcfs.HEADER, C)],
     )
     story.run_until("write(2).applied == 3")
     story.step(
         "During recovery, B resends its copy. Both nodes deliver 43 **before** the membership change, so they enter "
         "the new membership with the same history.",
-        story.memory[1:] == (4096, 4096),
+        story.values[1:] == (4, 4),
         "node(B).members == 2 and node(C).members == 2",
         focus=[ORDER_LOG],
     )
@@ -63,30 +62,30 @@ def tell_virtual_synchrony(story: Story) -> None:
 
 def tell_lost_write(story: Story) -> None:
     story.start(VM_100, at_s=45)
-    details = [FUSE, CPG, corosync.ACTIVITY, corosync.QUEUE]
+    details = [pmxcfs.FUSE, pmxcfs.CPG, corosync.ACTIVITY, corosync.QUEUE]
     story.show("client", "messages", hide=details)
-    story.do(do.DropMessage(), set_memory(A, 4096))
+    story.do(do.DropMessage(), set_cores(A, 4))
     story.run_until("write(2).done")
     story.step(
         "Node A sends a change, but the packets for both B and C are lost. A delivers its own message and answers "
         "**OK**.",
         "not write(2).failed",
-        story.memory == (4096, 2048, 2048),
-        focus=[(CLIENT, A)],
+        story.values == (4, 2, 2),
+        focus=[(pmxcfs.CLIENT, A)],
     )
     story.do(do.CutPower(node=A))
     story.wait(2)
     story.step(
         "A loses power before it can resend the message. No running node has a copy.",
         "write(2).delivered == 1",
-        story.memory[1:] == (2048, 2048),
+        story.values[1:] == (2, 2),
     )
     story.wait(8)
     story.show("client", "quorum", hide=details)
     story.step(
         "B and C keep quorum and continue with the old value. The write was acknowledged, but it is lost.",
         "node(B).quorate and node(B).members == 2",
-        story.memory[1:] == (2048, 2048),
+        story.values[1:] == (2, 2),
         bool(story.state.files.lost_writes),
-        focus=[(VALUE, B), (VALUE, C)],
+        focus=[(pmxcfs.HEADER, B), (pmxcfs.NOTE, B), (pmxcfs.HEADER, C), (pmxcfs.NOTE, C)],
     )

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.story import VM_100, A, B, C, Story, set_memory
+from tests.manual.figures.story import UNCHANGED_VM_100, VM_100, A, B, C, Story, set_cores
 from totemviz.sim import interventions as do
+from totemviz.views.cluster.layout import LayoutRow
 from totemviz.views.cluster.panels.commit_token import MEMBERSHIP_CHANGE
+from totemviz.views.cluster.rows import pmxcfs
 from totemviz.views.cluster.rows.corosync import ACTIVITY, QUEUE
 from totemviz.views.cluster.rows.gather_sets import SETS
-from totemviz.views.cluster.rows.pmxcfs import CLIENT, CPG
-from totemviz.views.cluster.rows.value import NOTICE, VALUE
 
 
 def tell_membership(story: Story) -> None:
     story.start(VM_100)
-    story.show("membership")
+    story.show("membership", hide=[LayoutRow.TRAIL])
     story.do(do.CutPower(node=C))
     story.wait(2)
     story.step(
@@ -69,8 +69,8 @@ def tell_membership(story: Story) -> None:
 
 
 def tell_partition(story: Story) -> None:
-    story.start(VM_100)
-    story.show("quorum", "client", hide=[NOTICE, CPG, ACTIVITY, QUEUE])
+    story.start(UNCHANGED_VM_100)
+    story.show("quorum", "client", hide=[pmxcfs.CPG, ACTIVITY, QUEUE, LayoutRow.TRAIL])
     story.wait(11)
     story.step(
         "Each node has one **vote**. While all nodes are connected, their membership has all three votes.",
@@ -85,34 +85,34 @@ def tell_partition(story: Story) -> None:
         "rings == 2 and node(A).quorate and node(A).votes == 2 and not node(C).quorate",
         focus=["quorum"],
     )
-    story.do(set_memory(C, 8192))
-    story.run_until("write(2).done")
+    story.do(set_cores(C, 8))
+    story.run_until("write(1).done")
     story.step(
         "An admin on C tries to change VM 100. The write fails, because `/etc/pve` is read-only without quorum.",
-        "write(2).failed",
-        story.memory == (2048, 2048, 2048),
-        focus=[(CLIENT, C)],
+        "write(1).failed",
+        story.values == (2, 2, 2),
+        focus=[(pmxcfs.CLIENT, C)],
     )
-    story.do(set_memory(A, 4096))
-    story.run_until("write(3).applied == 2")
+    story.do(set_cores(A, 4))
+    story.run_until("write(2).done and write(2).applied == 2")
     story.step(
         "A write on A succeeds. C's copy is now outdated, but it has no conflicting change.",
-        "write(3).done and not write(3).failed",
-        story.memory == (4096, 4096, 2048),
-        focus=[(VALUE, A), (VALUE, B)],
+        "write(2).done and not write(2).failed",
+        story.values == (4, 4, 2),
+        focus=[(pmxcfs.HEADER, A), (pmxcfs.HEADER, B)],
     )
     story.do(do.RestoreLinks())
     story.wait(5)
     story.step(
         "The network is repaired, and the rings merge. C regains quorum and catches up.",
         "rings == 1 and every(quorate)",
-        story.memory == (4096, 4096, 4096),
-        focus=[(VALUE, C)],
+        story.values == (4, 4, 4),
+        focus=[(pmxcfs.HEADER, C)],
     )
 
 
 def tell_qdevice(story: Story) -> None:
-    rows = [ACTIVITY, QUEUE]
+    rows = [ACTIVITY, QUEUE, LayoutRow.TRAIL]
     story.start("cluster = { nodes = 2 }", at_s=3)
     story.show("quorum", hide=rows)
     story.do(do.CutPower(node=B))

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.story import VM_100, A, B, C, Story, set_memory
+from tests.manual.figures.story import VM_100, A, B, C, Story
 from totemviz.sim import interventions as do
 from totemviz.units import US, Duration
 from totemviz.views.cluster.layout import LayoutRow
 from totemviz.views.cluster.panels.kept_copies import COPIES
 from totemviz.views.cluster.panels.order_log import ORDER_LOG
+from totemviz.views.cluster.rows import pmxcfs
 from totemviz.views.cluster.rows.corosync import QUEUE
-from totemviz.views.cluster.rows.pmxcfs import CPG
-from totemviz.views.cluster.rows.value import NOTICE, VALUE
+
+_MEMORY = VM_100 + 'watch = { file = "100.conf", line = "memory" }\n'
+"""Scenario settings that show the memory of VM 100, as the lessons and puzzles about Totem do."""
+
+
+def _set_memory(nodeid: int, memory: int) -> do.AnyIntervention:
+    return do.WriteInPlace(node=nodeid, content=f"cores: 2\nmemory: {memory}\n")
 
 
 def _delay_message(story: Story, sender: int, target: int) -> None:
@@ -22,51 +28,51 @@ def _delay_message(story: Story, sender: int, target: int) -> None:
 def _lose_message_to_c(story: Story) -> None:
     """Change the memory on A, and run until A has passed the token on after sending a message that C will miss."""
     story.run_until("happened(token_received, B)")
-    story.do(do.DropMessage(target=C), set_memory(A, 4096))
+    story.do(do.DropMessage(target=C), _set_memory(A, 4096))
     story.run_until("happened(datagram_dropped, C)", "happened(token_passed, A)")
 
 
 def tell_disagreement(story: Story) -> None:
-    story.start(VM_100 + "cluster = { nodes = 2 }\nrules = { total_order = false }", at_s=3)
-    story.show("value", hide=[NOTICE, LayoutRow.RING, LayoutRow.TAGS, LayoutRow.RETURN])
+    story.start(_MEMORY + "cluster = { nodes = 2 }\nrules = { total_order = false }", at_s=3)
+    story.show("value", hide=[LayoutRow.RING, LayoutRow.TAGS, LayoutRow.RETURN])
     story.step(
         "Nodes A and B each have a copy of the configuration of VM 100. In this cluster, a node applies each change as "
         "soon as it arrives.",
-        story.memory == (2048, 2048),
+        story.values == (2048, 2048),
     )
     story.run_until("happened(token_received, B)")
-    story.do(set_memory(A, 4096), set_memory(B, 8192))
+    story.do(_set_memory(A, 4096), _set_memory(B, 8192))
     _delay_message(story, A, B)
     story.run_until("happened(change_committed, A)")
     story.step(
         "An admin on A sets the memory to 4096. A applies the change and sends it to B, but it hasn't arrived yet.",
-        story.memory == (4096, 2048),
-        focus=[(VALUE, A)],
+        story.values == (4096, 2048),
+        focus=[(pmxcfs.HEADER, A)],
     )
     _delay_message(story, B, A)
     story.run_until("happened(change_committed, B)")
     story.step(
         "Meanwhile, an admin on B sets the memory to 8192. B applies that change and sends it to A.",
-        story.memory == (4096, 8192),
-        focus=[(VALUE, B)],
+        story.values == (4096, 8192),
+        focus=[(pmxcfs.HEADER, B)],
     )
     story.run_until("happened(change_committed, B)")
     story.step(
         "A's change reaches B. It is the last one to arrive there, so it overwrites 8192.",
-        story.memory == (4096, 4096),
-        focus=[(VALUE, B)],
+        story.values == (4096, 4096),
+        focus=[(pmxcfs.HEADER, B)],
     )
     story.run_until("happened(change_committed, A)")
     story.step(
         "B's change reaches A. It is the last one to arrive there, so it overwrites 4096.",
-        story.memory == (8192, 4096),
-        focus=[(VALUE, A)],
+        story.values == (8192, 4096),
+        focus=[(pmxcfs.HEADER, A)],
     )
     story.wait(0.002)
     story.step(
         "No packet was lost, and both nodes applied both changes. However, they applied them in a **different order**, "
         "so their copies now disagree.",
-        story.memory == (8192, 4096),
+        story.values == (8192, 4096),
         "write(2).applied == 2 and write(3).applied == 2",
     )
 
@@ -90,15 +96,15 @@ def tell_token(story: Story) -> None:
 
 
 def tell_order(story: Story) -> None:
-    story.start(VM_100)
-    story.show("pmxcfs", "order", hide=[NOTICE, CPG])
+    story.start(_MEMORY)
+    story.show("pmxcfs", "order", hide=[pmxcfs.NOTE, pmxcfs.CPG, LayoutRow.TRAIL])
     story.run_until("happened(token_received, B)")
-    story.do(set_memory(A, 4096), set_memory(B, 8192))
+    story.do(_set_memory(A, 4096), _set_memory(B, 8192))
     story.run_until("happened(token_received, C)")
     story.step(
         "The two admins try again. This time, neither node applies its change yet. Each change waits in a **send "
         "queue** for the token.",
-        story.memory == (2048, 2048, 2048),
+        story.values == (2048, 2048, 2048),
         "node(A).queue == 1 and node(B).queue == 1",
         focus=[(QUEUE, A), (QUEUE, B)],
     )
@@ -120,13 +126,13 @@ def tell_order(story: Story) -> None:
         "B reads 43 from the token, so its own change becomes message 44. That settles the order, although B hasn't "
         "received 43 yet.",
         "token.seq == 44 and node(B).queue == 0 and node(B).aru == 42",
-        story.memory == (4096, 2048, 4096),
+        story.values == (4096, 2048, 4096),
     )
     story.run_until("write(3).applied == 2")
     story.step(
         "A and C deliver 43 and then 44. B doesn't have 43 yet, so it **holds back** 44, even though that is its own "
         "message.",
-        story.memory == (8192, 2048, 8192),
+        story.values == (8192, 2048, 8192),
         "node(B).aru == 42 and node(B).seq == 44",
         focus=[ORDER_LOG],
     )
@@ -134,15 +140,15 @@ def tell_order(story: Story) -> None:
     story.step(
         "The late packet arrives, and B delivers 43 and then 44. All nodes have applied the changes in the **same "
         "order**, so their copies match.",
-        story.memory == (8192, 8192, 8192),
-        focus=[(VALUE, A), (VALUE, B), (VALUE, C)],
+        story.values == (8192, 8192, 8192),
+        focus=[(pmxcfs.HEADER, A), (pmxcfs.HEADER, B), (pmxcfs.HEADER, C)],
     )
 
 
 def tell_four_stages(story: Story) -> None:
-    story.start(VM_100)
+    story.start(_MEMORY)
     story.show("stages", "aru", "slots")
-    story.do(set_memory(B, 4096))
+    story.do(_set_memory(B, 4096))
     story.run_until("happened(token_received, B)")
     story.step(
         "**Receive.** Node B accepts the token and reads its fields. B would ignore a duplicate.",
@@ -170,7 +176,7 @@ def tell_four_stages(story: Story) -> None:
 
 
 def tell_lost_packet(story: Story) -> None:
-    story.start(VM_100)
+    story.start(_MEMORY)
     story.show("order", "slots")
     _lose_message_to_c(story)
     story.step(
@@ -200,13 +206,13 @@ def tell_lost_packet(story: Story) -> None:
     story.run_until("write(2).applied == 3")
     story.step(
         "C receives 43 and delivers it. The loss delayed the change on C, but the order is the same on all nodes.",
-        story.memory == (4096, 4096, 4096),
+        story.values == (4096, 4096, 4096),
         focus=[ORDER_LOG],
     )
 
 
 def tell_aru(story: Story) -> None:
-    story.start(VM_100)
+    story.start(_MEMORY)
     story.show("copies")
     _lose_message_to_c(story)
     story.step(
@@ -263,7 +269,7 @@ def tell_aru(story: Story) -> None:
 
 
 def tell_one_reading(story: Story) -> None:
-    story.start(VM_100 + "rules = { second_aru_reading = false }")
+    story.start(_MEMORY + "rules = { second_aru_reading = false }")
     story.show("copies")
     _lose_message_to_c(story)
     story.run_until("happened(token_received, B)")
