@@ -56,6 +56,7 @@ def test_site_works_in_chromium(site: Path, tmp_path: Path, sent_bytes: list[int
         check_dialogs_on_a_phone(user)
         check_lesson_on_a_phone(user)
         check_experiments_on_a_phone(user)
+        check_form_on_a_phone(user)
         check_log_scrolls_on_a_phone(user)
         check_puzzle_on_a_phone(user)
         user.page.set_viewport_size({"width": 1280, "height": 800})
@@ -163,13 +164,6 @@ def check_dialogs_on_a_phone(user: BrowserUser) -> None:
     page.tap("#menu >> text=How a cluster stays in sync")
     page.tap("#dialog >> text=Recovering from packet loss")
     user.wait_for_text(find_lesson("lost-packet").steps[0].title)
-    page.tap("#more")
-    page.tap("#toolbar >> text=Write file")
-    page.get_by_label("Path in /etc/pve").wait_for()
-    check_buttons_fit_a_finger(user, "#dialog")
-    user.check_accessibility()
-    page.tap("#dialog >> text=cancel")
-    page.wait_for_selector("#dialog", state="hidden")
 
 
 def check_lesson_on_a_phone(user: BrowserUser) -> None:
@@ -219,6 +213,18 @@ def check_experiments_on_a_phone(user: BrowserUser) -> None:
     choose("pve3", "Cut the power")
     user.wait_for_text("powered off")
     step_until("token was lost")
+
+
+def check_form_on_a_phone(user: BrowserUser) -> None:
+    page = user.page
+    user.tap_terminal_text("pve1")
+    page.tap("#dialog >> text=More…")
+    page.tap("#dialog >> text=Save a file in /etc/pve")
+    page.get_by_label("Path in /etc/pve").wait_for()
+    check_buttons_fit_a_finger(user, "#dialog")
+    user.check_accessibility()
+    page.tap("#dialog >> text=cancel")
+    page.wait_for_selector("#dialog", state="hidden")
 
 
 def check_log_scrolls_on_a_phone(user: BrowserUser) -> None:

@@ -28,7 +28,7 @@ def expect_step(figure: Any, number: int, caption: str, memory: list[int]) -> No
     expect(figure.locator("text:visible", has_text="Step")).to_have_text([f"Step {number} of 6"])
     expect(figure.get_by_role("slider")).to_have_value(str(number))
     expect(figure.locator("p")).to_contain_text(caption)
-    texts = figure.locator("text:visible", has_text=re.compile(r"^(memory: )?\d{4}$")).all()
+    texts = figure.locator("text:visible", has_text=re.compile(r"^([AB] )?(memory: )?\d{4}$")).all()
     in_reading_order = sorted(texts, key=lambda text: [int(text.get_attribute(axis)) for axis in "yx"])
     assert [int(text.text_content()[-4:]) for text in in_reading_order] == memory
 
