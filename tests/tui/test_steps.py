@@ -59,6 +59,7 @@ async def test_picture_changes_only_when_the_user_acts_or_asks() -> None:
         moment = workspace.session.moment
         await user.press("v")
         assert (workspace.picture, workspace.session.moment) == (Picture.RING, moment)
+        assert "v cards" in user.lines[-1] and "page cache" not in user.text
 
         await user.press("w", "right")
         assert workspace.picture is Picture.CARDS

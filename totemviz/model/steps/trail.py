@@ -210,7 +210,7 @@ class _Trail:
             if change.seq >= 0:
                 yield Crumb("multicast")
             elif change.submitted_ns >= 0:
-                yield Crumb("waits for the token")
+                yield Crumb("send queue")
         for change in write.list_effective_changes()[-1:]:
             nodes = self._state.nodes
             if in_ram := sorted(nodeid for nodeid in change.applied if not nodes[nodeid].is_powered_off):

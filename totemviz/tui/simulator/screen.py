@@ -232,6 +232,8 @@ class SimulatorScreen(WorkspaceScreen):
             if self.page is Page.CLUSTER:
                 self.workspace.switch_picture()
             self.action_show(Page.CLUSTER)
+            self.workspace.show_notice("")
+            self.redraw()
 
     def action_zoom(self) -> None:
         if isinstance(view := self.views.visible_content, Navigable) and (notice := view.zoom()):

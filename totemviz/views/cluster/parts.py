@@ -195,12 +195,19 @@ class Card:
         if term:
             self.canvas.explain(x, y, width, term)
 
-    def put_rail(self) -> None:
-        """Draw the line between pmxcfs and corosync in all lines of the row. It lights up while it is in use."""
+    def put_rail(self, *, is_top: bool = False) -> None:
+        """Draw the line between pmxcfs and corosync in all lines of the row. It lights up while it is in use.
+
+        `is_top` marks the row next to pmxcfs, which gets the arrowhead of anything on its way there.
+        """
         cpg = self.node.cpg
+        stroke, tone = "│", Tone.LINE
+        if cpg.kind not in ("", "waits_for_disk"):
+            stroke = "▲" if is_top and cpg.kind != "cpg_queues" else "┃"
+            tone = cpg.tone
         if Layer.COROSYNC in self.scene.layers and not self.node.is_offline:
             for y in range(self.y, self.y + self.height):
-                self.canvas.put(self.x + 1, y, "┃" if cpg else "│", cpg.tone if cpg else Tone.LINE)
+                self.canvas.put(self.x + 1, y, stroke, tone)
 
     def put_connector(self, label: Label, term: str) -> int:
         """Draw a label between two layers, and return the column after it. `term` is the entry for the tooltip."""

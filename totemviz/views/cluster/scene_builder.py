@@ -195,7 +195,7 @@ class _SceneBuilder:
             disk=LayerLabels(
                 disk, label_disk_type(node), write.label_fsync_line(statuses, values) or statuses.label(Part.FSYNC)
             ),
-            cpg=statuses.label_wait("┗", [Part.COROSYNC], [Part.PMXCFS, Part.DISK]) or write.label_cpg(),
+            cpg=_label_corosync_wait(statuses) or write.label_cpg(),
             corosync=corosync.label(statuses),
             timeout=corosync.label_timeout(statuses),
             gap=corosync.gap,
@@ -328,12 +328,18 @@ class _SceneBuilder:
         return TokenScene(TokenMotion.IN_FLIGHT, position.node, tags, progress)
 
 
+def _label_corosync_wait(statuses: StatusLabels) -> Label:
+    """Return what a blocked corosync waits for. The disk is just above it, and the line to pmxcfs passes the disk."""
+    wait = statuses.label_wait("▲", [Part.COROSYNC], [Part.DISK])
+    return statuses.label_wait("┗", [Part.COROSYNC], [Part.PMXCFS]) or (wait and wait._replace(kind="waits_for_disk"))
+
+
 def _label_block(statuses: StatusLabels) -> Label:
     """Return a label if pmxcfs is blocked by its disk."""
     wait = statuses.label_wait("▼", [Part.PMXCFS], [Part.DISK])
     is_blocked = wait and statuses.label(Part.PMXCFS).kind == State.PMXCFS_BLOCKED
     return (
-        wait._replace(wordings=("▼ blocked by the disk", "▼ blocked by disk", "▼ blocked")) if is_blocked else NO_LABEL
+        wait._replace(wordings=("blocked by the disk", "blocked by disk", "blocked")) if is_blocked else NO_LABEL
     )
 
 

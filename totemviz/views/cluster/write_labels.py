@@ -161,7 +161,7 @@ class WriteLabels:
         if span := statuses.find_wait_for_disk():
             is_log_write = span.status.part is Part.PMXCFS and node.last_wrote_wal
             call = "fsync" if is_syncing else "log write" if is_log_write else "write"
-            wordings = f"{span.status.detail or call} hangs", f"{call} hangs", "hangs"
+            wordings = f"{span.status.detail or call} hangs", f"{call} hangs", f"{call.split()[-1]} hangs", "hangs"
             return create_label("call_hangs", Tone.PROBLEM, *wordings)
         if is_syncing:
             return create_label("fsync", Tone.DATA, "▼ fsync", solid=self._stage is WriteStage.SYNCING)

@@ -66,9 +66,7 @@ def _draw_header(card: Card) -> None:
 
 def _draw_note(card: Card) -> None:
     """Draw the most urgent fact about pmxcfs and its files."""
-    card.put_rail()
-    if card.node.cpg and card.node.cpg.kind != "cpg_queues":  # The arrowhead is next to pmxcfs, not to the disk.
-        card.canvas.put(card.x + 1, card.y, "▲", card.node.cpg.tone)
+    card.put_rail(is_top=True)
     state, activity, wait = card.node.pmxcfs
     own_state = NO_LABEL if _is_state_in_header(card) else state
     labels = (

@@ -26,11 +26,11 @@ def draw_value(card: Card, value: Label) -> None:
     """Draw a value at the right edge of the current row. A new value has the color of its writer."""
     width = measure_values(card)
     x = card.right - width
-    text = value.fit(width)
+    text = value.fit(width - 1)
     if value.solid:
         card.canvas.put(x, card.y, " " * width, Tone.INK, value.tone)
     color = Tone.INK if value.solid else value.tone
-    card.canvas.put(x + (width - cell_len(text)) // 2, card.y, text, color, bold=value.kind == "new_value")
+    card.canvas.put(x + (width - cell_len(text) + 1) // 2, card.y, text, color, bold=value.kind == "new_value")
     card.canvas.explain(x, card.y, width, "watched line")
 
 
