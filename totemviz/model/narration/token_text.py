@@ -89,13 +89,14 @@ def _describe_retransmit_check(state: ClusterState, nodeid: int, check: totem.Re
 
 def _describe_multicast(state: ClusterState, visit: TokenVisit, multicast: totem.MessagesMulticast) -> list[str]:
     node = format_node(state, visit.node)
+    # The send queue counts whole messages, as the picture does. `multicast.queued` counts their fragments.
+    waiting = describe_full_window(state, state.nodes[visit.node].queue if multicast.queued > 0 else 0)
     if multicast.count:
         sent = f"{node} multicasts {name_messages(multicast.seqs)} to all {name_peer(state, visit.node)}s."
-        details = describe_full_window(state, multicast.queued) or describe_contents(state, visit.node, multicast.seqs)
-        return [sent, *details]
+        return [sent, *(waiting or describe_contents(state, visit.node, multicast.seqs))]
     if multicast.queued > 0:
         blocked = f"{node} can't send, because the flow control window is full."
-        return [blocked, *describe_full_window(state, multicast.queued)]
+        return [blocked, *waiting]
     if visit.sent_count:
         return [f"{node} has nothing new to send."]
     return [f"{node} has nothing to send."]
