@@ -48,8 +48,9 @@ async def test_later_step_shows_the_effect_of_its_fault_and_offers_the_compariso
     async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_demo(scenario))) as user:
         await user.wait_until(lambda: user.workspace.has_session and not user.workspace.is_booting)
         await user.settle()
-        assert "article" not in user.text, "no disk has a fault yet"
-        await user.press("right")
+        while user.workspace.session.cursor_time_ns < HANG.at:  # The write has steps of its own.
+            assert "article" not in user.text, "no disk has a fault yet"
+            await user.press("right")
         assert user.simulator.views.visible_content.scene.nodes[3].disk.state.kind == State.DISK_HUNG
         assert "c article model" in user.lines[-1]
 

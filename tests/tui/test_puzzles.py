@@ -175,9 +175,16 @@ async def test_the_web_page_gets_a_button_for_every_choice() -> None:
 
 
 @pytest.mark.slow
+async def test_cards_show_the_whole_value_on_a_phone() -> None:
+    async with drive(open_level("break-order"), (45, 30)) as user:
+        await solve(user, "break-order")
+        assert user.lines[user.find("≠")[1]].split() == ["4096", "≠", "8192", "≠", "4096"]
+
+
+@pytest.mark.slow
 async def test_the_sandbox_can_switch_a_rule_off_and_on() -> None:
     async with drive(TotemvizApp(started()), (80, 24)) as user:
-        await user.press("w", "enter", "right")
+        await user.press("w", "right")
         for is_missing in (True, False):
             await user.command("rules")
             await user.click_text("Quorum")

@@ -196,7 +196,7 @@ class _Trail:
         """Return how far the user's latest write has come, unless another action has followed it."""
         state = self._state
         write = next(reversed(state.writes.values()), None)
-        if write is None or Layer.FILE not in focus.layers or is_background(state, write):
+        if write is None or not focus.has_places or is_background(state, write):
             return []
         is_superseded = 0 <= write.finished_ns < state.last_intervention_ns and state.write_step is None
         return [] if is_superseded else list(self._iter_write_stages(write))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from itertools import pairwise, product
+from itertools import chain, pairwise, product
 
 from totemviz.events.events import NORMAL_DELAY_NS
 from totemviz.events.message_contents import Purpose
@@ -83,7 +83,8 @@ def _label_message(state: ClusterState, progress: MulticastProgress, layers: Col
         contents = format_value(read_watched_value(state, message.sender)) or contents[0], *contents
     seq = shorten_seq(progress.seq)
     number = f"{seq} again" if len(progress.send_event_ids) > 1 else seq
-    wordings = *(f"{number}: {content}" for content in contents), f"message {number}", number, seq
+    shortest = chain.from_iterable(map(list_line_wordings, contents[-1:]))
+    wordings = *(f"{number}: {content}" for content in (*contents[:-1], *shortest)), f"message {number}", number, seq
     if Layer.PMXCFS in layers and contents:  # The cards follow the content, and the ring follows the numbers.
         numbered = wordings[:1] if Layer.SEQ in layers and not contents[1:] else ()
         wordings = *numbered, *contents, *list_line_wordings(contents[-1])

@@ -115,7 +115,8 @@ class _SceneBuilder:
         self._phase = phase
         self._state = state
         self._now_ns = max(context.now_ns, state.time_ns)
-        self._is_lesson = context.in_lesson or layers not in PICTURE_LAYERS.values()
+        self._has_chosen_layers = layers not in PICTURE_LAYERS.values()
+        self._is_lesson = context.in_lesson or self._has_chosen_layers
         self._absent = layers & _find_absent_layers(context.session)
         self._layers = layers - self._absent
         self._label_layers = self._layers - _find_distracting_layers(state, self._layers, context.step)
@@ -188,7 +189,7 @@ class _SceneBuilder:
             feed=self._label_feed(statuses),
             lock=statuses.label(Part.LOCK) or statuses.label_lock_timeout() or self._label_held_lock(node, statuses),
             client=write.label_client(),
-            fuse=write.label_fuse() or self._label_waiting_writes(statuses),
+            fuse=self._label_fuse(write, statuses),
             pmxcfs=LayerLabels(
                 self._label_pmxcfs(node, statuses), write.label_temporary_file(), _label_block(statuses)
             ),
@@ -223,7 +224,7 @@ class _SceneBuilder:
         if Layer.SYNC not in self._layers:
             return NO_LABEL
         role = version_labels.label_sync_role(self._state, node, self._now_ns)
-        return role or (version_labels.label_version(node) if self._is_lesson else NO_LABEL)
+        return role or (version_labels.label_version(node) if self._has_chosen_layers else NO_LABEL)
 
     def _label_calm_watchdog(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
         is_wanted = self._is_lesson or self._context.selected_node == node.info.nodeid
@@ -244,11 +245,13 @@ class _SceneBuilder:
         is_wanted = self._is_lesson or self._context.selected_node == node.info.nodeid
         return ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.FAINT) if is_wanted else NO_LABEL
 
-    def _label_waiting_writes(self, statuses: StatusLabels) -> Label:
-        """Return what the visible rows above pmxcfs are waiting for, or `NO_LABEL`."""
+    def _label_fuse(self, write: WriteLabels, statuses: StatusLabels) -> Label:
+        """Return the call of a visible client, or what the visible rows above pmxcfs are waiting for."""
         waiting = [Part.LOCK, Part.WATCHDOG] if Layer.LOCK in self._layers else []
+        call = write.label_fuse() if Layer.CLIENT in self._layers else NO_LABEL
         wait = statuses.label_wait("▼", [Part.CLIENT, *waiting], _WRITE_PATH)
-        return wait or statuses.label(Part.CLIENT).add_prefix("▼ ")
+        labels = call, wait, statuses.label(Part.CLIENT).add_prefix("▼ ")
+        return next(filter(None, labels), NO_LABEL)
 
     # Rings
 

@@ -80,7 +80,8 @@ def _describe(scene: ClusterScene, ring: RingScene) -> _Contents:
         return _Contents(create_label("no_token", Tone.FAINT, "no token" if state.is_simulated else "token not seen"))
     title = create_label("token", token.tone, _TOKEN_TITLES[token.motion].format(format_node(state, token.node)))
     visit = state.visit
-    if visit is None or visit.node != token.node or token.motion not in (TokenMotion.VISITING, TokenMotion.IN_FLIGHT):
+    is_moving = token.motion in (TokenMotion.VISITING, TokenMotion.IN_FLIGHT)
+    if visit is None or visit.node != token.node or not is_moving or state.token.resends:  # A resend isn't a visit.
         return _Contents(title, ring.token_fields)
     if token.motion is TokenMotion.VISITING and visit.passed and not visit.passed.held:
         title = create_label("token", token.tone, f"◆ token leaves {format_node(state, token.node)}")

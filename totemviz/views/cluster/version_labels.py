@@ -39,4 +39,5 @@ def label_sync_role(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Lab
 def label_version(node: NodeSnapshot) -> Label:
     """Return a node's current version, or `NO_LABEL` if that is unknown."""
     is_known = node.version >= 0 and node.pmxcfs_alive
-    return create_label("version", Tone.DIM, f"version {node.version}", term="leader") if is_known else NO_LABEL
+    wordings = f"version {node.version}", f"v{node.version}"
+    return create_label("version", Tone.DIM, *wordings, term="leader") if is_known else NO_LABEL

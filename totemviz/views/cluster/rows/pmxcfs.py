@@ -58,7 +58,8 @@ def _draw_header(card: Card) -> None:
     if state and _is_state_in_header(card):
         card.put_header("pmxcfs", state)
         return
-    card.put_header("pmxcfs", state._replace(wordings=("",), solid=False, is_highlight=False))
+    name = choose_label(["pmxcfs"], card.width - measure_values(card) - 1)  # On a phone, the value needs the room.
+    card.put_header(name, state._replace(wordings=("",), solid=False, is_highlight=False), term="pmxcfs")
     if card.node.values.memory:
         draw_value(card, card.node.values.memory)
         draw_comparison(card)
@@ -72,11 +73,10 @@ def _draw_note(card: Card) -> None:
     labels = (
         own_state if own_state.is_highlight else NO_LABEL,
         wait,
-        card.node.version if card.node.version.kind == "tree_version" else NO_LABEL,
+        card.node.version,
         card.node.value_notice,
         own_state,
         activity,
-        card.node.version,
         _name_part(card, "config.db" if Layer.DISK in card.scene.layers else "memdb"),
     )
     label = next(filter(None, labels), NO_LABEL)

@@ -12,6 +12,7 @@ from totemviz.views.drawing.palette import Tone
 
 _MIN_VALUE_WIDTH = 10
 _MIN_NAME_WIDTH = 8
+_NUMBER_WIDTH = len(" 2048 ")
 _MAX_ARRIVALS = 3
 
 
@@ -19,7 +20,7 @@ def measure_values(card: Card) -> int:
     """Return the width of the column of values at the right edge of a card, including its padding."""
     needed = max(cell_len(value.wordings[0]) for value in card.node.values) + 2
     preferred = card.width // 2 if card.width >= FULL_CARD_WIDTH else _MIN_VALUE_WIDTH
-    return min(max(needed, preferred), card.width - _MIN_NAME_WIDTH)
+    return min(max(needed, preferred), max(card.width - _MIN_NAME_WIDTH, _NUMBER_WIDTH))
 
 
 def draw_value(card: Card, value: Label) -> None:
