@@ -168,9 +168,9 @@ def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragra
             yield _offer_enter("to open the dial")
         yield from iter_question(run.question, run.partial_order)
     else:
-        if run.index in run.predictions:
-            yield TEST_PREDICTION
         current = next(index for index, (_, is_done) in enumerate(run.tasks) if not is_done)
+        if run.index in run.predictions and current == 0:  # The first action can already show the result.
+            yield TEST_PREDICTION
         for index, (text, is_done) in enumerate(run.tasks):
             if is_done:
                 yield Paragraph(text, GLYPH_FINISHED, "done")

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from totemviz.tui.simulator.context_menus import ContextMenuController
 
 ANSWER_KEYS = "abcdef"
+USUAL_CHOICE_COUNT = 3
 
 EVENTS_PER_SLICE = 5_000
 
@@ -64,7 +65,7 @@ class SimulatorScreen(WorkspaceScreen):
         """Return whether Textual can run an action for a key.
 
         All actions are enabled except `answer`. The answer letters are reserved for the entire lesson step, unless a
-        text field has the focus.
+        text field has the focus. The first letters are reserved even if the step has fewer choices, or none.
         """
         if action != "answer":
             return True
@@ -72,7 +73,8 @@ class SimulatorScreen(WorkspaceScreen):
         if run is None or run.step is None or self.focused is not None:
             return False
         questions = filter(None, (run.step.predict, run.step.saw))
-        return any(parameters[0] in range(len(question.choices)) for question in questions)
+        choice_counts = (USUAL_CHOICE_COUNT, *(len(question.choices) for question in questions))
+        return parameters[0] in range(max(choice_counts))
 
     def _allow(self, objection: str) -> bool:
         """Return whether there is no objection to a command. If there is one, show it."""
