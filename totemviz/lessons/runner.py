@@ -489,10 +489,13 @@ class LessonRun:
 
     @property
     def awaited_intervention(self) -> AnyIntervention | None:
-        """The message or packet intervention that the current task requires, or None."""
+        """The intervention for which the current task makes the simulation wait, or None."""
         if self._tracker is None or not self._tracker.has_timed_task or self.in_free_play:
             return None
-        requested = (each for name in TIMED_COMMANDS for each in self.find_requested_interventions(name))
+        assert self.step is not None
+        awaits_fault = self.step.waits_for_fault and not self.subtask_events
+        command_ids = ("fault",) if awaits_fault else TIMED_COMMANDS
+        requested = (each for name in command_ids for each in self.find_requested_interventions(name))
         return next(requested, None)
 
     @property

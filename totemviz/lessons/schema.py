@@ -114,6 +114,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         check: The requirements of the task, all of which must be met.
         goal: A breakpoint condition that must also be true to complete the task, or "".
         at_once: Whether the task can be completed while a membership is forming.
+        waits_for_fault: Whether the simulation pauses until the learner injects the fault that the first subtask names.
         near: The likely mistakes, with feedback.
         hints: The hints, in the order in which they are revealed.
         solution: The actions that complete the task.
@@ -136,6 +137,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     check: tuple[TaskCheck, ...] = ()
     goal: str = ""
     at_once: bool = False
+    waits_for_fault: bool = False
     near: tuple[AnticipatedMistake, ...] = ()
     hints: tuple[str, ...] = ()
     solution: tuple[LessonAction, ...] = ()

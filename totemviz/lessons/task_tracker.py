@@ -83,7 +83,7 @@ class TaskTracker:
 
     Attributes:
         done: Whether the task is complete.
-        has_timed_task: Whether the task or a subtask mentions the key of one of the `TIMED_COMMANDS`.
+        has_timed_task: Whether the step waits for a fault, or mentions the key of one of the `TIMED_COMMANDS`.
         completed_at: The ID of the event that completed the task. Until then, this is `start_event_id`.
         named_events: The event that met each named check, by check name. Empty until the task is complete.
         near_miss: The anticipated mistake that the learner has made and the event that revealed it, or None.
@@ -95,7 +95,7 @@ class TaskTracker:
         self.named_events: dict[str, Event] = {}
         self.near_miss: tuple[AnticipatedMistake, Event] | None = None
         self.done = False
-        self.has_timed_task = any(map(step.names_key, TIMED_COMMANDS))
+        self.has_timed_task = step.waits_for_fault or any(map(step.names_key, TIMED_COMMANDS))
         start = self.timeline[0].body if len(self.timeline) else None
         nodes = start.nodes if isinstance(start, RunStarted) else ()
         self._checks = _compile_checks(step, nodes)
