@@ -300,6 +300,94 @@ async def test_learner_can_look_back_during_a_question_and_answer_keys_do_nothin
         assert "lost" not in user.simulator.narration.text, "the write that was lost two steps ago is no longer news"
 
 
+def count_values(user: User, value: str) -> dict[str, int]:
+    """Return how many cards show a value in each of their places."""
+    lines = user.lines[: user.simulator.lesson_panel.region.y]
+    return {
+        place: sum(len(re.findall(rf"{place} +{value}", line)) for line in lines)
+        for place in ("pmxcfs", "cache", "disk")
+    }
+
+
+@pytest.mark.slow
+async def test_picture_predicts_a_power_failure_that_the_learner_causes() -> None:
+    async with drive(open_lesson("write-safety"), (80, 24)) as user:
+        run = user.workspace.lesson
+        while (run.index, run.phase) != (1, Phase.TASK):
+            await finish_phase(user)
+        await user.press("right", "space")  # Time stands still, because a flush would save the change.
+        assert count_values(user, "cores: 4") == {"pmxcfs": 3, "cache": 3, "disk": 0}
+        assert "test your prediction" in user.text
+        assert "lost" not in user.text
+        await user.press("x")
+        assert count_values(user, "erased") == {"pmxcfs": 3, "cache": 3, "disk": 0}
+        assert "test your prediction" not in user.text
+        await user.press("x")
+        assert count_values(user, "cores: 2") == {"pmxcfs": 3, "cache": 3, "disk": 3}
+        while not run.finished:
+            await finish_phase(user)
+        assert re.search("main file +▼", user.text), "the lesson ends while a checkpoint copies the log"
+
+
+@pytest.mark.slow
+async def test_values_that_diverged_end_up_equal_with_the_token() -> None:
+    async with drive(open_lesson("token"), (80, 24)) as user:
+        run = user.workspace.lesson
+        while (run.index, run.phase) != (3, Phase.TASK):
+            await finish_phase(user)
+        await user.press("d")
+        while read_view(user).count("8192") < 2:
+            assert run.phase is Phase.TASK, user.text
+            await step_without_waiting(user, "right")
+        assert "4096" in read_view(user), user.text
+        while not run.finished:
+            await finish_phase(user)
+        assert count_values(user, "memory: 8192")["pmxcfs"] == 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("index", [1, 5])
+async def test_hung_disk_has_its_trail_on_a_small_screen(index: int) -> None:
+    async with drive(open_lesson("domino"), (80, 24)) as user:
+        run = user.workspace.lesson
+        while (run.index, run.phase) != (index, Phase.EXPLAIN):
+            await finish_phase(user)
+        assert re.search("disk hangs → .*pmxcfs blocked", read_view(user)), user.text
+
+
+@pytest.mark.slow
+async def test_resent_token_shows_no_stages_of_an_earlier_visit() -> None:
+    async with drive(open_lesson("lost-packet"), (80, 24)) as user:
+        while not user.workspace.lesson.finished:
+            await finish_phase(user)
+        assert "resends message" not in read_view(user)
+
+
+@pytest.mark.slow
+async def test_headline_counts_the_messages_in_the_send_queue() -> None:
+    async with drive(open_lesson("flow-control"), (80, 24)) as user:
+        await finish_phase(user)
+        assert re.search(r"makes (\d+) messages wait.*send queue ■+ \1 ", read_view(user)), user.text
+
+
+@pytest.mark.slow
+async def test_answer_keys_open_no_other_view_in_a_step_without_a_question() -> None:
+    async with drive(open_lesson("the-problem"), (80, 24)) as user:
+        await user.press("a", "c")
+        assert user.simulator.page is Page.CLUSTER
+        assert not user.workspace.is_comparing
+
+
+@pytest.mark.slow
+async def test_free_choice_of_a_fault_is_in_the_menu_of_a_node() -> None:
+    async with drive(open_lesson("quorum"), (80, 24)) as user:
+        while user.workspace.lesson.index < 2:
+            await finish_phase(user)
+        assert "Permission denied" in read_view(user)
+        await user.click_text("C pve3")
+        assert "Reconnect C" in user.text
+
+
 def test_term_has_the_color_of_its_object() -> None:
     palette = create_palette(LIGHT)
     (line,) = wrap_paragraph(Paragraph("**[token](token)** and [message](C)"), 40, palette)
@@ -346,7 +434,7 @@ async def test_free_play_lifts_the_freeze_and_returns_to_the_question() -> None:
     async with drive(open_lesson("system-disk")) as user:
         position = user.workspace.session.cursor.position
         await user.command("lesson.free")
-        await user.press("right", "w", "enter")
+        await user.press("right", "w")
         assert "step 1 of" not in user.text
         assert user.workspace.session.cursor.position > position
         await user.press("enter")
@@ -370,7 +458,7 @@ async def test_finished_lesson_opens_the_first_unsolved_level_that_it_names() ->
 async def test_nodes_disagree_before_the_token_appears() -> None:
     async with drive(open_lesson(FIRST_TRACK[0]), (80, 24)) as user:
         while not user.workspace.lesson.finished:
-            assert not re.search("token|◆", user.text)
+            assert not re.search("token|◆|FUSE", user.text)
             assert read_view(user).count("»") <= 1, "only the receiver of the delayed packet is marked"
             await finish_phase(user)
         assert "memory: 4096" in user.text
