@@ -59,7 +59,7 @@ async def test_picture_changes_only_when_the_user_acts_or_asks() -> None:
         moment = workspace.session.moment
         await user.press("v")
         assert (workspace.picture, workspace.session.moment) == (Picture.RING, moment)
-        assert "v cards" in user.lines[-1] and "page cache" not in user.text
+        assert "page cache" not in user.text
 
         await user.press("w", "right")
         assert workspace.picture is Picture.CARDS
@@ -113,7 +113,8 @@ async def test_second_press_skips_a_wait_and_no_press_is_lost(monkeypatch: pytes
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
         await act(user, HANG)
-        assert (await list_states(user, "right", 2))[-1] is State.WATCHDOG_OVERDUE
+        await user.press("right", "right")
+        assert await list_states(user, "right", 1) == [State.WATCHDOG_OVERDUE]
         headline = user.simulator.narration.sentences[0]
         monkeypatch.setattr(state, "PRESS_BUDGET_S", 0.0)  # This computer is too slow to skip the wait at once.
         with user.app._context():

@@ -459,7 +459,7 @@ class Workspace:
         return self._offer_comparison(f"{end} ", f", or {why}") or f"{end} {advice}"
 
     def _explain_capture(self) -> str:
-        if self._has_explained_capture or self.guiding_lesson is not None or not self.stepper.focus.has_visits:
+        if self._has_explained_capture or self.guiding_lesson is not None or Layer.SLOTS not in self.layers:
             return ""
         notice = describe_partial_capture(self.state)
         self._has_explained_capture = bool(notice)

@@ -29,7 +29,6 @@ from totemviz.views.cluster.ring import (
     fit_labels,
     list_loop_cells,
 )
-from totemviz.views.cluster.rows.pmxcfs import VALUE_COLUMN
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, PacketScene, RingScene, TokenMotion
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
@@ -53,7 +52,6 @@ class _PlacedColumn(NamedTuple):
 
 
 _OTHER_COLUMNS = (
-    VALUE_COLUMN,
     Column("version", 11, 1, lambda _, node: node.version, "leader"),
     Column("QDevice", 10, 10, lambda scene, node: node.qdevice if scene.qdevice else NO_LABEL),
     Column("network", 14, 2, lambda _, node: node.link),
@@ -125,7 +123,7 @@ def _choose_columns(labels: dict[Column, dict[int, Label]], width: int) -> list[
 
     kept = []
     for column in sorted(labels, key=rank):
-        if column.width <= width and (column.rank == 0 or any(labels[column].values())):
+        if column.width <= width and any(labels[column].values()):
             kept.append(column)
             width -= column.width
     return kept
@@ -145,10 +143,8 @@ class _RowPainter:
         self._columns = list(self._place_columns())
 
     def _draw_headings(self, y: int) -> None:
-        watched = self._scene.watched
         for column, x, width, _ in self._columns:
-            name = watched.file_name if watched and column is VALUE_COLUMN else column.name
-            self._canvas.put(x, y, choose_fitting_wording(width, name), Tone.FAINT)
+            self._canvas.put(x, y, choose_fitting_wording(width, column.name), Tone.FAINT)
             self._canvas.explain(x, y, width, column.term or column.name)
 
     def draw(self, height: int) -> int:
@@ -180,7 +176,8 @@ class _RowPainter:
 
     def _place_columns(self) -> Iterator[_PlacedColumn]:
         scene = self._scene
-        own = [row.column for row in reversed(CARD_ROWS) if row.column and row.layers <= scene.layers]
+        own = [row.column for row in CARD_ROWS if row.column and row.layers <= scene.layers]
+        own.sort(key=lambda column: column.rank > 0)
         labels = {
             column: {nodeid: column.label(scene, node) for nodeid, node in scene.nodes.items()}
             for column in (*own, *_OTHER_COLUMNS)

@@ -341,9 +341,7 @@ def _label_block(statuses: StatusLabels) -> Label:
     """Return a label if pmxcfs is blocked by its disk."""
     wait = statuses.label_wait("▼", [Part.PMXCFS], [Part.DISK])
     is_blocked = wait and statuses.label(Part.PMXCFS).kind == State.PMXCFS_BLOCKED
-    return (
-        wait._replace(wordings=("blocked by the disk", "blocked by disk", "blocked")) if is_blocked else NO_LABEL
-    )
+    return wait._replace(wordings=("blocked by the disk", "blocked by disk", "blocked")) if is_blocked else NO_LABEL
 
 
 def _choose_guarantees(state: ClusterState) -> dict[Guarantee, Verdict]:

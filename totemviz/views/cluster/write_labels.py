@@ -159,9 +159,9 @@ class WriteLabels:
         node = self._node
         is_syncing = node.fsync_since_ns >= 0
         if span := statuses.find_wait_for_disk():
-            is_log_write = span.status.part is Part.PMXCFS and node.last_wrote_wal
-            call = "fsync" if is_syncing else "log write" if is_log_write else "write"
-            wordings = f"{span.status.detail or call} hangs", f"{call} hangs", f"{call.split()[-1]} hangs", "hangs"
+            call = "fsync" if is_syncing else "write"
+            file = "log " if span.status.part is Part.PMXCFS and node.last_wrote_wal and not is_syncing else ""
+            wordings = f"{span.status.detail or call} hangs", f"{file}{call} hangs", f"{call} hangs", "hangs"
             return create_label("call_hangs", Tone.PROBLEM, *wordings)
         if is_syncing:
             return create_label("fsync", Tone.DATA, "▼ fsync", solid=self._stage is WriteStage.SYNCING)

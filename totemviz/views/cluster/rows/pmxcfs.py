@@ -98,6 +98,5 @@ def _summarize_value(_scene: ClusterScene, node: NodeScene) -> Label:
 CLIENT = CardRow({Layer.CLIENT}, [Space(0)], _draw_client)
 FUSE = CardRow({Layer.FUSE}, [Space(2)], _draw_fuse)
 HEADER = CardRow({Layer.PMXCFS}, [Space(0)], _draw_header, Column("pmxcfs", 10, 4, lambda _, node: node.pmxcfs.state))
-NOTE = CardRow({Layer.PMXCFS}, [Space(1)], _draw_note)
+NOTE = CardRow({Layer.PMXCFS}, [Space(1)], _draw_note, Column("in pmxcfs", 10, 1, _summarize_value, "watched line"))
 CPG = CardRow({Layer.PMXCFS, Layer.COROSYNC}, [Space(2)], _draw_cpg)
-VALUE_COLUMN = Column("value", 15, 1, _summarize_value, "watched line")

@@ -90,11 +90,17 @@ def _draw_log(card: Card) -> None:
     card.canvas.explain(x, card.y + 1, card.right - x, "checkpoint")
 
 
+def _summarize_cache(_scene: ClusterScene, node: NodeScene) -> Label:
+    return NO_LABEL if node.is_offline else node.values.cache
+
+
 def _summarize_disk(_scene: ClusterScene, node: NodeScene) -> Label:
     return node.disk.state or node.values.disk
 
 
-CACHE = CardRow({Layer.DISK, Layer.FILE}, [Space(2)], _draw_cache)
+CACHE = CardRow(
+    {Layer.DISK, Layer.FILE}, [Space(2)], _draw_cache, Column("cache", 10, 3, _summarize_cache, "page cache")
+)
 LINE = CardRow({Layer.DISK}, [Space(0)], _draw_line)
-DISK = CardRow({Layer.DISK}, [Space(0)], _draw_disk, Column("disk", 11, 2, _summarize_disk))
+DISK = CardRow({Layer.DISK}, [Space(0)], _draw_disk, Column("disk", 10, 2, _summarize_disk))
 LOG = CardRow({Layer.WAL}, [Space(1, 2)], _draw_log)

@@ -14,6 +14,7 @@ _MIN_VALUE_WIDTH = 10
 _MIN_NAME_WIDTH = 8
 _NUMBER_WIDTH = len(" 2048 ")
 _MAX_ARRIVALS = 3
+_COMPARABLE = frozenset({"value", "new_value", "no_value"})
 
 
 def measure_values(card: Card) -> int:
@@ -38,11 +39,11 @@ def draw_value(card: Card, value: Label) -> None:
 def draw_comparison(card: Card) -> None:
     """If the values in pmxcfs differ, draw = or ≠ between this card and the one before it."""
     nodes = list(card.scene.nodes.values())
-    index = [node.nodeid for node in nodes].index(card.node.nodeid)
+    index = list(card.scene.nodes).index(card.node.nodeid)
+    values = [node.values.memory for node in nodes[index - 1 : index + 1]]
     has_difference = any(node.value_notice.kind == "value_differs" for node in nodes)
-    if index and card.has_neighbors and has_difference and nodes[index - 1].values.memory:
-        is_equal = nodes[index - 1].values.memory.wordings == card.node.values.memory.wordings
-        sign, tone = ("=", Tone.DIM) if is_equal else ("≠", Tone.PROBLEM)
+    if card.has_neighbors and has_difference and len(values) == 2 and {each.kind for each in values} <= _COMPARABLE:
+        sign, tone = ("=", Tone.DIM) if values[0].wordings == values[1].wordings else ("≠", Tone.PROBLEM)
         card.canvas.put(card.frame.x - 2, card.y, sign, tone, bold=True)
 
 
