@@ -13,7 +13,7 @@ each_recording = pytest.mark.parametrize("recording", list_recordings(), ids=lam
 
 def test_catalog_lists_every_directory() -> None:
     directories = {path for path in (find_lessons_dir() / "recordings").iterdir() if path.is_dir()}
-    assert len(directories) == 11
+    assert len(directories) == 12
     assert {recording.directory for recording in list_recordings()} == directories
 
 
