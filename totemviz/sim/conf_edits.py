@@ -10,6 +10,7 @@ import msgspec
 from totemviz.errors import suggest_names
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.protocols.corosync.conf_parser import ConfEntry, ConfSection, format_tree, parse_tree
+from totemviz.protocols.corosync.conf_schema import CONF_SCHEMA
 from totemviz.protocols.totem.config import TOTEM_KEYS
 
 EDITABLE_KEY_PATTERN = re.compile(
@@ -38,8 +39,12 @@ def apply_if_valid(change: Callable[[CorosyncConf], CorosyncConf], conf: Corosyn
 
 
 def find_totem_key_error(key: str) -> str:
-    """Return "" if `key` is an integer setting in the totem section, or an error message otherwise."""
-    return "" if key in TOTEM_KEYS else f"unknown key {key[:40]!r}; {suggest_names(TOTEM_KEYS, key)}"
+    """Return "" if `key` is a timeout or a counter in the totem section, or an error message otherwise."""
+    if key in TOTEM_KEYS:
+        return ""
+    if key in CONF_SCHEMA["totem"]:
+        return f"only timeouts and counters can be set here; set {key} in a corosync.conf, and pass it with --conf"
+    return f"unknown key {key[:40]!r}; {suggest_names(TOTEM_KEYS, key)}"
 
 
 def copy_with_totem_key(conf: CorosyncConf, key: str, value: int) -> CorosyncConf:
