@@ -43,6 +43,10 @@ def lint_conf(conf: CorosyncConf) -> list[LintWarning]:
 
 _SECTION_START = re.compile(r"^[ \t\ufeff]*\w+[ \t]*\{", re.MULTILINE)
 _UNCOMMENTED_TEXT = re.compile(r"^[ \t]*[^#\s]", re.MULTILINE)
+_FRAGMENT_NOTE = (
+    "The text has no nodelist, so it seems to quote only a part of corosync.conf. The timeouts and the votes depend on "
+    "the nodes. To check them, run `totemviz lint FILE` on the whole file."
+)
 
 
 def lint_file(source: InputSource) -> Report:
@@ -63,6 +67,8 @@ def lint_file(source: InputSource) -> Report:
 def lint_post(source: InputSource) -> Report:
     """Return the report on a corosync.conf that might have other text before and after it, as in a forum post.
 
+    If a post quotes no nodelist, the report only asks for the whole file.
+
     Raises:
         UserError: The source doesn't contain a corosync.conf that can be parsed.
         OSError: The source can't be read.
@@ -74,6 +80,8 @@ def lint_post(source: InputSource) -> Report:
     is_complete = end > text.rfind("{")
     if not is_complete or not _UNCOMMENTED_TEXT.search(f"{text[:start]}\n{text[end:]}"):
         return lint_file(source)
+    if "nodelist" not in text[start:end]:
+        return Report(headline=_FRAGMENT_NOTE, sections=(), json_fields={"headline": _FRAGMENT_NOTE, "findings": []})
     blank_lines = "\n" * text.count("\n", 0, start)  # Keep the line numbers consistent with the post.
     report = build_lint_report(*parse_leniently(f"{blank_lines}{text[start:end]}\n", source.name))
     note = "The text around the configuration was ignored. If it is part of the file, corosync might reject it."
