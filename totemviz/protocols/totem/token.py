@@ -290,7 +290,8 @@ def _update_aru(node: TotemInstance, token: Token, previous_aru: int) -> bool:
     If the aru has been stuck for more than `fail_recv_const` visits, log "FAILED TO RECEIVE", enter GATHER, and return
     False.
     """
-    # Only the node that lowered the aru can raise it. Another node would hide the gap.
+    # If no node has lowered the aru, any sender raises it. Otherwise, only that node can,
+    # because another node would hide the gap.
     if seq_lt(node.aru, token.aru) or token.aru_addr in (node.nodeid, 0):
         token.aru = node.aru
         token.aru_addr = 0 if token.aru == token.seq else node.nodeid
