@@ -174,6 +174,7 @@ class Status(Observation, frozen=True, gc=False, tag="status", omit_defaults=Tru
         action: The event ID of the intervention that set this state, if the part knows it.
         detail: A few words for the state's wordings, such as `fsync of config.db`.
         rule: The name of the rule by which a recording implies this state, or "" if the state was observed.
+        has_unknown_start: Whether the state might have begun before a recording shows it, so that it has no duration.
     """
 
     part: Part
@@ -185,3 +186,4 @@ class Status(Observation, frozen=True, gc=False, tag="status", omit_defaults=Tru
     action: int | None = None
     detail: str = ""
     rule: str = ""
+    has_unknown_start: bool = False

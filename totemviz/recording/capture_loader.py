@@ -38,6 +38,7 @@ from totemviz.recording.observers.quorum import QuorumObserver
 from totemviz.recording.observers.restarts import find_knet_starts
 from totemviz.recording.observers.retransmits import find_lossy_periods, find_lost_messages
 from totemviz.recording.observers.silences import find_silences
+from totemviz.recording.observers.stalled_syncs import find_stalled_syncs
 from totemviz.recording.observers.token_stalls import find_token_stalls
 from totemviz.recording.observers.token_timeout import estimate_token_ms, find_reload
 from totemviz.recording.observers.traffic import FOREVER_NS, Drop, Inference, Traffic
@@ -307,6 +308,7 @@ def _list_scans(traffic: Traffic, coverage: Coverage) -> list[Iterable[Inference
         _find_losses(traffic, coverage, reload_ns),
         find_blocked_corosync(traffic),
         find_blocked_pmxcfs(traffic),
+        find_stalled_syncs(traffic, coverage),
         find_writes(traffic),
         find_isolations(traffic, coverage, reload_ns),
     ]

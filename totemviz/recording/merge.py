@@ -32,6 +32,7 @@ from totemviz.recording.logs.logged_event import LoggedEvent
 from totemviz.recording.logs.node_ids import identify_nodes
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.logs.restarts import date_restarts
+from totemviz.recording.logs.stalled_syncs import find_stalled_syncs
 from totemviz.recording.node_labels import label_nodes
 from totemviz.recording.statuses import StatusWriter, is_derived
 from totemviz.units import SECOND
@@ -104,6 +105,7 @@ def _read_events(logs: Logs, nodes: list[ev.NodeInfo]) -> list[LoggedEvent]:
     if not logs.by_host:
         return [LoggedEvent(0, ids[line.host], to_log_event(line)) for line in logs.untimed]
     events = [event for lines in logs.by_host.values() for event in read_host_events(lines, ids)]
+    events += find_stalled_syncs(logs, ids)
     events.sort(key=_order_event)
     date_restarts(events)
     events += [*find_guest_outages(events, ids), *find_guest_restarts(events)]
@@ -166,7 +168,9 @@ def _identify(node: int, body: ev.Body) -> Hashable | None:
             detail = (body.host, body.link, body.change)
         case ev.ProcessStarted():
             detail = body.process
-        case Status(part=Part.REPLICATION) | Status(state=State.COROSYNC_PAUSED | State.COROSYNC_BLOCKED):
+        case Status(state=State.PMXCFS_SYNCING):
+            detail = body.state
+        case Status(state=State.CAUGHT_UP | State.TREE_REPLACED | State.COROSYNC_PAUSED | State.COROSYNC_BLOCKED):
             detail = body.part
         case _:
             return None

@@ -10,7 +10,7 @@ from enum import Enum
 
 
 class Rule(Enum):
-    """An inference from logs (L1 to L10) or from packet captures (C1 to C7).
+    """An inference from logs (L1 to L11) or from packet captures (C1 to C8).
 
     Attributes:
         label: The short name that status reports and the manual use, such as `C4`.
@@ -21,7 +21,7 @@ class Rule(Enum):
     HOST_ID = (
         "L1",
         "A host's node ID follows from the configuration, from the process ID of its pmxcfs, from a stop of its "
-        "corosync, or by elimination.",
+        "corosync, or by elimination. If there are as many logs as pmxcfs has members, they are assumed to be theirs.",
         "`dfsm.c`, `totemsrp.c`",
     )
     MEMBERSHIP_LINES = (
@@ -52,8 +52,8 @@ class Rule(Enum):
     )
     STALL = (
         "L7",
-        "A ring makes no progress if, for at least 3 s, one message stays in the retransmit list, memberships keep "
-        "forming without a change, or a synchronization keeps starting over or holds up a client.",
+        "A ring makes no progress if, for at least 3 s, one message stays in the retransmit list, attempts to form a "
+        "membership keep failing, or a synchronization keeps starting over or holds up a client.",
         "`totemsrp.c`, `sync.c`",
     )
     LOST_COMMIT_TOKEN = (
@@ -72,6 +72,13 @@ class Rule(Enum):
         "L10",
         "If a node is silent in a capture while it logs that it has no link to any other node, it is isolated.",
         "The `partition` recording",
+    )
+    LOGGED_SYNC = (
+        "L11",
+        "If a host's log continues for 5 s without the end of a pmxcfs synchronization, and without trouble in the "
+        "ring, the synchronization has stalled. If no request was logged, pmxcfs is blocked on the member with the "
+        "lowest ID. Otherwise, it is blocked on the only member that isn't known to have received the request.",
+        "`dfsm.c`, and the `one-disk-fences-all` recording",
     )
     PACKET_HEADERS = (
         "C1",
@@ -112,6 +119,12 @@ class Rule(Enum):
         "If a node passes on a commit token, and then answers only pings for a whole token timeout, its corosync is "
         "blocked. At that point, corosync writes its ring ID file.",
         "The `disk-stops-token` recording",
+    )
+    CAPTURED_SYNC = (
+        "C8",
+        "If a pmxcfs synchronization doesn't end within 5 s while the token circulates, it has stalled. If only one "
+        "member hasn't sent its request or its state, pmxcfs on that node is blocked.",
+        "`dfsm.c`, and the `one-disk-fences-all` recording",
     )
 
     def __init__(self, label: str, inference: str, source: str) -> None:

@@ -25,7 +25,7 @@ from totemviz.protocols.totem.states import GATHER, OPERATIONAL, TOKEN_LOSS_REAS
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
-_RING_PARTS = frozenset({Part.TOKEN, Part.QUORUM, Part.QDEVICE})
+_RING_PARTS = frozenset({Part.TOKEN, Part.QUORUM, Part.QDEVICE, Part.REPLICATION})
 """The parts whose state can be inferred from a node's peers while they are in contact with the node."""
 
 _OWN_PARTS = frozenset(Part) - {Part.MEMBERSHIP, Part.HA}
@@ -114,6 +114,11 @@ class _Board:
         self.report(node, status)
         self._rule = current_rule
 
+    def share(self, node: int, status: Status) -> None:
+        """Record that both sources cover the part of a status."""
+        if report := self._reports[node].get((status.part, status.name)):
+            report.sources.update(_Source)
+
     def set_all(self, node: int, parts: Collection[Part], state: State) -> None:
         """Put those of a node's parts that have ever reported into one state."""
         for status in self.list_statuses(node, parts):
@@ -193,6 +198,8 @@ class StatusWriter:
             self._board.begin(time_ns, cause, body.rule if rule is None else rule.label)
             if rule is Rule.STALL and body.part is Part.TOKEN:
                 self._stalls[node] = _TOKEN_OK if body.state in NEUTRAL_STATES else body
+            if (rule, body.state) == (Rule.LOGGED_SYNC, State.UNKNOWN):
+                return self._apply_doubt(node, body)  # A capture might show that the stall continues.
             return self._apply(node, body)
         handler = self._handlers.get(type(body))
         if handler is None:
@@ -209,6 +216,8 @@ class StatusWriter:
         if handler := self._handlers.get(type(body)):
             self._board.begin(time_ns, event_id, _CAPTURE_RULES.get(type(body), Rule.RING).label)
             handler(node, body)
+        elif isinstance(body, Status):
+            self._board.share(node, body)
 
     def get_state(self, node: int, part: Part, name: str = "") -> State:
         """Return the current state of a part."""
@@ -237,7 +246,7 @@ class StatusWriter:
         return event_id
 
     def _apply_doubt(self, node: int, status: Status) -> int:
-        """Handle a part that a capture no longer shows. States that come from a log or have a known reason are kept."""
+        """Handle a part that a source no longer shows. States from another source or with a known reason are kept."""
         board = self._board
         if status.part is not Part.COROSYNC:
             board.withdraw(node, {status.part})
@@ -317,7 +326,10 @@ class StatusWriter:
         self._note_departures(node, gone)
         if body.members:
             stopped = [peer for peer in self._nodes if board.get_state(peer, Part.COROSYNC) in _COROSYNC_STOPPED]
-            self._report_all(self._memberships.install(body.members, body.left, stopped))
+            for peer, status in self._memberships.install(body.members, body.left, stopped).items():
+                # A node that has just started doesn't see when the others left.
+                has_left_unseen = status.state is State.REMOVED and not self._missed_by[peer]
+                board.report(peer, replace(status, has_unknown_start=has_left_unseen))
         elif gone or len(body.joined) > 1 or not is_first:  # Skip a first membership in which only this node joined.
             lacks_peers = any((node, board.source) in witnesses for witnesses in self._missed_by.values())
             if lacks_peers and body.joined:
@@ -338,7 +350,8 @@ class StatusWriter:
                 self._apply(member, Status(Part.COROSYNC, State.OK))
             if member == node or member not in self._witnesses[board.source]:
                 board.report(member, self._stalls.get(member, _TOKEN_OK))
-        if self._unreachable[node] and self._unreachable[node] <= set(body.joined):
+        lost = self._unreachable[node] or self._list_impaired(node)
+        if lost and lost <= set(body.joined):
             self._forget_links(node)
             board.withdraw(node, {Part.KNET})
 
@@ -359,8 +372,8 @@ class StatusWriter:
     def _is_superseded(self, body: MembershipInstalled) -> bool:
         """Return whether another log has just shown a later membership. Logs aren't in order within a second."""
         latest = (self._latest_rings.get(member, (0, 0)) for member in body.members)
-        is_outdated = all(seq > body.ring_id.seq and self._board.time_ns - at_ns <= SECOND for seq, at_ns in latest)
-        return bool(body.members and body.ring_id.seq) and is_outdated
+        is_outdated = any(seq > body.ring_id.seq and self._board.time_ns - at_ns <= SECOND for seq, at_ns in latest)
+        return bool(body.ring_id.seq) and is_outdated
 
     def _on_quorum(self, node: int, body: QuorumChanged) -> None:
         if not body.quorate and self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED:
@@ -390,9 +403,13 @@ class StatusWriter:
             self._note_return(body.host)
         self._report_links(node)
 
+    def _list_impaired(self, node: int) -> set[int]:
+        """Return the hosts to which a node has a link that is down."""
+        return {host for (host, _), is_up in self._links[node].items() if not is_up}
+
     def _report_links(self, node: int) -> int:
         links = self._links[node]
-        impaired = {host for (host, _), is_up in links.items() if not is_up}
+        impaired = self._list_impaired(node)
         was_reported = self._board.get_state(node, Part.KNET) not in NEUTRAL_STATES
         if unreachable := self._unreachable[node]:
             status = Status(Part.KNET, State.KNET_DOWN, peers=tuple(sorted(unreachable)))

@@ -58,9 +58,9 @@ class Phraser:
         return f"{clause} ({', '.join(notes)})" if notes else clause
 
     def describe_past(self, group: Sequence[Span]) -> str:
-        """Return a clause in the past tense. It has a duration only if the end of every span is known."""
+        """Return a clause in the past tense. It has a duration only if every span's start and end are known."""
         row = group[0].row
-        if not all(map(self._has_known_end, group)):
+        if any(span.status.has_unknown_start or not self._has_known_end(span) for span in group):
             return self._fill_clause(row.past, group, duration="")
         return self._fill_clause(row.near_miss if all(span.is_near_miss for span in group) else row.past, group)
 
@@ -95,7 +95,9 @@ class Phraser:
 
     def _has_known_end(self, span: Span) -> bool:
         # A node that was separated and then counts as removed is still apart from the others.
-        return span.has_ended(self.now_ns) and span.next_state not in (None, State.UNKNOWN, State.REMOVED, span.state)
+        # Likewise, a link can still be down after a connection has been lost.
+        open_ends = (None, State.UNKNOWN, State.REMOVED, State.KNET_DOWN, span.state)
+        return span.has_ended(self.now_ns) and span.next_state not in open_ends
 
     def name_nodes(self, nodeids: Collection[int]) -> str:
         """Return the words for some nodes, such as `pve1 and pve2`."""

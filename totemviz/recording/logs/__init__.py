@@ -9,5 +9,5 @@ The data flows through these modules in order:
 4. `hosts` sorts the lines of all files by host and time.
 5. `memberships` (rule L2), `node_ids` (L1), `resets` (L5), and `stalls` (L7 and L8) combine several lines.
 6. `host_events` turns the lines of a host into events and status reports, and dates pauses (L4).
-7. `restarts` (L9) and `guests` combine the events of several hosts.
+7. `restarts` (L9), `stalled_syncs` (L11), and `guests` combine the events of several hosts.
 """

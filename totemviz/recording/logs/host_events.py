@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -23,7 +22,7 @@ from totemviz.protocols.pmxcfs.effects import DfsmModeChanged
 from totemviz.protocols.totem.effects import Log, LogLevel, MembershipInstalled, StateEntered
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL, GatherReason
 from totemviz.recording.logs.logged_event import LoggedEvent
-from totemviz.recording.logs.memberships import UNKNOWN_RING, read_memberships
+from totemviz.recording.logs.memberships import UNKNOWN_RING, parse_process_nodes, read_memberships
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.logs.resets import find_unlogged_resets
 from totemviz.recording.logs.stalls import find_stalls, find_unlogged_timeouts
@@ -328,11 +327,11 @@ class _HostReader:
     def _on_pmxcfs_members(self) -> None:
         if self._line.header.tag == "dcdb":
             self._earlier_replicas = self._replicas
-            self._replicas = _parse_nodes(self._line)
+            self._replicas = parse_process_nodes(self._line)
             self._leader = set()
 
     def _on_pmxcfs_leader(self) -> None:
-        self._leader = _parse_nodes(self._line)
+        self._leader = parse_process_nodes(self._line)
 
     def _on_pmxcfs_updated(self) -> None:
         """Report that the node has copied the leader's files.
@@ -351,8 +350,3 @@ class _HostReader:
 def _suggests_startup(line: LogLine) -> bool:
     """Return whether a line suggests that corosync is starting. At startup, the node is the only member."""
     return line.is_at_startup or (line.event is LogEvent.MEMBERS_SYNCING and line.values["count"] == "1")
-
-
-def _parse_nodes(line: LogLine) -> set[int]:
-    """Return the node IDs in a list of pmxcfs processes, such as `1/812, 2/790`."""
-    return set(map(int, re.findall(r"\b([1-9][0-9]{0,9})/", line.values["processes"])))

@@ -61,6 +61,11 @@ def parse_members(line: LogLine) -> tuple[int, ...]:
     return members if len(members) == int(line.values["count"]) else ()
 
 
+def parse_process_nodes(line: LogLine) -> set[int]:
+    """Return the node IDs in a list of pmxcfs processes, such as `1/812, 2/790`."""
+    return set(map(int, re.findall(r"\b([1-9][0-9]{0,9})/", line.values["processes"])))
+
+
 def read_memberships(lines: list[LogLine]) -> dict[int, MembershipInstalled]:
     """Return the memberships in one host's log, each keyed by the index of its most representative line.
 

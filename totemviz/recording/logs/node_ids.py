@@ -12,7 +12,7 @@ from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.recording.logs.hosts import MAX_NODES, Logs
 from totemviz.recording.logs.line_reader import LogError
-from totemviz.recording.logs.memberships import parse_changes, parse_members, parse_node_ids
+from totemviz.recording.logs.memberships import parse_changes, parse_members, parse_node_ids, parse_process_nodes
 from totemviz.recording.logs.parser import LogLine
 from totemviz.units import SECOND
 
@@ -65,6 +65,8 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
 
 
 def _list_members(line: LogLine) -> tuple[int, ...]:
+    if line.event is LogEvent.PMXCFS_MEMBERS:
+        return tuple(parse_process_nodes(line))
     is_listing = line.event in (LogEvent.MEMBERS_SYNCING, LogEvent.MEMBERS_LISTED)
     return parse_members(line) if is_listing else parse_changes(line)[0]
 
@@ -77,8 +79,9 @@ def _list_other_nodes(line: LogLine) -> tuple[int, ...]:
 def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
     """Return the IDs that each host might have. The set is empty if nothing is known, or if the lines conflict."""
     candidates: dict[str, set[int]] = {line.host: set() for line in logs.untimed if not logs.by_host}
+    replicas = _find_logged_replicas(logs)
     for host, lines in logs.by_host.items():
-        constraints = [ids for ids in map(_find_own_ids, lines) if ids] or [_find_stopped_ids(lines)]
+        constraints = [ids for ids in map(_find_own_ids, lines) if ids] or [_find_stopped_ids(lines) or replicas]
         # A node lists itself as joined only in its first membership, in which it is alone.
         newcomers = (joined for joined, _ in map(parse_changes, lines) if len(joined) > 1)
         candidates[host] = set.intersection(*constraints).difference(*map(_list_other_nodes, lines), *newcomers)
@@ -86,6 +89,16 @@ def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
         for host, departed in _match_departures(lines):
             candidates[host] = candidates.get(host) or departed
     return candidates
+
+
+def _find_logged_replicas(logs: Logs) -> set[int]:
+    """Return the IDs of the members of pmxcfs if there are as many of them as hosts, or else an empty set.
+
+    A blocked pmxcfs logs nothing that shows its ID.
+    """
+    listings = (line for line in logs.iter_lines() if line.event is LogEvent.PMXCFS_MEMBERS)
+    replicas = set().union(*map(parse_process_nodes, listings))
+    return replicas if len(replicas) == len(logs.by_host) else set()
 
 
 def _find_own_ids(line: LogLine) -> set[int]:

@@ -15,7 +15,7 @@ from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem.config import RING_SEQ_STEP
 from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.recording.logs.logged_event import LoggedEvent
-from totemviz.recording.logs.memberships import parse_changes, parse_ring_id
+from totemviz.recording.logs.memberships import parse_ring_id
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.rules import Rule
 from totemviz.units import MS, SECOND
@@ -49,11 +49,9 @@ def find_stalls(lines: list[LogLine], node: int) -> list[LoggedEvent]:
 def _iter_stalls(lines: list[LogLine], node: int) -> Iterator[LoggedEvent]:
     for series in filter(_is_persistent, _list_retransmissions(lines)):
         yield from _report(series, node, Status(Part.NETWORK, State.MESSAGE_STUCK))
-    syncs = list(_iter_unfinished_syncs(lines))
-    for series in syncs:
+    for series in _iter_unfinished_syncs(lines):
         yield from _report(series, node, Status(Part.TOKEN, State.SERVICES_SYNCING))
-    syncing_ns = {line.time_ns for series in syncs for line in series[:-1]}
-    for series in filter(_is_persistent, _list_attempts(lines, syncing_ns)):
+    for series in filter(_is_persistent, _list_attempts(lines)):
         yield from _report(series, node, Status(Part.TOKEN, State.FORMING, detail="repeatedly"))
 
 
@@ -93,15 +91,14 @@ def _list_retransmissions(lines: list[LogLine]) -> list[list[LogLine]]:
     return _split(_select(lines, LogEvent.RETRANSMIT, LogEvent.NEW_MEMBERSHIP), continues)
 
 
-def _list_attempts(lines: list[LogLine], syncing_ns: set[int]) -> list[list[LogLine]]:
-    """Group consecutive membership attempts that leave the members unchanged, excluding unfinished syncs."""
+def _list_attempts(lines: list[LogLine]) -> list[list[LogLine]]:
+    """Group consecutive attempts that fail to form a membership. Any membership ends the wait."""
 
     def continues(series: list[LogLine], line: LogLine) -> bool:
-        joined, left = parse_changes(line)
-        previous_ns = series[-1].time_ns
-        return joined == left and line.time_ns - previous_ns <= _MAX_ATTEMPT_NS and previous_ns not in syncing_ns
+        has_failed_again = line.event is series[-1].event is LogEvent.FORMING_FAILED
+        return has_failed_again and line.time_ns - series[-1].time_ns <= _MAX_ATTEMPT_NS
 
-    return _split(_select(lines, LogEvent.NEW_MEMBERSHIP, LogEvent.FORMING_FAILED), continues)
+    return _split(_select(lines, LogEvent.NEW_MEMBERSHIP, LogEvent.FORMING_FAILED, *_STARTS), continues)
 
 
 def _iter_unfinished_syncs(lines: list[LogLine]) -> Iterator[list[LogLine]]:

@@ -1,0 +1,147 @@
+"""Tests of rules L11 and C8, which detect a synchronization of pmxcfs that waits for a member."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from itertools import combinations
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from tests.recording.recordings import SHIPPED
+from tests.recording.timelines import collect_spans
+from tests.recording.wire_tap import WireTap, write_packets
+from tests.session.explain.reading import open_logs
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.events.status import State
+from totemviz.model.state.spans import Span
+from totemviz.recording.input_files import InputOpener
+from totemviz.report.renderers import render_json
+from totemviz.session.explain.report import build_explain_report
+from totemviz.session.export.logfiles import format_log_line, iter_log_lines
+from totemviz.sim.world import World
+from totemviz.units import SECOND
+
+RECORDING = SHIPPED / "one-disk-fences-all"
+START_NS = 8 * SECOND
+"""When the logs and the captures of a simulation begin, which is after the cluster has started."""
+
+
+def read_spans(paths: Iterable[Path], state: State = State.PMXCFS_SYNCING) -> list[Span]:
+    with InputOpener() as opener:
+        spans = collect_spans(opener.open_inputs(map(str, paths)).merged.notable_events)
+    return [span for span in spans if span.state is state]
+
+
+def list_waits(spans: list[Span]) -> list[tuple[int, tuple[int, ...]]]:
+    return sorted((span.node, span.status.peers) for span in spans)
+
+
+@pytest.mark.parametrize(
+    ("names", "waits"),
+    [
+        ("pve1.log pve2.log pve3.log", [(1, (3,)), (2, (3,))]),
+        ("pve1.log", [(1, ())]),
+        ("pve2.log", [(2, (3,))]),
+        ("pve3.log", []),
+        ("pve2.pcap.gz authkey", [(1, (3,)), (2, (3,))]),
+        ("pve1.log pve2.pcap.gz authkey", [(1, (3,)), (2, (3,))]),
+    ],
+)
+def test_real_files_show_who_waits_for_whom(names: str, waits: list[tuple[int, tuple[int, ...]]]) -> None:
+    assert list_waits(read_spans(RECORDING / name for name in names.split())) == waits
+
+
+@pytest.mark.parametrize("pattern", ["*.log", "*"])
+def test_report_names_all_fenced_nodes_and_the_member(pattern: str) -> None:
+    with InputOpener() as opener:
+        paths = (path for path in RECORDING.glob(pattern) if path.suffix != ".toml")
+        report = render_json(build_explain_report(opener.open_inputs(map(str, paths))))
+    assert "pve1, pve2 and pve3" in report["summary"] and "synchronization" in report["summary"]
+    assert any("pve3" in hint and "disk" in hint for hint in report["hints"])
+    assert any("starting data syncronisation" in text for text in report["log_messages"])
+
+
+def test_report_on_the_capture_opens_with_the_stall() -> None:
+    with InputOpener() as opener:
+        report = build_explain_report(opener.open_inputs([str(RECORDING / "pve2.pcap.gz"), str(RECORDING / "authkey")]))
+    assert "synchronization" in report.headline and "node 3" in report.headline
+
+
+@pytest.mark.parametrize("host", ["pve1", "pve2"])
+def test_log_that_ends_during_an_ordinary_restart_shows_no_stall(host: str) -> None:
+    texts = {path.stem: path.read_text() for path in (SHIPPED / "catch-up").glob("*.log")}
+    lines = texts.pop(host).splitlines(keepends=True)
+    assert any("starting data syncronisation" in line for line in lines)
+    for end in range(1, len(lines)):
+        spans = collect_spans(open_logs("".join(lines[:end]), *texts.values()).merged.notable_events)
+        assert State.PMXCFS_SYNCING not in {span.state for span in spans}, lines[end - 1]
+
+
+def test_member_is_not_blamed_while_messages_are_being_resent() -> None:
+    resent = "2027-01-01T23:45:08.5+00:00 pve1 corosync[7]:   [TOTEM ] Retransmit List: 2a\n" * 5
+    spans = collect_spans(open_logs(resent, (RECORDING / "pve2.log").read_text()).merged.notable_events)
+    assert State.PMXCFS_BLOCKED not in {span.state for span in spans}
+
+
+class Case(NamedTuple):
+    """A run in which pmxcfs on the node `blocked` (or on none, if that is 0) holds up a synchronization."""
+
+    faults: str
+    blocked: int
+    nodes: int = 3
+    end_s: int = 45
+
+
+def hang(blocked: int, restarted: int) -> str:
+    return f"disk_fault node={blocked} fault=stuck at=10s; restart_service node={restarted} process=pmxcfs at=20s"
+
+
+CASES = {
+    "ordinary restart": Case("restart_service node=2 process=pmxcfs at=20s", 0),
+    "one pmxcfs is left": Case("kill_permanently node=1 process=pmxcfs at=9s; stop_services node=2 at=20s", 0),
+    "power loss during a restart": Case("power_loss node=1 at=20s; restart_service node=2 process=pmxcfs at=20s", 0),
+    "the lowest ID is blocked": Case(f"{hang(1, 3)}; repair_disk node=1 at=35s", 1),
+    "the lowest ID restarts": Case(f"{hang(2, 1)}; repair_disk node=2 at=35s", 2),
+    "the node is turned off": Case(f"{hang(3, 2)}; power_loss node=3 at=32s", 3),
+    "five nodes are fenced": Case(hang(4, 2), 4, nodes=5, end_s=100),
+}
+
+
+def record(case: Case, directory: Path) -> list[Span]:
+    """Write the log and the capture of each node of a simulation, and return its synchronizations."""
+    world = World(*build_scenario(ClusterOptions(nodes=case.nodes, ha=True, fault=tuple(case.faults.split("; ")))))
+    tap = WireTap(world)
+    tap.run_until(case.end_s * SECOND)
+    lines = [line for line in iter_log_lines(world.timeline) if line.time_ns > START_NS]
+    for node in world.hosts:
+        text = "".join(f"{format_log_line(line, world.epoch_s)}\n" for line in lines if line.node == f"pve{node}")
+        log = directory / f"pve{node}.log"
+        log.write_text(text)
+        os.utime(log, (world.epoch_s + 3600,) * 2)  # The lines have no year.
+        packets = [packet for packet in tap.packets if packet.seen_by == node and packet.time_ns > START_NS]
+        write_packets(directory / f"pve{node}.pcapng", packets, world.epoch_s * SECOND)
+    return [span for span in collect_spans(world.timeline) if span.state is State.PMXCFS_SYNCING]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("case", CASES.values(), ids=CASES)
+def test_simulated_files_show_who_waits_for_whom(case: Case, tmp_path: Path) -> None:
+    truth = record(case, tmp_path)
+    logs = [path for path in sorted(tmp_path.glob("*.log")) if path.stat().st_size]
+    captures = sorted(tmp_path.glob("*.pcapng"))
+    healthy = [node for node in range(1, case.nodes + 1) if node != case.blocked]
+    waits = [(node, (case.blocked,)) for node in healthy if case.blocked]
+
+    for paths in (logs, captures, [*logs, captures[0]], *([path] for path in captures)):
+        spans = read_spans(paths)
+        assert list_waits(spans) == waits, paths
+        for span in (span for span in spans if span.has_recovered):
+            true_ns = sum(each.get_duration_ns(case.end_s * SECOND) for each in truth if each.node == span.node)
+            assert span.get_duration_ns(span.end_ns) == pytest.approx(true_ns, abs=1.5 * SECOND), paths
+    for paths in (logs, captures[-1:]):
+        assert {span.node for span in read_spans(paths, State.PMXCFS_BLOCKED)} == {case.blocked} - {0}
+    for paths in (*combinations(logs, 1), *combinations(logs, 2)):
+        assert all(span.status.peers in ((), (case.blocked,)) and waits for span in read_spans(paths)), paths

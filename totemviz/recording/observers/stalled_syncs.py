@@ -1,0 +1,123 @@
+"""Rule C8: a synchronization of pmxcfs that waits for a member.
+
+The states are multicast, so the capture of any member shows who has sent one. The leader always ends a synchronization
+with UPDATE_COMPLETE, even if it has no updates (`dcdb.c: dcdb_create_and_send_updates`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import suppress
+
+import msgspec
+
+from totemviz.events.status import State, Status
+from totemviz.protocols.corosync.wire import CpgMcast, ProcJoin, ProcLeave, decode_message
+from totemviz.protocols.pmxcfs.wire import DCDB_GROUP, DfsmMessageType
+from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.effects import RingId
+from totemviz.protocols.totem.totempg import Reassembler
+from totemviz.recording.observers.coverage import Coverage
+from totemviz.recording.observers.ring_facts import ObservedRing
+from totemviz.recording.observers.traffic import Inference, Traffic
+from totemviz.recording.rules import Rule
+from totemviz.recording.sync_rounds import MIN_STALL_NS, infer_statuses
+from totemviz.units import SECOND
+
+_ANY_BYTES = re.compile(b"")
+_DCDB_GROUP = DCDB_GROUP.encode()
+_ANSWERS = (DfsmMessageType.SYNC_START, DfsmMessageType.STATE)
+
+_Packets = dict[int, tuple[int, wire.Mcast]]
+"""The multicasts of a ring with their Unix times, by sequence number."""
+_GroupMessage = CpgMcast | ProcJoin | ProcLeave
+
+
+class _Round(msgspec.Struct):
+    """One attempt to exchange the states, between two Unix times.
+
+    Attributes:
+        members: The IDs of the members of the ring, except for those whose pmxcfs has left the group.
+        senders: The members that are known to be in the group, because they have sent something to it.
+        answered: The members that have taken part in the round in time.
+        is_complete: Whether the synchronization ends with this round.
+    """
+
+    start_ns: int
+    end_ns: int
+    members: set[int]
+    senders: set[int]
+    answered: set[int] = set()
+    is_complete: bool = False
+
+
+def find_stalled_syncs(traffic: Traffic, coverage: Coverage) -> Iterator[Inference]:
+    """Yield the statuses of the nodes that wait in each stalled round, and of the member that they wait for."""
+    packets: defaultdict[RingId, _Packets] = defaultdict(dict)
+    for time_ns, message in traffic.iter_multicasts(_ANY_BYTES):
+        packets[message.ring_id].setdefault(message.seq, (time_ns, message))
+    for ring_id, ring in traffic.rings.by_id.items():
+        if traffic.rings.is_truncated or not ring.members or _has_stuck_message(ring, packets[ring_id]):
+            continue
+        for attempt in _read_rounds(ring, packets[ring_id]):
+            if _has_stalled(attempt, coverage):
+                yield from _report(attempt)
+
+
+def _has_stalled(attempt: _Round, coverage: Coverage) -> bool:
+    is_due = len(attempt.senders) > 1 or bool(attempt.answered)  # A pmxcfs that is alone doesn't synchronize.
+    gaps_ns = [gap.since_ns for gap in coverage.gaps if gap.until_ns > attempt.start_ns]
+    return is_due and min([attempt.end_ns, *gaps_ns]) - attempt.start_ns >= MIN_STALL_NS
+
+
+def _report(attempt: _Round) -> Iterator[Inference]:
+    afterward = State.OK if attempt.is_complete else State.UNKNOWN
+    for node, status in infer_statuses(attempt.members, attempt.answered, attempt.senders).items():
+        yield Inference(attempt.start_ns, node, status, Rule.CAPTURED_SYNC)
+        yield Inference(attempt.end_ns, node, Status(status.part, afterward), Rule.CAPTURED_SYNC)
+
+
+def _has_stuck_message(ring: ObservedRing, packets: _Packets) -> bool:
+    """Return whether a member keeps requesting a message. It then can't answer, even if its pmxcfs is working."""
+    return any(seq not in packets or at_ns - packets[seq][0] > SECOND for seq, at_ns in ring.requested_ns.items())
+
+
+def _read_rounds(ring: ObservedRing, packets: _Packets) -> list[_Round]:
+    rounds = []
+    current = _Round(0, 0, set(ring.members), set(), is_complete=True)
+    for time_ns, node, kind in _iter_group_messages(packets):
+        is_new_request = kind is DfsmMessageType.SYNC_START and current.is_complete
+        if kind in (ProcJoin, ProcLeave) or is_new_request:
+            current.end_ns = min(current.end_ns, time_ns)
+            current = _Round(time_ns, ring.stopped_ns, {*current.members, node}, set(current.senders))
+            rounds.append(current)
+        current.senders.add(node)
+        if kind is ProcLeave:
+            current.members.remove(node)
+            current.senders.remove(node)
+        elif kind is DfsmMessageType.UPDATE_COMPLETE:
+            current.end_ns = min(current.end_ns, time_ns)
+            current.is_complete = True
+        elif kind in _ANSWERS and time_ns - current.start_ns < MIN_STALL_NS:
+            current.answered.add(node)
+    return rounds
+
+
+def _iter_group_messages(packets: _Packets) -> Iterator[tuple[int, int, type | DfsmMessageType]]:
+    """Yield the (Unix time, sender, type) of each message to the dcdb group, in the order of delivery."""
+    reassembler = Reassembler()
+    for seq in sorted(packets):
+        time_ns, packet = packets[seq]
+        with suppress(ValueError):  # The packet is malformed, or resends a message of an old ring.
+            for data in reassembler.receive(packet.system_from, packet.payload):
+                _, message = decode_message(data)
+                if isinstance(message, _GroupMessage) and message.group.rstrip(b"\0") == _DCDB_GROUP:
+                    yield time_ns, packet.system_from, _read_type(message)
+
+
+def _read_type(message: _GroupMessage) -> type | DfsmMessageType:
+    if isinstance(message, CpgMcast):
+        return DfsmMessageType(int.from_bytes(message.payload[:2], "little"))
+    return type(message)

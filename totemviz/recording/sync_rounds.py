@@ -1,0 +1,36 @@
+"""What rules L11 and C8 have in common: the round in which each pmxcfs sends its state (`dfsm.c`).
+
+Whenever a pmxcfs joins or leaves the group, the member with the lowest ID requests the states. Writes wait until every
+member has answered.
+"""
+
+from __future__ import annotations
+
+from totemviz.events.status import Part, State, Status
+from totemviz.units import SECOND
+
+MIN_STALL_NS = 5 * SECOND
+"""How long a round must last to count as stalled. It normally takes a fraction of a second."""
+
+_BLOCKED = Status(Part.PMXCFS, State.PMXCFS_BLOCKED, has_unknown_start=True)
+
+
+def infer_statuses(members: set[int], answered: set[int], waiting: set[int]) -> dict[int, Status]:
+    """Return the statuses for a stalled round, by node ID. A blocked member comes first, because it is the cause.
+
+    Args:
+        members: The IDs of the members of the group.
+        answered: The members that are known to have received the request.
+        waiting: The members that are known to be waiting, unless they might be the cause.
+
+    Returns:
+        The statuses. They name a member only if no other one might be the cause. There are none if no node is known to
+        be waiting, or if all members have answered, because the input then only lacks the end of the round.
+    """
+    requester = set(sorted(members)[:1])
+    suspects = members - answered - requester if answered else requester
+    if not suspects or waiting <= suspects:
+        return {}
+    peers = tuple(suspects) if len(suspects) == 1 else ()
+    wait = Status(Part.REPLICATION, State.PMXCFS_SYNCING, peers=peers)
+    return dict.fromkeys(peers, _BLOCKED) | dict.fromkeys(sorted(waiting - suspects), wait)
