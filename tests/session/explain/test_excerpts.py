@@ -11,19 +11,22 @@ from random import Random
 import pytest
 
 from tests.commands import run_totemviz
-from tests.session.explain.reading import open_logs
+from tests.session.explain.reading import CASES, open_logs
 from tests.session.explain.test_explain import BOOT, CRON, EXPIRY, explain, make_log
 from totemviz.events.logcatalog.matcher import match_line
 from totemviz.events.status import Part, State
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.state.spans import Span
+from totemviz.report.renderers import render_text
 from totemviz.session.explain.incidents import RecordedIncidents
+from totemviz.session.explain.report import build_explain_report
 from totemviz.units import SECOND
 
 EXCERPTS = Path(__file__).with_name("excerpts")
 START = "corosync[9]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up"
 STOP = "corosync[8]: [MAIN  ] Corosync Cluster Engine exiting normally"
 SAME_MEMBERS = "corosync[8]: [TOTEM ] A new membership (1.d) was formed. Members"
+CONSENSUS = "corosync[8]: [TOTEM ] The consensus timeout expired."
 NO_LINKS = "corosync[8]: [KNET  ] host: host: 2 has no active links"
 RETRY = "pmxcfs[4]: [status] notice: cpg_send_message retry 10"
 RETRANSMIT = "corosync[8]: [TOTEM ] Retransmit List: {:x}"
@@ -67,8 +70,9 @@ def test_excerpt_opens_with_its_fact(pattern: str, state: str, durations_s: dict
         pytest.param({0: SAME_MEMBERS, 90: START}, "corosync_down", id="a daemon starts again"),
         pytest.param({0: STOP, 90: BOOT}, "corosync_down off", id="a clean stop before a boot"),
         pytest.param({time: RETRANSMIT.format(time) for time in range(9)}, "", id="different retransmissions"),
-        pytest.param(dict.fromkeys((0, 5, 10), SAME_MEMBERS), "forming", id="memberships without the other lines"),
-        pytest.param(dict.fromkeys((0, 500, 1000), SAME_MEMBERS), "", id="occasional memberships"),
+        pytest.param(dict.fromkeys((0, 5, 10), CONSENSUS), "forming", id="no membership forms"),
+        pytest.param(dict.fromkeys((0, 500, 1000), CONSENSUS), "", id="occasional failures to form one"),
+        pytest.param(dict.fromkeys((0, 5, 10), SAME_MEMBERS), "", id="the ring might work between memberships"),
         pytest.param({0: SAME_MEMBERS, 2: RETRY, 9: RETRY}, "services_syncing", id="a client waits"),
     ],
 )
@@ -127,18 +131,89 @@ def test_logs_show_a_lost_commit_token(pattern: str, root: State) -> None:
 def test_report_without_an_incident_opens_with_the_most_serious_meaning() -> None:
     text = "Could not open /etc/corosync/authkey: [click](http://example.com)"
     summary = explain(make_log({0: RETRANSMIT.format(1), 1: f"corosync[8]: [MAIN  ] {text}", 2: CRON}))["summary"]
-    assert match_line("corosync", text).message.meaning in summary and "](" not in summary
+    assert match_line("corosync", text).message.meaning in summary
+    assert f"`{text}`" in summary  # Markdown makes no link in code.
 
 
 def test_routine_lines_are_explained_and_nothing_is_made_up() -> None:
     report = explain(make_log(dict.fromkeys(range(40), "pmxcfs[4]: [status] notice: received log")))
-    assert match_line("pmxcfs", "received log").message.meaning in report["summary"]
+    assert match_line("pmxcfs", "received log").message.meaning in report["log_messages"][0]
     assert report["outcome"]["token_timeout_s"] is report["outcome"]["quorate"] is None
 
 
 def test_post_with_only_a_configuration_is_checked() -> None:
     report = json.loads(run_totemviz("explain", "--json", EXCERPTS / "post-with-conf.txt").stdout)
     assert report["timeouts_ms"]["token"] == 3650
+
+
+def test_post_with_a_part_of_a_configuration_is_not_rejected() -> None:
+    result = run_totemviz("explain", "--json", EXCERPTS / "conf-fragment.txt")
+    assert (result.returncode, json.loads(result.stdout)["findings"]) == (0, [])
+
+
+@pytest.mark.parametrize(
+    ("path", "count"), [(EXCERPTS / "four-short-timeouts.log", 4), (CASES / "log-six-short-outages.txt", 6)]
+)
+def test_separate_timeouts_are_counted_instead_of_added_up(path: Path, count: int) -> None:
+    report = explain(path.read_text())
+    counts = {step["kind"]: step["count"] for step in report["outcome"]["chain"]}
+    assert counts["token_timeout"] == count and "forming" not in counts
+    assert all(float(seconds) < 13 for seconds in re.findall(r"([\d.]+) s\b", report["summary"]))
+
+
+def test_repeated_memberships_are_counted() -> None:
+    assert "3 lines" in explain(make_log(dict.fromkeys((0, 5, 10), SAME_MEMBERS)))["summary"]
+
+
+@pytest.mark.parametrize("has_memberships", [True, False])
+def test_line_about_another_peer_does_not_end_a_link_failure(has_memberships: bool) -> None:
+    lines = read("link-duration.log")[0].splitlines(keepends=True)
+    incidents = RecordedIncidents(open_logs("".join(lines if has_memberships else [lines[0], lines[-1]])).merged)
+    assert not any("6 h" in incidents.summarize(incident) for incident in incidents.ranked)
+
+
+def test_removal_that_no_log_has_seen_begin_has_no_duration() -> None:
+    assert "6.3 ms" not in explain(*read("pve[23].log", "disk-stops-token"))["summary"]
+    joined = "corosync[9]: [TOTEM ] A new membership (1.{}) was formed. Members joined: {}".format
+    members = "corosync[9]: [QUORUM] Members[{}]: {}".format
+    lines = {
+        0: "corosync[8]: [QUORUM] Members[3]: 1 2 3",
+        10: START,
+        20: joined(24, 2),
+        20.1: members(2, "1 2"),
+        27: joined(28, 3),
+        27.1: members(3, "1 2 3"),
+    }
+    report = explain(make_log(lines))
+    assert "node 3" in report["outcome"]["states_s"]["removed"] and " 7 s" not in report["summary"]
+
+
+def test_older_ring_in_another_log_brings_no_node_back() -> None:
+    assert [step["kind"] for step in explain(*read("older-ring.log"))["outcome"]["chain"]] == ["removed"]
+
+
+def test_end_of_a_separation_does_not_say_which_side_has_returned() -> None:
+    inputs = open_logs((CASES / "log-two-nodes-other-one-returns.txt").read_text())
+    assert not any("rejoin" in line for line in render_text(build_explain_report(inputs)))
+
+
+def test_unrecognized_line_is_only_listed() -> None:
+    report = explain(*read("unknown-first.log"))
+    assert "0 errors" in report["unrecognized_errors"][0] and "error" not in report["summary"]
+
+
+def test_opening_quotes_a_line_intact_and_explains_it_once() -> None:
+    report = explain(*read("quote.log"))
+    assert "used <= size" in report["summary"] and not report["log_messages"]
+
+
+def test_opening_dates_only_the_worst_of_several_incidents() -> None:
+    report = explain(*read("began.log"))
+    assert "worst" in report["summary"] and "Mar 3" in report["other_incidents"][0]
+
+
+def test_lock_timeout_might_be_due_to_another_task() -> None:
+    assert "hold" in explain((CASES / "log-storage-lock-held-by-another-task.txt").read_text())["summary"]
 
 
 # The property: lines keep their facts if other lines are removed, and no other fact appears.

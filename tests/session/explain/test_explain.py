@@ -216,6 +216,7 @@ def test_logs_alone_show_an_overwritten_majority() -> None:
         ("one-write", "file_written"),
         ("hung-disk", "pmxcfs_blocked fenced guest_down_ended"),
         ("disk-stops-token", "corosync_down corosync_blocked token_timeout removed"),
+        ("one-disk-fences-all", "pmxcfs_blocked pmxcfs_syncing fenced"),
         ("power-loss", "token_timeout removed caught_up"),
         ("packet-loss", "message_lost message_resent"),
         ("partition", "no_quorum caught_up"),

@@ -84,15 +84,18 @@ class RecordedIncidents:
     def _describe_start(self, incident: Incident) -> str:
         first = min(incident.cards, key=lambda card: card.time_ns).span
         start_ns = self._epoch_ns + first.start_ns
+        subject = "The worst incident" if len(self.ranked) > 1 else "The events"
         if first.state is State.RESTARTED and not first.is_inferred and first.end_ns is not None:
             boot = format_time(self._epoch_ns + first.end_ns, format_day(start_ns))
-            return f"The events began between {format_time(start_ns)} and {boot}."
-        return f"The events began {describe_time(start_ns)}."
+            return f"{subject} began between {format_time(start_ns)} and {boot}."
+        return f"{subject} began {describe_time(start_ns)}."
 
     def summarize(self, incident: Incident) -> str:
         """Return the worst thing that happened, its cause, and any problem that the same host had just logged."""
         worst = _find_worst_card(incident)
         periods = self._drop_brief_periods(self._list_periods(incident), worst)
+        if worst.span.state is State.PMXCFS_BLOCKED:  # It matters more that the other nodes have to wait.
+            periods = [period for period in periods if period.state is State.PMXCFS_SYNCING] or periods
         sentences = summarize(self.state.spans, periods, self._phraser)
         if not sentences or worst.span.state is State.HOST_PROBLEM:
             sentences = [self._phraser.to_sentence(self._describe(worst))]
@@ -101,7 +104,7 @@ class RecordedIncidents:
         else:
             addition = []
         problems = _list_earlier_host_problems(incident)
-        roots = [root.span for root in worst.roots]
+        roots = [root.span for root in _list_roots(incident)]
         if {root.status.part for root in roots} == {Part.WATCHDOG}:
             sentences[1:] = ["The watchdog was no longer being updated, but totemviz can't tell why."]
         elif not (problems or addition) and all(root.state in _EFFECTS for root in roots or [worst.span]):
@@ -137,7 +140,7 @@ class RecordedIncidents:
     def build_hints_section(self, incident: Incident) -> ReportSection:
         """Return the "What to check next" section, with hints about the likely root causes of the worst step."""
         worst = _find_worst_card(incident)
-        firsts = [*_list_earlier_host_problems(incident), *(worst.roots or [worst])]
+        firsts = [*_list_earlier_host_problems(incident), *(_list_roots(incident) or [worst])]
         if firsts[-1].span.state is State.TOKEN_TIMEOUT:  # The next step might show which node was missing.
             firsts.append(worst)
         isolated = {card.span.node for card in firsts if card.span.state is State.ISOLATED}
@@ -172,7 +175,7 @@ class RecordedIncidents:
         return [period for period in self._periods if period.id in span_ids]
 
     def _drop_brief_periods(self, periods: list[Span], worst: Card) -> list[Span]:
-        """Omit brief periods that duplicate a longer period or follow the worst step.
+        """Omit brief periods that duplicate a longer period, or that follow the worst step and are less serious.
 
         Such periods occur, for example, when nodes rejoin one at a time.
         """
@@ -181,8 +184,8 @@ class RecordedIncidents:
 
         def matters(period: Span) -> bool:
             has_longer_twin = period.has_recovered and period.state in lasting_states
-            is_overshadowed = has_longer_twin or period.start_ns > worst.time_ns
-            return period.row.is_moment or period.id in lasting or not is_overshadowed
+            is_aftermath = period.start_ns > worst.time_ns and period.state is not worst.span.state
+            return period.row.is_moment or period.id in lasting or not (has_longer_twin or is_aftermath)
 
         return list(filter(matters, periods))
 
@@ -214,6 +217,13 @@ def _find_worst_card(incident: Incident) -> Card:
     return (list_outcomes(incident.cards) or incident.cards)[0]
 
 
+def _list_roots(incident: Incident) -> list[Card]:
+    """Return the root causes of the worst step, and of the same step on other nodes."""
+    kind = _find_worst_card(incident).kind
+    roots = {root for card in incident.cards if card.kind == kind for root in card.roots}
+    return sorted(roots, key=lambda card: card.number)
+
+
 def _rank_incident(incident: Incident) -> tuple[int, int]:
     """Return a sort key that puts the worst incident first.
 
@@ -241,7 +251,8 @@ def _list_unrelated_problems(incident: Incident) -> list[Card]:
     """Return the problems that have no known cause and are unrelated to the worst step."""
     worst = _find_worst_card(incident)
     uncaused = (card for card in incident.cards if card.is_problem and not card.causes)
-    return [card for card in uncaused if card.span.state is not worst.span.state and card not in worst.roots]
+    roots = _list_roots(incident)
+    return [card for card in uncaused if card.span.state is not worst.span.state and card not in roots]
 
 
 def _select_steps(incident: Incident) -> list[Card]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import textwrap
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
@@ -18,8 +17,7 @@ from totemviz.session.explain.clock import describe_time, format_time
 MAX_MESSAGES = 8
 MAX_ERRORS = 5
 _MAX_QUOTE_LENGTH = 240
-_MAX_OPENING_QUOTE_LENGTH = 120
-_MARKUP = re.compile(r"[`*<]|(?<=\])(?=\()")
+_MARKUP = re.compile(r"[`*<]|\]\(")
 """Matches the syntax that a quoted line could use to inject formatting or links into a Markdown report."""
 
 _EVENT_STATES: dict[LogEvent | None, State] = {
@@ -46,8 +44,19 @@ def quote_line(line: LogLine) -> str:
         return line.text
     host = line.host if line.header.node else ""
     writer = f"{host} {line.header.process or line.header.tag}".strip()
-    text = line.text if len(line.text) <= _MAX_QUOTE_LENGTH else f"{line.text[:_MAX_QUOTE_LENGTH]}…"
+    text = _shorten(line.text)
     return f"{writer}: {text}" if writer else text
+
+
+def _shorten(text: str) -> str:
+    return text if len(text) <= _MAX_QUOTE_LENGTH else f"{text[:_MAX_QUOTE_LENGTH]}…"
+
+
+def _quote_inline(text: str) -> str:
+    """Return text in quotation marks, or as code if Markdown would interpret it. Code can't contain a backtick."""
+    if _MARKUP.search(text):
+        return "`{}`".format(text.replace("`", "'"))
+    return f"“{text}”"
 
 
 def group_by_message(lines: Iterable[LogLine]) -> dict[Message, list[LogLine]]:
@@ -68,15 +77,15 @@ def rank_line(line: LogLine) -> tuple[bool, int]:
 
 
 def describe_message(lines: Sequence[LogLine]) -> str:
-    """Return sentences that quote the earliest of several similar lines and explain its meaning, if known."""
+    """Return sentences that quote the earliest of the lines of a known message, and explain its meaning."""
     line = min(lines, key=lambda each: each.time_ns)
     count = sum(each.count for each in lines)
     log = f"The log of {line.host}" if line.header.node else "The log"
     time = "" if line.time_ns == NO_TIME else f" {describe_time(line.time_ns)}"
-    quote = _MARKUP.sub(" ", textwrap.shorten(line.text, _MAX_OPENING_QUOTE_LENGTH, placeholder="…")).rstrip(". ")
+    quote = _quote_inline(_shorten(line.text).rstrip(". "))
     repeats = f" The input has {count:,} lines of this kind." if count > 1 else ""
-    meaning = "totemviz doesn't know this error." if line.message is None else line.message.meaning
-    return f"{log} says “{quote}”{time}. {meaning}{repeats}"
+    assert line.message is not None
+    return f"{log} says {quote}{time}. {line.message.meaning}{repeats}"
 
 
 def build_meanings_section(groups: Sequence[list[LogLine]], focus_ns: int, limit: int = MAX_MESSAGES) -> ReportSection:

@@ -76,9 +76,15 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
     # These lines can give the reason for a failure, but no step shows them.
     reasons = [lines for lines in notable if lines[0].is_serious and not (lines[0].statuses or lines[0].event)]
     if notable and is_minor(worst):
-        opening = _describe_most_serious(notable)
+        quoted = _find_most_serious(notable)
+        opening = describe_message(quoted)
+        notable.remove(quoted)
     elif reasons and _is_excerpt(inputs):
         opening += f" {describe_message(reasons[0])}"
+        notable.remove(reasons[0])
+    # The start of a synchronization is routine, and begins a state only if it has stalled.
+    stalls = (line for line in inputs.merged.lines.values() if line.event is LogEvent.PMXCFS_MODE)
+    notable += group_by_message(stalls).values()
     return opening, [
         incidents.build_hints_section(worst),
         incidents.build_steps_section(worst),
@@ -103,9 +109,9 @@ def _list_unexplained(inputs: Inputs, incidents: RecordedIncidents) -> list[list
     ]
 
 
-def _describe_most_serious(groups: list[list[LogLine]]) -> str:
-    """Describe the most serious message. In a tie, use the earlier message, which is more likely to be the cause."""
-    return describe_message(min(groups, key=lambda lines: rank_line(lines[0])))
+def _find_most_serious(groups: list[list[LogLine]]) -> list[LogLine]:
+    """Return the lines of the most serious message. In a tie, the earlier message is more likely to be the cause."""
+    return min(groups, key=lambda lines: rank_line(lines[0]))
 
 
 def _is_excerpt(inputs: Inputs) -> bool:
@@ -122,23 +128,24 @@ def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
     lines = list(inputs.logs.iter_lines())
     end_ns = max((line.time_ns for line in lines), default=0)
     notable = group_by_message(line for line in lines if not line.is_routine)
-    groups = group_by_message(lines) | notable if _is_excerpt(inputs) or not notable else notable
-    sections = [build_meanings_section([*groups.values()], end_ns, _MAX_LOOKUPS), build_errors_section(lines, end_ns)]
+    by_message = group_by_message(lines) | notable if _is_excerpt(inputs) or not notable else notable
+    groups = list(by_message.values())
+    hints = []
 
     if len(lines) == 1 and lines[0].message is not None:
         return lines[0].message.meaning, []
-    if candidates := [*notable.values()] or [[line] for line in lines if line.is_unknown_error]:
-        return _describe_most_serious(candidates), sections
-    if changes := [line for line in lines if line.event is LogEvent.PMXCFS_MEMBERS and not line.is_at_startup]:
-        # The shortest line lists the fewest members.
-        return describe_message([min(changes, key=lambda line: len(line.text))]), sections
-    if groups:
-        opening = "The messages that totemviz recognizes here also occur in normal operation."
-        if _is_excerpt(inputs):
-            opening += f" {describe_message(max(groups.values(), key=len))}"
-        return opening, [*sections, make_bullet_section("What to check next", [_UNEVENTFUL_LOG_HINT], "hints")]
-    opening = "totemviz doesn't recognize an incident in this input. That doesn't rule one out."
-    return opening, [make_bullet_section("What to check next", [_UNEVENTFUL_CAPTURE_HINT], "hints")]
+    if notable:
+        quoted = _find_most_serious([*notable.values()])
+        opening = describe_message(quoted)
+        groups.remove(quoted)
+    else:
+        opening = "totemviz doesn't recognize an incident in this input. That doesn't rule one out."
+        hints = [_UNEVENTFUL_LOG_HINT if lines else _UNEVENTFUL_CAPTURE_HINT]
+    return opening, [
+        build_meanings_section(groups, end_ns, _MAX_LOOKUPS),
+        build_errors_section(lines, end_ns),
+        make_bullet_section("What to check next", hints, "hints"),
+    ]
 
 
 def _describe_input(inputs: Inputs) -> Iterator[str]:

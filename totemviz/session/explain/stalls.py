@@ -8,7 +8,6 @@ from totemviz.events.status import State
 from totemviz.formatting import format_duration
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.state.spans import Span
-from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
 _CHANGING = (State.FORMING, State.TOKEN_TIMEOUT, State.SERVICES_SYNCING)
@@ -16,7 +15,7 @@ _CHANGING = (State.FORMING, State.TOKEN_TIMEOUT, State.SERVICES_SYNCING)
 
 def describe_stall(spans: Sequence[Span], phraser: Phraser) -> str:
     """Return a sentence about the longest stall in the spans of an incident, or "" if there is none."""
-    if waits := list(_iter_waits(spans, phraser.now_ns)):
+    if waits := list(iter_waits(spans, phraser.now_ns)):
         longest_ns, _, since_ns = max(waits)
         waits_ns = {node: wait_ns for wait_ns, node, _ in waits if longest_ns - wait_ns < SECOND}
         nodes = phraser.name_nodes(waits_ns)
@@ -26,21 +25,14 @@ def describe_stall(spans: Sequence[Span], phraser: Phraser) -> str:
         if stops:
             change = phraser.fill("The stop of corosync on {who} began a membership change that", stops)
         return f"{change} stalled, so {nodes} couldn't send for at least {wait} (inferred)."
-    if series := list(filter(_is_series, spans)):
-        return phraser.fill("The membership on {who} didn't settle for at least {minimum}.", series)
     return ""
 
 
-def _is_series(span: Span) -> bool:
-    """Return whether a span covers several attempts, between which the ring might have worked."""
-    return span.state is State.FORMING and span.status.rule == Rule.STALL.label
-
-
-def _iter_waits(spans: Sequence[Span], now_ns: int) -> Iterator[tuple[int, int, int]]:
+def iter_waits(spans: Sequence[Span], now_ns: int) -> Iterator[tuple[int, int, int]]:
     """Yield (duration, node ID, start) for each membership change with a stalled synchronization or a lost token."""
     waited_ns: dict[int | None, int] = {}
     for span in spans:
-        if span.state not in _CHANGING or _is_series(span):
+        if span.state not in _CHANGING:
             continue
         wait_ns = waited_ns[span.end_id] = waited_ns.get(span.id, 0) + span.get_duration_ns(now_ns)
         has_lost_token = span.state is State.TOKEN_TIMEOUT and span.id in waited_ns

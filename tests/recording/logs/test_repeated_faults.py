@@ -1,0 +1,112 @@
+"""In the logs of a simulation with repeated faults, no wait is overstated, and the summary has every fenced node."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator
+
+import pytest
+
+from tests.recording.timelines import collect_spans
+from tests.session.explain.reading import open_logs
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.events.status import State
+from totemviz.model.state.spans import Span
+from totemviz.recording.inputs import Inputs
+from totemviz.session.explain.incidents import RecordedIncidents
+from totemviz.session.explain.report import build_explain_report
+from totemviz.session.explain.stalls import iter_waits
+from totemviz.session.export.logfiles import LogLine, format_log_line, iter_log_lines
+from totemviz.sim.world import World
+from totemviz.units import SECOND
+
+RING_WAITS = {State.TOKEN_LATE, State.TOKEN_TIMEOUT, State.JOIN_STORM, State.FORMING, State.SERVICES_SYNCING}
+OTHER_WAITS = {
+    State.PMXCFS_SYNCING: {State.PMXCFS_SYNCING},
+    State.NO_QUORUM: {State.NO_QUORUM, State.AWAITING_QUORUM},
+    State.REMOVED: {State.REMOVED, State.SEPARATED},
+}
+"""The simulated states that make up each other wait that a log can show."""
+TOLERANCE_NS = SECOND
+"""Most exported lines have whole seconds."""
+
+
+def repeat(fault: str, *times_s: int) -> list[str]:
+    return [f"{fault} at={time_s}s" for time_s in times_s]
+
+
+RUNS = {
+    "short outages": (3, repeat("fail_switch duration=4s", 20, 45, 70, 95), 110),
+    "long outages": (3, repeat("fail_switch duration=12s", 20, 50, 80), 110),
+    "a flapping link": (3, ["flap_link node=2 duration=70s interval=14s downtime=5s at=20s"], 100),
+    "pauses": (3, repeat("pause node=3 process=corosync duration=5s", 20, 40, 60, 80), 95),
+    "partitions": (5, [*repeat("partition nodes=4,5", 20, 50, 80), *repeat("heal", 32, 62)], 165),
+    "stalled synchronizations": (
+        3,
+        [
+            *repeat("pause node=3 process=pmxcfs duration=15s", 20, 50),
+            *repeat("restart_service node=2 process=pmxcfs", 22, 40, 56),
+        ],
+        80,
+    ),
+    "the log ends with the last reset": (
+        3,
+        ["disk_fault node=1 fault=stuck at=10s", *repeat("restart_service node=3 process=pmxcfs", 20, 40)],
+        95,
+    ),
+}
+
+
+def measure_longest_ns(truth: list[Span], states: Collection[State], end_ns: int) -> Counter[int]:
+    """Return the longest time that each node has spent in any of some states without a break."""
+    longest_ns: Counter[int] = Counter()
+    waited_ns: Counter[int | None] = Counter()
+    for span in truth:
+        if span.state in states:
+            wait_ns = waited_ns[span.id] + (span.end_ns or end_ns) - span.start_ns
+            waited_ns[span.end_id] = wait_ns
+            longest_ns[span.node] = max(longest_ns[span.node], wait_ns)
+    return longest_ns
+
+
+def iter_inputs(lines: list[LogLine], epoch_s: int) -> Iterator[Inputs]:
+    """Yield the logs of all nodes, then the log of each node, and then only the lines of Totem."""
+    logs: defaultdict[str, str] = defaultdict(str)
+    for line in lines:
+        logs[line.node] += f"{format_log_line(line, epoch_s)}\n"
+    totem = "".join(f"{format_log_line(line, epoch_s)}\n" for line in lines if line.log.subsystem == "TOTEM")
+    for texts in (logs.values(), *([text] for text in logs.values()), [totem]):
+        yield open_logs(*texts, written_s=epoch_s + 3600)
+
+
+def iter_reported_waits(inputs: Inputs) -> Iterator[tuple[str, int, Collection[State]]]:
+    """Yield (node name, duration, simulated states) for each wait whose duration a report can state."""
+    incidents = RecordedIncidents(inputs.merged)
+    names = {nodeid: node.info.name for nodeid, node in incidents.state.nodes.items()}
+    spans = list(incidents.state.spans)
+    for wait_ns, node, _ in iter_waits(spans, incidents.end_ns):
+        yield names[node], wait_ns, RING_WAITS
+    for span in spans:
+        states = RING_WAITS if span.state in RING_WAITS else OTHER_WAITS.get(span.state)
+        if states and span.has_recovered:
+            yield names[span.node], span.get_duration_ns(incidents.end_ns), states
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("nodes", "faults", "duration_s"), RUNS.values(), ids=RUNS)
+def test_report_overstates_no_wait_and_omits_no_fenced_node(nodes: int, faults: list[str], duration_s: int) -> None:
+    world = World(*build_scenario(ClusterOptions(nodes=nodes, ha=True, fault=tuple(faults))))
+    world.run_until(duration_s * SECOND)
+    truth = collect_spans(world.timeline)
+    # A real host dies before it can log its reset.
+    lines = [line for line in iter_log_lines(world.timeline) if line.process != "kernel"]
+    complete, *parts = iter_inputs(lines, world.epoch_s)
+
+    for inputs in (complete, *parts):
+        for name, wait_ns, states in iter_reported_waits(inputs):
+            node = int(name.removeprefix("pve").removeprefix("node "))
+            assert wait_ns <= measure_longest_ns(truth, states, world.now_ns)[node] + TOLERANCE_NS, (name, states)
+    sentences = build_explain_report(complete).headline.split(". ")
+    for node in {span.node for span in truth if span.state is State.FENCED}:
+        assert any(f"pve{node}" in sentence and "fenced" in sentence for sentence in sentences), sentences
+    assert any(iter_reported_waits(complete))
