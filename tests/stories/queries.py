@@ -96,6 +96,11 @@ def list_roots(player: Player, state: str, owner: str) -> Iterator[str]:
         yield _get_action(player, root_id) if root.state is State.ACTION else root.state.value
 
 
+def list_awaited_nodes(player: Player, state: str, owner: str) -> Iterable[str]:
+    spans = (span for span in _list_spans(player, state) if _get_owner(player, span) == owner)
+    return {player.get_node_name(peer) for span in spans for peer in span.status.peers}
+
+
 def _list_spans(player: Player, state: str) -> list[Span]:
     spans = player.session.cursor.state.spans
     return [span for span in spans if span.state is State(state) and span.is_notable(player.session.cursor_time_ns)]
@@ -147,6 +152,7 @@ FACTS = {
     "quorate": lambda player: player.api.outcome().quorate,
     "had": list_nodes_that_had,
     "root": list_roots,
+    "awaited": list_awaited_nodes,
     "explained": list_explained_states,
     "needs": list_needed_actions,
     "running": list_nodes_running,

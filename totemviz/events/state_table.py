@@ -69,6 +69,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         end_meaning: One sentence that explains a recovery that has no cause of its own.
         is_moment: Whether the state has no duration. A moment doesn't replace the state of its part.
         is_outcome: Whether the state can be the result of an incident, and not only a step toward one.
+        is_hidden_cause: Whether a summary must name the state, because the faults alone don't explain its effects.
         detail_matters: Whether reports with different details are different facts, which never share a card.
         names_detail: Whether the step in which the state begins gives the detail in parentheses.
         after: How long the state must last to be notable, because a healthy cluster passes through it too.
@@ -87,6 +88,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         hint: What to check on a real cluster if nothing explains the state.
         causes: The states that can cause this one, in order of preference. The first entry with a match counts.
         triggers: The states without which a cause would have had no effect yet. Their causes count too.
+        trigger_changes: The states whose start or end is such a trigger. Only the latest change in `lookback` counts.
         via: The states that can lie between a cause and this state.
         actions: The interventions that can set this state, if no other state explains it.
         ended_by: The states that can lead to the recovery.
@@ -99,6 +101,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     end_meaning: str = ""
     is_moment: bool = False
     is_outcome: bool = True
+    is_hidden_cause: bool = False
     detail_matters: bool = False
     names_detail: bool = False
     after: Duration = Duration(0)
@@ -117,6 +120,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     hint: str = ""
     causes: tuple[StatePatterns, ...] = ()
     triggers: StatePatterns = StatePatterns()
+    trigger_changes: StatePatterns = StatePatterns()
     via: StatePatterns = StatePatterns()
     actions: ActionPatterns = ActionPatterns()
     ended_by: StatePatterns = StatePatterns()

@@ -46,7 +46,15 @@ def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[s
     if causes := list_causes(log, worst, phraser, periods):
         verb = "happened" if has_single_fault(log, periods) else "probably happened"
         sentences.append(f"this {verb} because {_explain(log, causes, steps, phraser)}")
-    if addition := _choose_addition(periods, worst, others, related):
+    named = [*worst, *(steps if causes else ())]
+    if storms := _list_storms(periods, worst):
+        sentences.append(f"in addition, {phraser.describe_fully(storms)}")
+    elif hidden := _list_hidden_causes(periods, named):
+        news = [cause for cause in list_causes(log, hidden, phraser, periods) if cause not in causes]
+        effects = _list_direct_effects(periods, hidden, [*named, *related])
+        clause = ", and ".join(map(phraser.describe_fully, filter(None, [hidden, effects])))
+        sentences.append(f"in addition, {' and '.join(news)}, so {clause}" if news else f"in addition, {clause}")
+    elif addition := _choose_addition(worst, others, related):
         sentences.append(f"in addition, {phraser.describe_fully(addition)}")
     return [phraser.to_sentence(sentence) for sentence in sentences]
 
@@ -90,13 +98,29 @@ def _select_related(periods: Sequence[Span], worst: Sequence[Span]) -> list[Span
     return [effect for group in group_by_state(effects) if collect_roots(group) <= roots for effect in group]
 
 
-def _choose_addition(
-    periods: Sequence[Span], worst: Sequence[Span], others: Sequence[Span], related: Sequence[Span]
-) -> list[Span]:
-    """Return the group for the last sentence: a join storm, the effect of another fault, or trouble with a write."""
+def _list_storms(periods: Sequence[Span], worst: Sequence[Span]) -> list[Span]:
+    """Return the join storms, unless they are `worst`. A storm is always named, because most packets are omitted."""
     storms = [period for period in periods if period.state is State.JOIN_STORM]
-    if storms and storms != worst:  # A storm is always named, because the simulator omits most of its packets.
-        return storms
+    return [] if storms == worst else storms
+
+
+def _list_hidden_causes(periods: Sequence[Span], named: Sequence[Span]) -> list[Span]:
+    """Return the periods of the worst hidden cause that isn't among the states of `named`."""
+    states = {period.state for period in named}
+    hidden = (period for period in periods if period.row.is_hidden_cause and period.state not in states)
+    return next(iter(group_by_state(hidden)), [])
+
+
+def _list_direct_effects(periods: Sequence[Span], causes: Sequence[Span], named: Sequence[Span]) -> list[Span]:
+    """Return the periods of the worst direct effect of `causes` that isn't among the states of `named`."""
+    states = {period.state for period in named}
+    cause_ids = {cause.id for cause in causes}
+    effects = (period for period in periods if cause_ids.intersection(period.causes) and period.state not in states)
+    return next(iter(group_by_state(effects)), [])
+
+
+def _choose_addition(worst: Sequence[Span], others: Sequence[Span], related: Sequence[Span]) -> list[Span]:
+    """Return the effect of another fault, or trouble with a guest or a write, or else an empty list."""
     roots = collect_roots(worst)
     named_states = {period.state for period in related}
     for group in group_by_state(others):
@@ -107,8 +131,9 @@ def _choose_addition(
 
 
 def _explain(log: SpanLog, causes: Sequence[str], steps: Sequence[Span], phraser: Phraser) -> str:
-    """Join the clauses for the root causes. If there is only one cause, append its worst intermediate effect."""
-    groups = group_by_state(step for step in filterfalse(log.is_origin, steps) if step.state not in _OBVIOUS_STEPS)
-    if not groups or len(causes) > 1:
-        return " and ".join(causes)
-    return f"{causes[0]}, so {phraser.describe_past(groups[0])}"
+    """Join the clauses for the root causes, and append a hidden cause or the worst intermediate effect of one cause."""
+    effects = [step for step in filterfalse(log.is_origin, steps) if step.state not in _OBVIOUS_STEPS]
+    named = [step for step in effects if step.row.is_hidden_cause]
+    if not named and len(causes) == 1:
+        named = effects
+    return ", so ".join([" and ".join(causes), *map(phraser.describe_past, group_by_state(named)[:1])])

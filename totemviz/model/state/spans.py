@@ -305,12 +305,27 @@ class SpanLog:
             or self._find_immediate_action(span)
         )
         if causes:
-            triggers = self.find_matches(span, span.row.triggers, span.start_ns)
-            causes += [trigger for trigger in triggers if trigger.causes]
+            causes += self._find_triggers(span)
         roots = sorted({root for cause in causes for root in cause.roots})
         span = replace(span, roots=tuple(roots or [span.id]))
         steps = filter(span.shares_root_with, self.find_matches(span, span.row.via, earliest_ns))
         return replace(span, causes=_list_ids([*causes, *steps]))
+
+    def _find_triggers(self, span: Span) -> list[Span]:
+        """Return the spans without which the causes of `span` would have had no effect yet."""
+        earliest_ns = span.start_ns - span.row.lookback
+        matches = self.find_matches(span, span.row.trigger_changes, earliest_ns)
+        changes = [match for match in matches if _locate_last_change(match)[0] >= earliest_ns]
+        triggers = self.find_matches(span, span.row.triggers, span.start_ns)
+        triggers += sorted(changes, key=_locate_last_change)[-1:]
+        return [reason for trigger in triggers if trigger.causes for reason in self._find_repairs(trigger) or [trigger]]
+
+    def _find_repairs(self, span: Span) -> list[Span]:
+        """Return the repairs that led to the last change of a span, as when a node rejoins because it was turned on."""
+        _, change_id = _locate_last_change(span)
+        faults = [self._spans[cause] for cause in span.causes]
+        faults += [self._spans[cause] for fault in faults if fault.row.only_observes for cause in fault.causes]
+        return [self._spans[repair] for fault in faults for repair in fault.ended_by if repair < change_id]
 
     def _find_reported_action(self, span: Span) -> list[Span]:
         """Return the interventions that caused a state.
@@ -345,6 +360,11 @@ class SpanLog:
 def _is_continuation(old: Status, new: Status) -> bool:
     """Return whether a report only updates the timer or the detail of the open span."""
     return (old.state, old.peers, old.action) == (new.state, new.peers, new.action)
+
+
+def _locate_last_change(span: Span) -> tuple[int, EventId]:
+    """Return the time and the event ID of a span's end, or of its start if it is still open."""
+    return span.end_ns or span.start_ns, span.end_id or span.id
 
 
 def _is_in_scope(scope: Scope, effect: Span, cause: Span) -> bool:

@@ -16,7 +16,7 @@ from totemviz.model.narration.cause_text import MAX_CAUSES, SYMPTOMS
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import format_clock
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.periods import has_single_fault
+from totemviz.model.state.periods import collect_roots, has_single_fault
 from totemviz.model.state.spans import Span, SpanLog
 from totemviz.model.steps.step import Step, StepKind, get_change_ns
 from totemviz.units import MS, SECOND
@@ -93,7 +93,10 @@ def _explain_start(spans: Sequence[Span], state: ClusterState, phraser: Phraser)
     if first.row.severity is Severity.INFO and first.status.part is Part.TOKEN:  # A resend names its loss.
         return ""
     log = state.spans
-    groups = _group_causes(_list_causes(spans, log, phraser.now_ns))[-MAX_CAUSES:]
+    causes = _list_causes(spans, log, phraser.now_ns)
+    if first.row.is_hidden_cause and len(first.roots) > 1:  # This is where two faults meet, so name them both.
+        causes = [log[root] for root in collect_roots(spans)]
+    groups = _group_causes(causes)[-MAX_CAUSES:]
     if not groups or not all(_is_explanation(group[0]) for group in groups):
         return ""
     is_immediate = all(group[0].start_ns == first.start_ns for group in groups)

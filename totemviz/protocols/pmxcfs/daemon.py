@@ -199,6 +199,11 @@ class Pmxcfs:
             self._process.notice("main", "teardown filesystem")
             self._loop.submit(self._tear_down)
 
+    @property
+    def is_stopping(self) -> bool:
+        """Whether this process has received SIGTERM, so that it no longer serves /etc/pve."""
+        return self._stopping
+
     # Client requests
 
     @property

@@ -126,6 +126,16 @@ class Dfsm:
         """The processes in the CPG group, sorted by node ID and PID. It is empty before the first membership change."""
         return () if self.sync is None else tuple(member.identity for member in self.sync.members)
 
+    @property
+    def awaited_members(self) -> list[ProcessId]:
+        """The processes whose states or updates are still missing. It is empty unless a sync is in progress."""
+        members = [] if self.sync is None else self.sync.members
+        if self.mode is DfsmMode.START_SYNC:
+            return [member.identity for member in members if member.state is None]
+        if self.mode is DfsmMode.UPDATE:  # Among the members with the newest tree, the first one is the leader.
+            return [member.identity for member in members if member.synced][:1]
+        return []
+
     # Connection lifecycle
 
     def initialize(self) -> Blocking[bool]:

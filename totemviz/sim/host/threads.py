@@ -137,6 +137,11 @@ class SimulatedThread:
         """The current disk wait, unless it is as short as those of a healthy disk."""
         return self.wait if self.wait is not None and self.wait.is_long else None
 
+    @property
+    def is_stalled(self) -> bool:
+        """Whether the thread is paused, or is in a long wait for the disk."""
+        return self.paused or self.long_wait is not None
+
     def post(self, task: ThreadTask) -> None:
         """Run a task now, or queue it if the thread is blocked."""
         if self.blocked:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from totemviz.events import events as ev
 from totemviz.events.status import Part, State, Status
-from totemviz.protocols.corosync.effects import ConfigReloaded, DaemonExited
+from totemviz.protocols.corosync.effects import ConfigReloaded, CpgConfchg, DaemonExited
 from totemviz.protocols.pmxcfs.effects import DfsmModeChanged, PmxcfsExited
 from totemviz.sim.host.host import Host
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS
@@ -26,6 +26,7 @@ class HostReporter(Reporter):
         board.watch_nodes(self._report_host, *PROCESS_EVENTS, *_DISK_EVENTS, ev.ClockSet, DfsmModeChanged)
         board.listen(self._on_intervention, ev.Intervened)
         board.listen(self._on_lifecycle_event, *LIFECYCLE_EVENTS, ev.NodeBooted)
+        board.listen(self._on_group_change, CpgConfchg)
         board.listen(self._on_reload, ConfigReloaded)
 
     def _on_intervention(self, node: int, body: ev.Intervened) -> None:
@@ -51,6 +52,10 @@ class HostReporter(Reporter):
                 self._exits[node, PMXCFS] = Status(Part.PMXCFS, State.PMXCFS_DOWN)
             case ev.ProcessKilled():
                 self._exits[node, body.process] = Status(Part.HA_DAEMON, State.HA_DIED, body.process)
+
+    def _on_group_change(self, _: int, body: CpgConfchg) -> None:
+        for member in body.left:  # A pmxcfs that is stopping leaves its group before it exits.
+            self._board.refresh(self._report_host, member.nodeid)
 
     def _on_reload(self, node: int, body: ConfigReloaded) -> None:
         if body.problem:
@@ -81,6 +86,8 @@ class HostReporter(Reporter):
             return Status(Part.PMXCFS, State.PMXCFS_PAUSED, deadline_ns=thread.paused_until_ns)
         if wait := thread.long_wait:
             return Status(Part.PMXCFS, State.PMXCFS_BLOCKED, detail=wait.operation)
+        if host.pmxcfs.is_stopping:
+            return Status(Part.PMXCFS, State.PMXCFS_DOWN)
         return Status(Part.PMXCFS, State.PMXCFS_FAILED if host.pmxcfs.has_failed else State.OK)
 
     def _read_corosync(self, host: Host) -> Status:

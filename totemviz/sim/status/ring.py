@@ -27,6 +27,7 @@ class _Corosync:
 
     Attributes:
         timeout_peers: The ring in which the token has timed out, until a new ring has formed.
+        awaited: The members of the next ring that have blocked while forming it, until they resume or are given up.
         is_token_late: Whether the token warning was given, and no token has arrived since then.
         consensus_deadline_ns: The deadline that was last reported.
         quorum: The latest announcement of the quorum status.
@@ -35,6 +36,7 @@ class _Corosync:
     """
 
     timeout_peers: tuple[int, ...] = ()
+    awaited: frozenset[int] = frozenset()
     is_token_late: bool = False
     consensus_deadline_ns: int = 0
     quorum: QuorumChanged | None = None
@@ -58,6 +60,8 @@ class RingReporter(Reporter):
         board.watch_cluster(self._report_split_brain, QuorumChanged, *LIFECYCLE_EVENTS)
         board.listen(self._on_start, ev.NodeAdded, ev.ProcessStarted)
         board.listen(self._on_exit, DaemonExited)
+        board.listen(self._on_blocked, ev.ProcessBlocked)
+        board.listen(self._on_resumed, ev.ProcessResumed)
         board.listen(self._on_state_entered, totem.StateEntered)
         board.listen(self._on_timer, ev.TimerExpired)
         board.listen(self._on_retransmit_check, totem.RetransmitChecked)
@@ -76,13 +80,30 @@ class RingReporter(Reporter):
 
     # The token
 
+    def _on_blocked(self, node: int, body: ev.ProcessBlocked) -> None:
+        host = self._world.hosts[node]
+        ring = host.ring
+        if COROSYNC not in body.processes or not _is_stalled(host) or ring is None or ring.state is OPERATIONAL:
+            return
+        for member in set(ring.proc) - {node, *ring.failed}:
+            self._observed[member].awaited |= {node}
+            self._board.refresh(self._report_token, member)
+
+    def _on_resumed(self, node: int, body: ev.ProcessResumed) -> None:
+        for member, observed in self._observed.items():
+            if COROSYNC in body.processes and node in observed.awaited:
+                observed.awaited -= {node}
+                self._board.refresh(self._report_token, member)
+
     def _on_state_entered(self, node: int, body: totem.StateEntered) -> None:
         observed = self._observed[node]
         observed.is_token_late = False
         self._resenders = {receiver: sender for receiver, sender in self._resenders.items() if sender != node}
         if body.state == OPERATIONAL:
+            observed.awaited = frozenset()
             observed.timeout_peers = ()
         elif body.reason in TOKEN_LOSS_REASONS:
+            observed.awaited = frozenset()
             observed.timeout_peers = _list_ring_nodes(self._world.hosts[node])
 
     def _on_timer(self, node: int, body: ev.TimerExpired) -> None:
@@ -144,11 +165,14 @@ class RingReporter(Reporter):
         if is_forming and host.join_limiter.is_storming(self._world.now_ns):
             observed.timeout_peers = ()  # Otherwise, the end of the storm would look like another token timeout.
             return Status(Part.TOKEN, State.JOIN_STORM)
+        if is_forming and observed.awaited:
+            observed.timeout_peers = ()  # Otherwise, the end of the wait would look like another token timeout.
         if observed.timeout_peers:
             deadline_ns = _read_consensus_deadline_ns(host, observed)
             return Status(Part.TOKEN, State.TOKEN_TIMEOUT, peers=observed.timeout_peers, deadline_ns=deadline_ns)
         if is_forming:
-            return Status(Part.TOKEN, State.FORMING, deadline_ns=_read_consensus_deadline_ns(host, observed))
+            deadline_ns = _read_consensus_deadline_ns(host, observed)
+            return Status(Part.TOKEN, State.FORMING, peers=tuple(sorted(observed.awaited)), deadline_ns=deadline_ns)
         if observed.is_token_late:
             deadline_ns = host.processes.timers.get_deadline_ns(COROSYNC, totem.TotemTimer.TOKEN_LOSS)
             return Status(Part.TOKEN, State.TOKEN_LATE, peers=_list_ring_nodes(host), deadline_ns=deadline_ns)
@@ -216,8 +240,7 @@ class RingReporter(Reporter):
 
 
 def _is_stalled(host: Host) -> bool:
-    thread = host.processes.threads[COROSYNC]
-    return thread.paused or thread.long_wait is not None
+    return host.processes.threads[COROSYNC].is_stalled
 
 
 def _list_ring_nodes(host: Host) -> tuple[int, ...]:

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from itertools import filterfalse
 from typing import NamedTuple
 
 from totemviz.events import events as ev
 from totemviz.events.status import Part, State, Status
+from totemviz.protocols.corosync.effects import CpgConfchg
+from totemviz.protocols.pmxcfs.dfsm import Dfsm
 from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted, DfsmModeChanged, TreeLoaded
 from totemviz.protocols.pmxcfs.linux_errno import strerror
 from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
+from totemviz.sim.host.threads import PMXCFS
 from totemviz.sim.status.board import Reporter, StatusBoard
-from totemviz.sim.status.hosts import LIFECYCLE_EVENTS
+from totemviz.sim.status.hosts import PROCESS_EVENTS
 from totemviz.units import MS, SECOND
 
 SLOW_WRITE_NS = 2 * SECOND
@@ -55,7 +59,7 @@ class WriteReporter(Reporter):
         """The entries of each node, by inode. Entries lost in a crash are detected only when the node restarts."""
         self._once_connected: set[int] = set()
         """The IDs of the nodes whose pmxcfs has ever been synchronized."""
-        board.watch_nodes(self._report_replication, DfsmModeChanged, *LIFECYCLE_EVENTS)
+        board.watch_cluster(self._report_replicas, DfsmModeChanged, CpgConfchg, *PROCESS_EVENTS)
         board.watch_nodes(self._report_client)
         board.listen(self._on_write_started, ev.WriteStarted)
         board.listen(self._on_write_finished, ev.WriteFinished)
@@ -63,21 +67,37 @@ class WriteReporter(Reporter):
         board.listen(self._on_change, ChangeApplied)
         board.listen(self._on_tree, ChangeCommitted, TreeLoaded)
 
+    def _report_replicas(self, _: int) -> None:
+        for node in self._world.hosts:
+            self._report_replication(node)
+
     def _report_replication(self, node: int) -> None:
         pmxcfs = self._world.hosts[node].pmxcfs
         if pmxcfs is None or pmxcfs.has_failed:
             self._board.report(node, Status(Part.REPLICATION, State.INACTIVE))
             return
         state = _MODE_STATES.get(pmxcfs.dcdb.mode, State.INACTIVE)
-        peers: tuple[int, ...] = ()
-        if state is State.PMXCFS_SYNCING and pmxcfs.dcdb.sync is not None:
-            peers = tuple(member.identity.nodeid for member in pmxcfs.dcdb.sync.members)
+        peers = self._list_awaited_nodes(node, pmxcfs.dcdb) if state is State.PMXCFS_SYNCING else ()
         if state is State.OK:
             self._once_connected.add(node)
         was_disconnected = self._board.get_state(node, Part.REPLICATION) is State.PMXCFS_DISCONNECTED
-        if peers and was_disconnected and node in self._once_connected:
+        if state is State.PMXCFS_SYNCING and was_disconnected and node in self._once_connected:
             self._board.report(node, Status(Part.REPLICATION, State.OK))  # pmxcfs reconnects before it synchronizes.
         self._board.report(node, Status(Part.REPLICATION, state, peers=peers))
+
+    def _list_awaited_nodes(self, node: int, dcdb: Dfsm) -> tuple[int, ...]:
+        """Return the nodes that hold up a synchronization. Those that can answer do so within milliseconds."""
+        awaited = {member.nodeid for member in dcdb.awaited_members} - {node}
+        stalled = tuple(sorted(filterfalse(self._can_answer, awaited)))
+        # The last milliseconds of a long wait belong to the same span, so that its end is a recovery.
+        return stalled or self._board.get_peers(node, Part.REPLICATION)
+
+    def _can_answer(self, node: int) -> bool:
+        """Return whether pmxcfs on a node is running normally."""
+        host = self._world.hosts[node]
+        if host.pmxcfs is None or host.pmxcfs.has_failed:
+            return False
+        return not host.processes.threads[PMXCFS].is_stalled
 
     def _report_client(self, node: int) -> None:
         now_ns = self._world.now_ns
