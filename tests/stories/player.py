@@ -85,13 +85,16 @@ class _Settings(msgspec.Struct, forbid_unknown_fields=True):
     idle_writes: bool | None = None
     host_model: str | None = None
     seed: int | None = None
+    token: int | None = None
 
 
 def _simulate(settings: list[str], faults: list[Line]) -> Simulation:
     values = dict(setting.split("=", 1) for setting in settings)
     fields = msgspec.structs.asdict(msgspec.convert(values, _Settings, strict=False))
     idle_writes = fields.pop("idle_writes")
-    options = ClusterOptions(**fields, fault=tuple(shlex.join(fault.words[1:]) for fault in faults))
+    token_ms = fields.pop("token")
+    totem = (f"token={token_ms}",) if token_ms else ()
+    options = ClusterOptions(**fields, totem=totem, fault=tuple(shlex.join(fault.words[1:]) for fault in faults))
     scenario, conf = build_scenario(options)
     if idle_writes is not None:
         scenario = msgspec.structs.replace(scenario, idle_writes=idle_writes)

@@ -93,6 +93,8 @@ class State(StrEnum):
 
     # The ring
     MESSAGE_STUCK = auto()
+    TOKEN_HELD = auto()
+    KNET_RECONNECTING = auto()
     TOKEN_LATE = auto()
     FORMING = auto()
     SERVICES_SYNCING = auto()

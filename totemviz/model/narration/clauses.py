@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Self
 
 from totemviz.events.status import State
-from totemviz.model.narration.formatting import format_sentence, name_nodes
+from totemviz.model.narration.formatting import add_notes, format_sentence, name_nodes
 from totemviz.model.narration.status_text import fill_wording
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.spans import Span
@@ -55,7 +55,7 @@ class Phraser:
             clause = self.describe_past(group)
             if ongoing and row.past != row.text:
                 notes = f"ongoing for {self.fill('{who}', ongoing) or self.fill('{name}', ongoing)}", *notes
-        return f"{clause} ({', '.join(notes)})" if notes else clause
+        return add_notes(clause, [", ".join(notes)] if notes else [])
 
     def describe_past(self, group: Sequence[Span]) -> str:
         """Return a clause in the past tense. It has a duration only if every span's start and end are known."""

@@ -6,7 +6,7 @@ For complete descriptions of events, see `totemviz.model.narration.event_text`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from totemviz.events.events import UNKNOWN
 from totemviz.formatting import (
@@ -211,6 +211,14 @@ def format_node_state(node: NodeSnapshot) -> str:
 def format_collapsed_steps(steps: int) -> str:
     """Return the label for a number of hidden events in a chain of causes, such as `12 routine steps`."""
     return "one routine step" if steps == 1 else f"{steps:,} routine steps"
+
+
+def add_notes(clause: str, notes: Sequence[str]) -> str:
+    """Append notes to a clause in parentheses. If the clause already ends with parentheses, the notes share them."""
+    if not notes:
+        return clause
+    opening = f"{clause.removesuffix(')')}; " if clause.endswith(")") else f"{clause} ("
+    return f"{opening}{'; '.join(notes)})"
 
 
 def format_sentence(text: str, names: Collection[str] = ()) -> str:

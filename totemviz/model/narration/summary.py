@@ -5,7 +5,7 @@ They state only what was reported. A recording can be incomplete, so they never 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import filterfalse
 
 from totemviz.events.state_table import Severity
@@ -25,7 +25,7 @@ _INTERNAL_PARTS = (Part.FSYNC, Part.TOKEN, Part.LOCK, Part.WATCHDOG)
 
 
 def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[str]:
-    """Return up to three sentences: the worst effects, their cause, and the worst fault that is unrelated to them.
+    """Return up to three sentences: the worst effects, their cause, and a hidden cause or an unrelated fault.
 
     Args:
         log: The spans of the run.
@@ -42,21 +42,28 @@ def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[s
     steps = _find_steps(log, worst, periods)
     others = _list_other_effects(periods, worst, steps)
     related = _select_related(others, worst)
-    sentences = [", and ".join(map(phraser.describe_fully, [worst, *group_by_state(related)[:1]]))]
+    second = next(iter(group_by_state(related)), [])
+    sentences = [_describe_groups(phraser, worst, second)]
     if causes := list_causes(log, worst, phraser, periods):
         verb = "happened" if has_single_fault(log, periods) else "probably happened"
         sentences.append(f"this {verb} because {_explain(log, causes, steps, phraser)}")
-    named = [*worst, *(steps if causes else ())]
-    if storms := _list_storms(periods, worst):
-        sentences.append(f"in addition, {phraser.describe_fully(storms)}")
-    elif hidden := _list_hidden_causes(periods, named):
+    named = [*worst, *second, *(steps if causes else ())]
+    hidden = _find_worst(periods, lambda period: period.row.is_hidden_cause, named)
+    addition = _choose_addition(periods, worst, others, related)
+    if hidden and _is_more_important(hidden, addition, worst):
         news = [cause for cause in list_causes(log, hidden, phraser, periods) if cause not in causes]
-        effects = _list_direct_effects(periods, hidden, [*named, *related])
-        clause = ", and ".join(map(phraser.describe_fully, filter(None, [hidden, effects])))
+        hidden_ids = {period.id for period in hidden}
+        effects = _find_worst(periods, lambda period: not hidden_ids.isdisjoint(period.causes), named)
+        clause = _describe_groups(phraser, hidden, effects)
         sentences.append(f"in addition, {' and '.join(news)}, so {clause}" if news else f"in addition, {clause}")
-    elif addition := _choose_addition(worst, others, related):
+    elif addition:
         sentences.append(f"in addition, {phraser.describe_fully(addition)}")
     return [phraser.to_sentence(sentence) for sentence in sentences]
+
+
+def _describe_groups(phraser: Phraser, *groups: Sequence[Span]) -> str:
+    """Join the clauses for the groups that aren't empty."""
+    return ", and ".join(phraser.describe_fully(group) for group in groups if group)
 
 
 def _find_steps(log: SpanLog, effects: Sequence[Span], periods: Sequence[Span]) -> list[Span]:
@@ -98,29 +105,28 @@ def _select_related(periods: Sequence[Span], worst: Sequence[Span]) -> list[Span
     return [effect for group in group_by_state(effects) if collect_roots(group) <= roots for effect in group]
 
 
-def _list_storms(periods: Sequence[Span], worst: Sequence[Span]) -> list[Span]:
-    """Return the join storms, unless they are `worst`. A storm is always named, because most packets are omitted."""
+def _find_worst(periods: Sequence[Span], is_wanted: Callable[[Span], bool], named: Sequence[Span]) -> list[Span]:
+    """Return the wanted periods of the worst state that isn't among those of `named`, or else an empty list."""
+    named_states = {period.state for period in named}
+    wanted = (period for period in periods if is_wanted(period) and period.state not in named_states)
+    return next(iter(group_by_state(wanted)), [])
+
+
+def _is_more_important(hidden: Sequence[Span], addition: Sequence[Span], worst: Sequence[Span]) -> bool:
+    """Return whether a hidden cause gets the last sentence instead of `addition`, because another fault led to it."""
+    if not addition:
+        return True
+    has_other_root = not collect_roots(hidden) <= collect_roots(worst)
+    return has_other_root and addition[0].state is not State.JOIN_STORM
+
+
+def _choose_addition(
+    periods: Sequence[Span], worst: Sequence[Span], others: Sequence[Span], related: Sequence[Span]
+) -> list[Span]:
+    """Return the group for the last sentence: a join storm, the effect of another fault, or trouble with a write."""
     storms = [period for period in periods if period.state is State.JOIN_STORM]
-    return [] if storms == worst else storms
-
-
-def _list_hidden_causes(periods: Sequence[Span], named: Sequence[Span]) -> list[Span]:
-    """Return the periods of the worst hidden cause that isn't among the states of `named`."""
-    states = {period.state for period in named}
-    hidden = (period for period in periods if period.row.is_hidden_cause and period.state not in states)
-    return next(iter(group_by_state(hidden)), [])
-
-
-def _list_direct_effects(periods: Sequence[Span], causes: Sequence[Span], named: Sequence[Span]) -> list[Span]:
-    """Return the periods of the worst direct effect of `causes` that isn't among the states of `named`."""
-    states = {period.state for period in named}
-    cause_ids = {cause.id for cause in causes}
-    effects = (period for period in periods if cause_ids.intersection(period.causes) and period.state not in states)
-    return next(iter(group_by_state(effects)), [])
-
-
-def _choose_addition(worst: Sequence[Span], others: Sequence[Span], related: Sequence[Span]) -> list[Span]:
-    """Return the effect of another fault, or trouble with a guest or a write, or else an empty list."""
+    if storms and storms != worst:  # A storm is always named, because the simulator omits most of its packets.
+        return storms
     roots = collect_roots(worst)
     named_states = {period.state for period in related}
     for group in group_by_state(others):

@@ -9,7 +9,7 @@ from totemviz.formatting import format_duration, join_with_and, pluralize
 from totemviz.model.narration import membership_text, token_text, write_text
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.event_text import describe_event
-from totemviz.model.narration.formatting import format_node, format_nodes
+from totemviz.model.narration.formatting import add_notes, format_node, format_nodes
 from totemviz.model.narration.situation import Topics, describe_situation
 from totemviz.model.narration.watched_value_text import describe_watched_values
 from totemviz.model.state.cluster import ClusterState
@@ -59,8 +59,7 @@ def _describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
         main, *details = _describe_event(step.kind, state, focus, is_routine=step.is_routine) or [""]
     if step.skipped_laps:
         notes.append(f"{step.skipped_laps:,} {'lap' if step.skipped_laps == 1 else 'laps'} skipped")
-    if notes:
-        main = f"{main.removesuffix('.')} ({'; '.join(notes)})"
+    main = add_notes(main.removesuffix("."), notes)
     return [phraser.to_sentence(main), *details] if main else []
 
 

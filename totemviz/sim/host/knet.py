@@ -124,6 +124,10 @@ class KnetLinkMonitor:
         """Return how many of a node's links have gone down, by peer ID. A link that was never up doesn't count."""
         return Counter(host for host, _ in sorted(self._lost_links.get(node, ())))
 
+    def is_reconnecting(self, node: int, host: int) -> bool:
+        """Return whether a link from `node` to `host` has been repaired, but knet doesn't use it yet."""
+        return any(heartbeat.is_reconnecting for heartbeat in self._heartbeats[node][host].values())
+
     def fail_switch(self, link: int, node: int, event: EventId) -> None:
         """Simulate a switch failure, which breaks the knet link with the number `link` between all nodes.
 

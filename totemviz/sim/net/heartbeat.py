@@ -162,6 +162,8 @@ class LinkHeartbeat:
         self._last_pong_ns: int | None = None
         self._pongs = 0
         self._was_rejected = False
+        self._was_cut = False
+        """Whether the route was cut after the link last worked, and both hosts have kept running."""
         self._backoff_since_ns = scheduler.now_ns - (MAX_BACKOFF * SECOND if is_up else 0)
         # knet adds twice the mean latency to the timeout. The mean covers 2048 pongs, so it hardly changes in a run.
         self._latency_allowance_ns = 2 * route.round_trip_ns
@@ -172,6 +174,11 @@ class LinkHeartbeat:
         self._conditions: tuple[object, ...] = ()
         self._cause = -1
         self._rng: Random | None = None
+
+    @property
+    def is_reconnecting(self) -> bool:
+        """Whether the route has been repaired, but the link is down until it has answered enough pings."""
+        return self._was_cut and not self.route.is_cut and not self.is_up
 
     def update(self, timers: PingTimers, cause: EventId) -> None:
         """Start or resume pinging if a change of the route, of either corosync, or of the settings requires it.
@@ -191,6 +198,7 @@ class LinkHeartbeat:
             return
         self._conditions = conditions
         self._cause = cause
+        self._was_cut = (self._was_cut or route.is_cut) and own is peer is CorosyncStatus.RUNNING
         if self._next_check_ns is None:
             self._skip_idle_pings()
         self._timers = timers
@@ -299,6 +307,8 @@ class LinkHeartbeat:
         self._pongs += 1
         if self._pongs > self._timers.pong_count:
             self._set_up(is_up=True)
+        if self.is_up:
+            self._was_cut = self.route.is_cut
         is_latest_ping = sent_ns == self._next_ping_ns - self._timers.interval_ns
         if is_latest_ping and self._is_steady():
             self._next_check_ns = None

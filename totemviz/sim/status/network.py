@@ -17,6 +17,9 @@ _Peers: TypeAlias = dict[int, tuple[int, ...]]
 SLOW_LINK_NS = MS
 """The minimum one-way delay at which a link is reported as slow."""
 
+LONG_TOKEN_TIMEOUT_MS = 5000
+"""From this token timeout on, knet needs about 3 s or more to use a repaired link, which is always reported."""
+
 
 class NetworkReporter(Reporter):
     """Reports `NETWORK`, `KNET`, and `QDEVICE`."""
@@ -26,6 +29,7 @@ class NetworkReporter(Reporter):
         board.watch_cluster(self._report_cables, ev.LinkChanged)
         if self._world.knet is not None:
             board.watch_nodes(self._report_knet, ev.HostLinkChanged, *LIFECYCLE_EVENTS)
+            board.watch_cluster(self._report_all_knets, ev.LinkChanged)
         if self._world.qnetd is not None:
             board.watch_cluster(self._report_qnetd, ev.LinkChanged, ev.QnetdConnectionsChanged)
             board.watch_nodes(self._report_stopped_qdevice, *LIFECYCLE_EVENTS)
@@ -79,6 +83,10 @@ class NetworkReporter(Reporter):
         links = self._world.network.links
         return [link for peer in peers for link in (links[node, peer], links[peer, node])]
 
+    def _report_all_knets(self, _: int) -> None:
+        for node in self._world.hosts:
+            self._report_knet(node)
+
     def _report_knet(self, node: int) -> None:
         assert self._world.knet is not None
         down_counts = self._world.knet.count_down_links(node)
@@ -87,6 +95,8 @@ class NetworkReporter(Reporter):
         is_starting = self._board.get_state(node, Part.KNET) is State.INACTIVE and not self._reaches_peer(node)
         if self._world.hosts[node].daemon is None or is_starting:
             status = Status(Part.KNET, State.INACTIVE)
+        elif late := self._list_late_peers(node, unreachable):
+            status = Status(Part.KNET, State.KNET_RECONNECTING, peers=late)
         elif unreachable:
             status = Status(Part.KNET, State.KNET_DOWN, peers=unreachable)
         elif down_counts:
@@ -94,6 +104,17 @@ class NetworkReporter(Reporter):
         else:
             status = Status(Part.KNET, State.OK)
         self._board.report(node, status)
+
+    def _list_late_peers(self, node: int, unreachable: tuple[int, ...]) -> tuple[int, ...]:
+        """Return the peers that knet could reach again, if the delay is long or the node's ring still needs them."""
+        knet = self._world.knet
+        daemon = self._world.hosts[node].daemon
+        assert knet is not None and daemon is not None
+        peers = tuple(peer for peer in unreachable if knet.is_reconnecting(node, peer))
+        is_long = daemon.conf.totem.token_ms >= LONG_TOKEN_TIMEOUT_MS
+        is_needed = not set(peers).isdisjoint(daemon.ring.members)
+        is_reported = self._board.get_state(node, Part.KNET) is State.KNET_RECONNECTING
+        return peers if is_long or is_needed or is_reported else ()
 
     def _reaches_peer(self, node: int) -> bool:
         return bool(self._find_peers(node, lambda there, _: there.knet_down_event < 0))

@@ -28,6 +28,7 @@ class _Corosync:
     Attributes:
         timeout_peers: The ring in which the token has timed out, until a new ring has formed.
         awaited: The members of the next ring that have blocked while forming it, until they resume or are given up.
+        is_hold_too_long: Whether the process is holding the idle token for longer than another member is used to.
         is_token_late: Whether the token warning was given, and no token has arrived since then.
         consensus_deadline_ns: The deadline that was last reported.
         quorum: The latest announcement of the quorum status.
@@ -37,6 +38,7 @@ class _Corosync:
 
     timeout_peers: tuple[int, ...] = ()
     awaited: frozenset[int] = frozenset()
+    is_hold_too_long: bool = False
     is_token_late: bool = False
     consensus_deadline_ns: int = 0
     quorum: QuorumChanged | None = None
@@ -63,6 +65,7 @@ class RingReporter(Reporter):
         board.listen(self._on_blocked, ev.ProcessBlocked)
         board.listen(self._on_resumed, ev.ProcessResumed)
         board.listen(self._on_state_entered, totem.StateEntered)
+        board.listen(self._on_token_released, totem.TokenReleased)
         board.listen(self._on_timer, ev.TimerExpired)
         board.listen(self._on_retransmit_check, totem.RetransmitChecked)
         board.listen(self._on_drop, ev.DatagramDropped)
@@ -98,6 +101,7 @@ class RingReporter(Reporter):
     def _on_state_entered(self, node: int, body: totem.StateEntered) -> None:
         observed = self._observed[node]
         observed.is_token_late = False
+        observed.is_hold_too_long = False
         self._resenders = {receiver: sender for receiver, sender in self._resenders.items() if sender != node}
         if body.state == OPERATIONAL:
             observed.awaited = frozenset()
@@ -107,10 +111,30 @@ class RingReporter(Reporter):
             observed.timeout_peers = _list_ring_nodes(self._world.hosts[node])
 
     def _on_timer(self, node: int, body: ev.TimerExpired) -> None:
+        if body.timer in (totem.TotemTimer.TOKEN_WARNING, totem.TotemTimer.TOKEN_LOSS):
+            self._check_hold(self._world.hosts[node])
         if body.timer == totem.TotemTimer.TOKEN_WARNING:
             self._observed[node].is_token_late = True
             self._board.refresh(self._report_token, node)
         elif self._board.get_state(node, Part.TOKEN) is State.JOIN_STORM:  # No event marks the end of a storm.
+            self._board.refresh(self._report_token, node)
+
+    def _check_hold(self, waiting: Host) -> None:
+        """Report the token hold if it is the reason why the token is late on a host."""
+        assert waiting.ring is not None
+        holder = self._world.hosts[waiting.ring.ring_id.rep]
+        ring = holder.ring
+        if ring is None or ring.state is not OPERATIONAL or not self._share_ring(waiting.nodeid, holder.nodeid):
+            return
+        is_holding = ring.hold_running and self._world.stall_causes.is_holding_token(holder.nodeid)
+        if is_holding and ring.config.hold_ms > waiting.ring.config.token_ms // 2:  # It is normally a fifth.
+            self._observed[holder.nodeid].is_hold_too_long = True
+            self._report_token(holder.nodeid)
+
+    def _on_token_released(self, node: int, body: totem.TokenReleased) -> None:
+        observed = self._observed[node]
+        if observed.is_hold_too_long:
+            observed.is_hold_too_long = False
             self._board.refresh(self._report_token, node)
 
     def _on_retransmit_check(self, node: int, body: totem.RetransmitChecked) -> None:
@@ -145,9 +169,15 @@ class RingReporter(Reporter):
         """Return whether a ring still needs a dropped token, and nothing has reported that the token is missing."""
         sender = self._world.hosts[drop.source]
         is_obsolete = sender.ring is not None and node not in _list_ring_nodes(sender)
+        is_obsolete |= self._has_removed(self._world.hosts[node], drop.source)
         is_stuck = self._board.get_state(node, Part.TOKEN) is State.TOKEN_STUCK
         is_reported = is_stuck or self._resenders.get(node) == drop.source or self._observed[node].has_exited
         return not (drop.is_spare or is_obsolete or is_reported)
+
+    def _has_removed(self, host: Host, peer: int) -> bool:
+        """Return whether a host's ring has continued without a peer, which might not have noticed that yet."""
+        is_apart = self._board.get_state(peer, Part.MEMBERSHIP) in (State.REMOVED, State.SEPARATED)
+        return is_apart and host.ring is not None and peer not in _list_ring_nodes(host)
 
     def _report_token(self, node: int) -> None:
         self._board.report(node, self._read_token(self._world.hosts[node]))
@@ -173,6 +203,9 @@ class RingReporter(Reporter):
         if is_forming:
             deadline_ns = _read_consensus_deadline_ns(host, observed)
             return Status(Part.TOKEN, State.FORMING, peers=tuple(sorted(observed.awaited)), deadline_ns=deadline_ns)
+        if observed.is_hold_too_long:
+            deadline_ns = host.processes.timers.get_deadline_ns(COROSYNC, totem.TotemTimer.HOLD_RETRANSMIT)
+            return Status(Part.TOKEN, State.TOKEN_HELD, deadline_ns=deadline_ns)
         if observed.is_token_late:
             deadline_ns = host.processes.timers.get_deadline_ns(COROSYNC, totem.TotemTimer.TOKEN_LOSS)
             return Status(Part.TOKEN, State.TOKEN_LATE, peers=_list_ring_nodes(host), deadline_ns=deadline_ns)
