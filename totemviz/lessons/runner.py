@@ -660,9 +660,7 @@ class LessonRun:
         remaining = phases[phases.index(after) + 1 :] if after is not None else phases
         phase = next((phase for phase in remaining if is_pending[phase]), None)
         if phase is None:
-            self.index += 1
-            self.hints_shown = 0
-            self._enter_phase()
+            self._enter_next_step()
             # Return a learner who stepped back to the point where the lesson continues.
             self._seek_forward_to(self._pause_event_id)
             return
@@ -671,6 +669,16 @@ class LessonRun:
         if phase is Phase.TASK and not self.needs_new_session:
             self._apply_background_interventions(step)
             self._tracker = TaskTracker(step, self.session, self._task_start_id)
+
+    def _enter_next_step(self) -> None:
+        previous_start_id = self._task_start_id
+        self.index += 1
+        self.hints_shown = 0
+        if self.step is not None and self.step.rewind:
+            self.session.seek(previous_start_id, 0)
+            self.attach(self.session)  # Otherwise, an intervention at this point would reopen the previous task.
+        else:
+            self._enter_phase()
 
     def _seek_forward_to(self, event_id: int) -> None:
         """Move the cursor to an event, unless it is already at or past that event."""

@@ -106,6 +106,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
             used.
         host_model: The model in which to restart the simulation, or None to keep the current simulation.
         recording: The name of the example recording on which this step and the following steps run.
+        rewind: Whether the step begins by going back to the start of the previous step.
         compare: Whether the Timeline view also shows the other host model, or a simulation of the recording.
         predict: The question that precedes the task.
         task: The instruction for the learner, or "" if the step has only a prediction.
@@ -129,6 +130,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     show: tuple[str, ...] = ()
     host_model: HostModel | None = None
     recording: str = ""
+    rewind: bool = False
     compare: bool = False
     predict: Question | None = None
     task: str = ""
