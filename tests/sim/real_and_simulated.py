@@ -99,7 +99,7 @@ class Leeway(NamedTuple):
 
 
 class Spread(NamedTuple):
-    """The range of a time in ten other real runs in which a disk hung."""
+    """The range of a time in other real runs in which a disk hung."""
 
     low_s: float
     high_s: float
@@ -170,6 +170,23 @@ def compare_blocked_corosync() -> Iterator[Row]:
     yield compare_lines(name, "pve1 reports that the token is late", "Token has not been received", SAME, "pve1")
     yield compare_lines(name, "pve3 is removed from the membership", "Members left:.* 3", SAME, "pve1")
     yield compare_lines(name, "pve3 rejoins", "Members joined: 3", SAME, "pve1")
+
+
+def compare_stalled_sync() -> Iterator[Row]:
+    name = "one-disk-fences-all"
+    timeline = simulate(name).timeline
+    rounds = Leeway("The HA rounds weren't aligned", 10)
+
+    def find_first_s(kind: type, node: int) -> float:
+        return find_events(timeline, kind, node, FAULT_S)[0][0].time_ns / SECOND - FAULT_S
+
+    yield compare_times("pmxcfs on pve3 blocks", 4.9, find_first_s(ev.ProcessBlocked, 3), Spread(1.3, 9.4))
+    for node in ("pve1", "pve2"):
+        yield compare_lines(name, f"{node} starts to synchronize", "starting data syncronisation", SAME, node)
+    for node in ("pve3", "pve1", "pve2"):
+        yield compare_lines(name, f"The watchdog of {node} expires", "watchdog expired", rounds, node)
+    for nodeid, real_s in ((3, 70.0), (1, 70.8), (2, 76.9)):
+        yield compare_times(f"The watchdog resets pve{nodeid}", real_s, find_first_s(ev.NodeFenced, nodeid), rounds)
 
 
 def compare_node_loss(name: str) -> Iterator[Row]:
@@ -294,6 +311,7 @@ def build_tables() -> dict[str, list[Row]]:
         "one_write": compare_one_write(),
         "hung_disk": compare_hung_disk(),
         "disk_stops_token": compare_blocked_corosync(),
+        "one_disk_fences_all": compare_stalled_sync(),
         "power_loss": compare_power_loss(),
         "packet_loss": compare_packet_loss(),
         "partition": compare_partition(),
