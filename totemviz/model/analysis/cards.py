@@ -335,7 +335,8 @@ class _CardBuilder:
 
     def _add_end(self, span: Span) -> list[Card]:
         repairs = self._find_cards(span.ended_by)
-        causes = repairs or [card for cause in span.causes for card in self._ends.get(cause, ())]
+        obstacles = [cause for cause in span.causes if not span.is_triggered_by(self._spans[cause])]
+        causes = repairs or [card for cause in obstacles for card in self._ends.get(cause, ())]
         restates_repair = repairs and not span.row.card
         if restates_repair or not span.row.end_card:
             return causes

@@ -151,6 +151,11 @@ class Span(msgspec.Struct, frozen=True, gc=False):
             return False
         return self.get_duration_ns(now_ns) >= self.row.after
 
+    def is_triggered_by(self, cause: Span) -> bool:
+        """Return whether a cause has only set off this span, so that its end doesn't help this span to end."""
+        is_trigger = any(state is cause.state for _, state in self.row.trigger_changes)
+        return is_trigger and cause.node not in self.status.peers
+
     def shares_root_with(self, other: Span) -> bool:
         """Return whether the two spans have a root cause in common."""
         return not set(self.roots).isdisjoint(other.roots)
@@ -316,9 +321,11 @@ class SpanLog:
         earliest_ns = span.start_ns - span.row.lookback
         matches = self.find_matches(span, span.row.trigger_changes, earliest_ns)
         changes = [match for match in matches if _locate_last_change(match)[0] >= earliest_ns]
-        triggers = self.find_matches(span, span.row.triggers, span.start_ns)
+        # An earlier span of the same state passes on its own triggers, if it has any.
+        changes = [change for change in changes if change.causes or change.state is not span.state]
+        triggers = [match for match in self.find_matches(span, span.row.triggers, span.start_ns) if match.causes]
         triggers += sorted(changes, key=_locate_last_change)[-1:]
-        return [reason for trigger in triggers if trigger.causes for reason in self._find_repairs(trigger) or [trigger]]
+        return [reason for trigger in triggers for reason in self._find_repairs(trigger) or [trigger]]
 
     def _find_repairs(self, span: Span) -> list[Span]:
         """Return the repairs that led to the last change of a span, as when a node rejoins because it was turned on."""

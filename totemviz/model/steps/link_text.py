@@ -145,7 +145,8 @@ def _explain_recovery(step: Step, state: ClusterState, phraser: Phraser) -> list
     earlier = f"Earlier, {phraser.describe_past(spans)}."
     is_certain = has_single_fault(state.spans, spans)
     log = state.spans
-    ended = [log[cause] for span in spans for cause in span.causes if log[cause].has_recovered]
+    causes = [log[cause] for span in spans for cause in span.causes if not span.is_triggered_by(log[cause])]
+    ended = [cause for cause in causes if cause.has_recovered]
     if reasons := _group_causes([log[reason] for span in (*spans, *ended) for reason in span.ended_by]):
         return [_blame(_describe_cause(reasons[-1], phraser), is_certain=is_certain), earlier]
     if recoveries := _group_causes([cause for cause in ended if cause.row.end_text]):
