@@ -148,3 +148,17 @@ def test_resync_compares_versions_chooses_a_leader_and_sends_the_value(count: in
         assert all(node.version for node in scene.nodes.values())
     leader = 2 if away == 1 else 1
     assert stages == [([], False, OLD), ([leader], False, OLD), ([leader], True, OLD), ([leader], False, NEW)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("process", "state"), [("pmxcfs", State.PMXCFS_SYNCING), ("corosync", State.COROSYNC_BLOCKED)])
+def test_healthy_node_names_the_member_that_it_waits_for_and_the_trail_has_both_faults(
+    process: str, state: State
+) -> None:
+    tour = start(Picture.CARDS)
+    tour.act(do.InjectDiskFault(node=3, fault="stuck"))
+    step_to(tour, State.WATCHDOG_OVERDUE)
+    tour.act(do.RestartService(node=2, process=process))
+    frame = step_to(tour, state)
+    assert any(f"{process} on C" in label.wordings[0] for label in read_scene(tour).nodes[1].labels)
+    assert all("C disk hangs" in picture and f"B {process} restarts" in picture for picture in frame.pictures)

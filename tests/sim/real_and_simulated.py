@@ -182,7 +182,7 @@ def compare_stalled_sync() -> Iterator[Row]:
 
     yield compare_times("pmxcfs on pve3 blocks", 4.9, find_first_s(ev.ProcessBlocked, 3), Spread(1.3, 9.4))
     for node in ("pve1", "pve2"):
-        yield compare_lines(name, f"{node} starts the resync", "starting data syncronisation", SAME, node)
+        yield compare_lines(name, f"{node} starts to synchronize", "starting data syncronisation", SAME, node)
     for node in ("pve3", "pve1", "pve2"):
         yield compare_lines(name, f"The watchdog of {node} expires", "watchdog expired", rounds, node)
     for nodeid, real_s in ((3, 70.0), (1, 70.8), (2, 76.9)):

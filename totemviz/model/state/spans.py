@@ -220,6 +220,11 @@ class SpanLog:
         notable = [span for span in spans if span.is_notable(now_ns)]
         return sorted(notable, key=lambda span: (span.rank, span.id))
 
+    def list_simultaneous_actions(self, action: Span) -> list[Span]:
+        """Return an action and the same action on any other nodes at the same time, such as a power failure on all."""
+        others = (other for other in self._list_actions() if other.status.name == action.status.name)
+        return [action, *(other for other in others if other.start_ns == action.start_ns and other.node != action.node)]
+
     def is_origin(self, span: Span) -> bool:
         """Return whether a span has no cause, or only restates an action, as `isolated` restates a partition."""
         if not span.causes:

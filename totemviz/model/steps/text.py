@@ -57,7 +57,7 @@ def _describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
             details.pop()  # It announces fewer steps, but the ring of a recording still shows every repair.
     else:
         main, *details = _describe_event(step.kind, state, focus, is_routine=step.is_routine) or [""]
-    if step.skipped_laps:
+    if step.skipped_laps and Layer.FILE not in focus.layers:  # The cards don't count laps.
         notes.append(f"{step.skipped_laps:,} {'lap' if step.skipped_laps == 1 else 'laps'} skipped")
     main = add_notes(main.removesuffix("."), notes)
     return [phraser.to_sentence(main), *details] if main else []

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
-from itertools import islice
+from itertools import islice, pairwise
 from typing import NamedTuple
 
 from totemviz.events.actions import apply_to_nodes, describe_action_card, get_action_row
@@ -38,11 +38,13 @@ class Crumb(NamedTuple):
         text: A few words, such as `C pmxcfs blocked`.
         severity: `FAULT` or `WARNING` for a problem, `HEALTHY` for a recovery or a success, and otherwise `INFO`.
         short_text: The words without the node that the previous entry has named, or "".
+        other_root: The words for a second fault that joins the chain at this entry, or "".
     """
 
     text: str
     severity: Severity = Severity.INFO
     short_text: str = ""
+    other_root: str = ""
 
 
 def list_trail(state: ClusterState, now_ns: int, focus: Focus, step: Step | None, links: Iterable[Step]) -> list[Crumb]:
@@ -79,7 +81,8 @@ def _has_entry(link: Step) -> bool:
 
 def _is_alike(first: Span, second: Span) -> bool:
     """Return whether two spans are the same change on different nodes."""
-    return (first.state, first.status.name) == (second.state, second.status.name)
+    is_same_state = first.state is second.state and first.status.name == second.status.name
+    return is_same_state and len(first.roots) == len(second.roots)
 
 
 class _Change(NamedTuple):
@@ -140,40 +143,64 @@ class _Trail:
         periods = list_periods(self._spans, self._now_ns)
         effects = [period for period in periods if period.id >= start_id and period.row.card and period.is_outcome]
         worst = min(effects, key=lambda period: period.rank, default=None)
-        return [] if worst is None else self._trace(_Change([self._spans[worst.id]]))
+        if worst is None:
+            return []
+        return self._trace(_Change([self._spans[each.id] for each in effects if each.fact == worst.fact]))
 
     def _trace(self, last: _Change) -> list[Crumb]:
         chain = [last]
         while cause := self._find_cause(chain[-1]):
             chain.append(cause)
         # A state without a card only restates its cause.
-        shown = [each for each in chain if each is last or each is chain[-1] or each.card]
-        crumbs = []
-        named = 0
-        for change in reversed(shown):
-            crumbs.append(self._describe(change, named))
-            named = change.spans[0].node
+        shown = [each for each in reversed(chain) if each is last or each is chain[-1] or each.card]
+        crumbs = [self._describe(shown[0], 0)]
+        for cause, effect in pairwise(shown):
+            if other := self._describe_other_root(cause, effect):
+                crumbs[-1] = crumbs[-1]._replace(other_root=other)
+            crumbs.append(self._describe(effect, 0 if other else cause.spans[0].node))
         return [crumb for crumb in crumbs if crumb.text]
 
     def _find_cause(self, change: _Change) -> _Change | None:
         """Return the most direct cause of a change. A recovery without a cause follows its own start."""
         span = change.spans[0]
-        causes = [self._spans[cause] for cause in span.causes]
         if not change.is_end:
-            latest = [self._spans[cause] for each in change.spans for cause in each.causes[-1:]]
-            alike = [cause for cause in latest if _is_alike(cause, latest[0])]
-            return _Change(alike) if alike else None
+            direct = [cause for each in change.spans for cause in self._list_causes(each)[-1:]]
+            main = max(direct, key=lambda cause: len(cause.roots), default=None)
+            return main and _Change([cause for cause in direct if _is_alike(cause, main)])
         if span.ended_by:
             return _Change([self._spans[span.ended_by[-1]]])
+        causes = (cause for cause in self._list_causes(span) if not span.is_triggered_by(cause))
         recovered = [cause for cause in causes if cause.has_recovered and (cause.end_id or 0) < (span.end_id or 0)]
         return _Change(recovered[-1:], is_end=True) if recovered else _Change(change.spans)
+
+    def _list_causes(self, span: Span) -> list[Span]:
+        """Return the causes of a span, ending with the most direct one, which is usually the latest."""
+
+        def rank(cause: Span) -> tuple[int, ...]:
+            return not span.is_triggered_by(cause), len(cause.roots), not cause.has_ended(span.start_ns - 1)
+
+        return sorted((self._spans[cause] for cause in span.causes), key=rank)
+
+    def _describe_other_root(self, cause: _Change, effect: _Change) -> str:
+        """Return the words for a second fault that has contributed to an effect, or ""."""
+        if cause.is_end or effect.is_end:
+            return ""
+        known = {root for span in cause.spans for root in span.roots}
+        main = max(effect.spans, key=lambda span: len(span.roots))
+        others = [self._spans[root] for root in main.roots if root not in known]
+        texts = [self._describe(_Change([self._spans[root]]), 0).text for root in known]
+        other = self._describe(_Change(others[-1:]), 0).text if others else ""
+        return "" if other in texts else other
 
     def _describe(self, change: _Change, named: int) -> Crumb:
         """Return the entry for a change. `named` is the ID of the node of the previous entry."""
         span = change.spans[0]
         if span.intervention is not None:
             is_fault = any(span.id in problem.roots for problem in self._spans.list_problems(self._now_ns))
-            return Crumb(self._describe_action(change.spans), Severity.WARNING if is_fault else Severity.INFO)
+            return Crumb(
+                self._describe_action(self._spans.list_simultaneous_actions(span)),
+                Severity.WARNING if is_fault else Severity.INFO,
+            )
         fill = partial(fill_wording, change.wording, change.spans, self._name_nodes, self._now_ns, duration="")
         mark = "≈ " if span.is_inferred else ""
         text = fill()
@@ -186,7 +213,7 @@ class _Trail:
         assert action is not None
         if get_action_row(action).card is None:  # This is ordinary use, such as a write.
             return ""
-        if len({span.node for span in spans}) > 1:
+        if spans[1:]:
             action = apply_to_nodes(action, sorted({span.node for span in spans}))
         return " ".join(describe_action_card(action, self._name_nodes))
 

@@ -92,8 +92,10 @@ def _find_absent_layers(session: Session) -> set[Layer]:
 
 def _find_distracting_layers(state: ClusterState, layers: frozenset[Layer], step: Step | None) -> set[Layer]:
     """Return the details of the token that the cards leave out, because the current step is about something else."""
-    if step is None or not {Layer.FILE, Layer.STAGES} <= layers:
+    if not {Layer.FILE, Layer.STAGES} <= layers:
         return set()
+    if step is None:
+        return {Layer.STAGES, Layer.SEQ} if state.spans.list_problems(state.time_ns) else set()
     if step.kind in (StepKind.OUTCOME, StepKind.SYNC) or step.spans:
         return {Layer.STAGES, Layer.SEQ, Layer.MESSAGES}
     is_visit = state.last_event is not None and isinstance(state.last_event.body, VISIT_STAGE_TYPES)

@@ -79,6 +79,12 @@ class StatusLabels:
         span = self.find(*parts)
         return NO_LABEL if span is None else label_span(self._state, span, self._now_ns)
 
+    def label_wait_for_peers(self) -> Label:
+        """Return a label if the node can't finish forming a membership because of particular nodes."""
+        span = self._state.spans.get_current(self._nodeid, Part.TOKEN)
+        is_waiting = span is not None and span.state is State.FORMING and span.status.peers
+        return label_span(self._state, span, self._now_ns)._replace(solid=False) if span and is_waiting else NO_LABEL
+
     def find_wait_for_disk(self) -> Span | None:
         """Return the span of the daemon that is itself blocked in a call to the disk, or None."""
         blocked = (span for span in self._problems if span.state in (State.PMXCFS_BLOCKED, State.COROSYNC_BLOCKED))

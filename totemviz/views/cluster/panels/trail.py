@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from rich.cells import cell_len
 
@@ -19,15 +19,22 @@ _ARROW = " → "
 _TONES = {Severity.FAULT: Tone.PROBLEM, Severity.WARNING: Tone.PROBLEM, Severity.HEALTHY: Tone.SUCCESS}
 
 
+def _iter_shortenings(trail: Sequence[Crumb]) -> Iterator[list[str]]:
+    """Yield the texts of a trail, and then ever shorter forms. The roots and the latest entry are kept the longest."""
+    yield [_join(crumb.text, crumb.other_root) for crumb in trail]
+    texts = [_join(crumb.short_text or crumb.text, crumb.other_root) for crumb in trail]
+    yield texts
+    for start in range(2, len(trail)):
+        yield [_join(trail[0].text, *(crumb.other_root for crumb in trail[:start])), "…", *texts[start:]]
+    yield [trail[0].text, "…", texts[-1]]
+
+
+def _join(*causes: str) -> str:
+    return " + ".join(filter(None, causes))
+
+
 def _fit(trail: Sequence[Crumb], width: int) -> list[str]:
-    """Return the texts that fit into `width` cells. The root and the latest entries are kept the longest."""
-    root, *others = (crumb.short_text or crumb.text for crumb in trail)
-    candidates = [
-        [crumb.text for crumb in trail],
-        [root, *others],
-        *([root, "…", *others[start:]] for start in range(1, len(others))),
-    ]
-    fitting = (texts for texts in candidates if cell_len(_ARROW.join(texts)) <= width)
+    fitting = (texts for texts in _iter_shortenings(trail) if cell_len(_ARROW.join(texts)) <= width)
     return next(fitting, [truncate(trail[-1].text, width)])
 
 
