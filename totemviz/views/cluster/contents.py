@@ -21,7 +21,7 @@ from totemviz.views.cluster.rows import (
 CARD_ROWS: tuple[CardRow, ...] = (
     high_availability.GUESTS,
     high_availability.WATCHDOG,
-    high_availability.COUNTDOWN,
+    high_availability.FEED,
     high_availability.LOCK,
     pmxcfs.CLIENT,
     pmxcfs.FUSE,

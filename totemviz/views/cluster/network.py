@@ -74,10 +74,13 @@ def _draw_copies(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
 def _draw_copy(canvas: Canvas, scene: ClusterScene, packet: PacketScene, target: int, slot: Region) -> None:
     """Draw a copy with the names of its sender and its recipient, so that it doesn't seem to be relayed."""
     order = list(scene.nodes)
-    route = f"{scene.nodes[packet.source].short_name}→{scene.nodes[target].short_name} "
+    goes_right = order.index(packet.source) < order.index(target)
+    sender = scene.nodes[packet.source].short_name
+    recipient = scene.nodes[target].short_name
+    route = f"{sender}→{recipient} " if goes_right else f"{recipient}←{sender} "
     text = choose_fitting_wording(slot.width - 2, *packet.label.add_prefix(route).wordings, *packet.label.wordings)
     width = cell_len(text) + 2
-    share = packet.progress if order.index(packet.source) < order.index(target) else 1 - packet.progress
+    share = packet.progress if goes_right else 1 - packet.progress
     x = slot.x + round(max(0, slot.width - width) * share)
     y = slot.y
     canvas.put_chip(x, y, text, packet.label.tone)

@@ -305,6 +305,7 @@ class ClusterScene:
         write: The write whose progress is shown, or None.
         watched: The line that the cards show, or None.
         guarantees: The verdict on each guarantee.
+        shows_storage: Whether the cards draw config.db. Its rows stay blank during an unrelated fault.
         trail: The causes that have led to the current step.
         sender_tones: The shade of blue for the data that each node has written, by node ID.
         marked_packets: In a puzzle, the packets that are drawn in place of the network. Otherwise None.
@@ -324,6 +325,7 @@ class ClusterScene:
     write: WriteProgress | None = None
     watched: WatchedLine | None = None
     guarantees: dict[Guarantee, Verdict] = field(default_factory=dict)
+    shows_storage: bool = True
     trail: Sequence[Crumb] = ()
     sender_tones: dict[int, Tone] = field(default_factory=dict)
     marked_packets: tuple[MarkedPacket, ...] | None = None

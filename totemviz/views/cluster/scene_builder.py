@@ -38,6 +38,7 @@ from totemviz.views.cluster.scene import (
     Label,
     LayerLabels,
     NodeScene,
+    PlaceLabels,
     RingScene,
     TokenMotion,
     TokenScene,
@@ -55,6 +56,8 @@ MAX_UNSEEN_HOP_NS = 5 * MS
 """How long a token is drawn in flight if no known packet carries it. After that, it has probably moved on."""
 
 _INVITATION = create_label("invitation", Tone.DATA, "click a node")
+_HA_PARTS = frozenset({Part.WATCHDOG, Part.LOCK, Part.HA})
+_STORAGE_PARTS = frozenset({Part.DISK, Part.FSYNC})
 _WRITE_PATH = (*PMXCFS_PARTS, Part.QUORUM, Part.COROSYNC, Part.TOKEN)
 """The parts that a write to /etc/pve can wait for. Renewing the HA lock is such a write."""
 
@@ -81,7 +84,7 @@ def _find_absent_layers(session: Session) -> set[Layer]:
     if state.is_recorded:
         cascade.read_until(session.now_ns)
     has_lrm = any(node.lrm_state for node in state.nodes.values())
-    if not (state.guests or has_lrm or cascade.troubled_parts & {Part.WATCHDOG, Part.LOCK, Part.HA}):
+    if not (state.guests or has_lrm or cascade.troubled_parts & _HA_PARTS):
         absent |= HA_LAYERS
     if not state.is_simulated:  # A recording shows neither the page cache nor the disk.
         absent |= {Layer.DISK, Layer.WAL}
@@ -128,8 +131,20 @@ class _SceneBuilder:
         self._write = find_current_write(state) if Layer.FILE in layers else None
         self._watched = _choose_line(state, self._write)
         self._guarantees = _choose_guarantees(state)
-        displayed_line = self._watched if Layer.FILE in layers else None
+        troubled = {span.status.part for span in self._problems}
+        self._has_ha_trouble = not troubled.isdisjoint(_HA_PARTS)
+        # Without a write, the values don't explain a fault. Only a disk fault needs the places that they are in.
+        self._is_about_fault = bool(troubled) and state.files.watched is None and not self._is_lesson
+        self._shows_storage = (
+            not self._is_about_fault or not troubled.isdisjoint(_STORAGE_PARTS) or self._is_about_disk()
+        )
+        displayed_line = self._watched if Layer.FILE in layers and self._shows_storage else None
         self._values = ValueLabels(state, displayed_line, self._guarantees[Guarantee.SAME_FILES])
+
+    def _is_about_disk(self) -> bool:
+        """Return whether the step highlights a disk, which might just have recovered."""
+        step = self._context.step
+        return step is not None and any(span.status.part in _STORAGE_PARTS for span in (*step.spans, *step.effects))
 
     def build(self) -> ClusterScene:
         state = self._state
@@ -153,6 +168,7 @@ class _SceneBuilder:
             write=self._write,
             watched=self._watched,
             guarantees=self._guarantees,
+            shows_storage=self._shows_storage,
             trail=self._list_trail(),
             sender_tones=choose_sender_tones(state),
         )
@@ -175,6 +191,8 @@ class _SceneBuilder:
         position = ring.position if shows_visit else None
         corosync = CorosyncLabels(state, node, position, self._now_ns, self._label_layers)
         values = self._values.label_places(nodeid)
+        if self._is_about_fault:
+            values = PlaceLabels(*(value._replace(tone=Tone.FAINT) for value in values))
         disk = statuses.label(Part.DISK)
         disk = disk._replace(wordings=disk.add_prefix("disk ").wordings + disk.wordings)
         unplaced_disk = disk if Layer.DISK in self._absent else NO_LABEL
@@ -193,7 +211,7 @@ class _SceneBuilder:
             client=write.label_client(),
             fuse=self._label_fuse(write, statuses),
             pmxcfs=LayerLabels(
-                self._label_pmxcfs(node, statuses), write.label_temporary_file(), _label_block(statuses)
+                self._label_pmxcfs(node, statuses), write.label_temporary_file(), _label_disk_as_cause(statuses)
             ),
             disk=LayerLabels(
                 disk, label_disk_type(node), write.label_fsync_line(statuses, values) or statuses.label(Part.FSYNC)
@@ -229,7 +247,7 @@ class _SceneBuilder:
         return role or (version_labels.label_version(node) if self._has_chosen_layers else NO_LABEL)
 
     def _label_calm_watchdog(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
-        is_wanted = self._is_lesson or self._context.selected_node == node.info.nodeid
+        is_wanted = self._is_lesson or self._has_ha_trouble
         healthy = ha_labels.label_healthy_watchdog(self._state, node) if is_wanted else NO_LABEL
         return healthy or statuses.label_if_unknown(Part.WATCHDOG)
 
@@ -238,7 +256,7 @@ class _SceneBuilder:
         if daemon := statuses.label(Part.HA_DAEMON):
             return daemon.add_prefix("✕ ")
         wait = statuses.label_wait("▼", [Part.WATCHDOG], [Part.LOCK, *_WRITE_PATH])
-        return wait and wait._replace(wordings=("▼ waits for the HA lock", "▼ waits for lock", "▼ needs lock", "▼"))
+        return wait and wait._replace(wordings=("▼ waits for the HA lock", "▼ waits for lock", "▼ waits"))
 
     def _label_held_lock(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
         if statuses.label_wait("", [Part.WATCHDOG], _WRITE_PATH):
@@ -339,11 +357,12 @@ def _label_corosync_wait(statuses: StatusLabels) -> Label:
     return statuses.label_wait("┗", [Part.COROSYNC], [Part.PMXCFS]) or (wait and wait._replace(kind="waits_for_disk"))
 
 
-def _label_block(statuses: StatusLabels) -> Label:
-    """Return a label if pmxcfs is blocked by its disk."""
+def _label_disk_as_cause(statuses: StatusLabels) -> Label:
+    """Return a label if the disk has blocked pmxcfs, or has made it fail."""
     wait = statuses.label_wait("▼", [Part.PMXCFS], [Part.DISK])
-    is_blocked = wait and statuses.label(Part.PMXCFS).kind == State.PMXCFS_BLOCKED
-    return wait._replace(wordings=("blocked by the disk", "blocked by disk", "blocked")) if is_blocked else NO_LABEL
+    if statuses.label(Part.PMXCFS).kind == State.PMXCFS_BLOCKED:
+        return wait._replace(wordings=("▼ blocked by the disk", "▼ blocked by disk", "▼ blocked"))
+    return wait._replace(wordings=("▼ failed due to the disk", "▼ due to the disk", "▼ failed"))
 
 
 def _choose_guarantees(state: ClusterState) -> dict[Guarantee, Verdict]:

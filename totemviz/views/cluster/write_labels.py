@@ -195,6 +195,6 @@ class WriteLabels:
         squares = "■" * min(count, MAX_QUEUE_SQUARES)
         wordings = [f"┗ {squares} {count} queued", f"┗ {count} queued"]
         if content:
-            others = f" +{count - 1}" if count > 1 else ""
-            wordings[:0] = f"┗ {content}{others} queued", f"┗ {content}{others}"
+            others = f" +{count - 1} more" if count > 1 else ""
+            wordings[:0] = f"┗ {content}{others} queued", f"┗ {content}{others}", f"┗ {content}"
         return create_label("backlog", Tone.DATA, *wordings, solid=self._stage is WriteStage.DELIVERED)

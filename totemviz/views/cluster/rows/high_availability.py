@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from math import ceil
+
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.parts import Card, CardRow, Column, Space
 from totemviz.views.cluster.scene import Label
+from totemviz.views.drawing.palette import HUES
 
 
 def _draw_header(card: Card, name: str, label: Label) -> None:
@@ -17,19 +20,24 @@ def _draw_guests(card: Card) -> None:
 
 
 def _draw_watchdog(card: Card) -> None:
-    _draw_header(card, "watchdog", card.node.watchdog)
-
-
-def _draw_countdown(card: Card) -> None:
-    """Draw what the watchdog waits for, and a bar that drains toward its deadline."""
+    """Draw the watchdog. During a countdown, the row is a bar that drains toward the deadline."""
     watchdog = card.node.watchdog
-    feed = card.node.feed
-    if watchdog.share is None:
-        card.put_connector(feed, "watchdog")
-        return
-    card.fill(watchdog)
-    end = card.put_connector(feed.narrow_to(card.width // 2 + 1) if feed.kind == "waits" else feed, "watchdog")
-    card.canvas.put_bar(end + 1, card.y, card.right - end - 2, 1 - watchdog.share, watchdog.tone)
+    _draw_header(card, "watchdog", watchdog._replace(solid=watchdog.solid and watchdog.share is None))
+    if watchdog.share is not None:
+        card.canvas.invert(card.x, card.y, ceil(card.width * (1 - watchdog.share)), watchdog.tone)
+
+
+def _draw_feed(card: Card) -> None:
+    """Draw why the watchdog isn't updated. If a client has taken the row of the HA lock, draw the lock instead."""
+    if card.node.lock and is_client_active(card):
+        draw_lock(card)
+    else:
+        card.put_connector(card.node.feed, "watchdog")
+
+
+def is_client_active(card: Card) -> bool:
+    """Return whether the client needs the row that it shares with the HA lock."""
+    return Layer.CLIENT in card.scene.layers and card.node.client.state.tone in HUES
 
 
 def draw_lock(card: Card) -> None:
@@ -41,5 +49,5 @@ GUESTS = CardRow({Layer.GUESTS}, [Space(0)], _draw_guests, Column("guests", 10, 
 WATCHDOG = CardRow(
     {Layer.WATCHDOG}, [Space(0)], _draw_watchdog, Column("watchdog", 10, 3, lambda _, node: node.watchdog)
 )
-COUNTDOWN = CardRow({Layer.WATCHDOG}, [Space(2)], _draw_countdown)
+FEED = CardRow({Layer.WATCHDOG, Layer.LOCK}, [Space(2)], _draw_feed)
 LOCK = CardRow({Layer.LOCK}, [Space(0)], draw_lock, unless=Layer.CLIENT)

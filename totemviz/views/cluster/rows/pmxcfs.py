@@ -6,7 +6,7 @@ from rich.cells import cell_len
 
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.parts import BRANCH_INDENT, Card, CardRow, Column, Space
-from totemviz.views.cluster.rows.high_availability import draw_lock
+from totemviz.views.cluster.rows.high_availability import draw_lock, is_client_active
 from totemviz.views.cluster.rows.value import draw_comparison, draw_value, measure_values
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
 from totemviz.views.drawing.palette import Tone
@@ -22,8 +22,7 @@ def _name_part(card: Card, name: str) -> Label:
 def _draw_client(card: Card) -> None:
     """Draw the client. The HA lock shares this row, because HA is another program that writes to /etc/pve."""
     state, content, _ = card.node.client
-    is_client_idle = state.tone in (Tone.DIM, Tone.FAINT)
-    if Layer.LOCK in card.scene.layers and card.node.lock and (card.node.lock.is_highlight or is_client_idle):
+    if Layer.LOCK in card.scene.layers and card.node.lock and not is_client_active(card):
         draw_lock(card)
         return
     if not (state or card.scene.is_lesson):
@@ -50,7 +49,7 @@ def _draw_fuse(card: Card) -> None:
 
 
 def _is_state_in_header(card: Card) -> bool:
-    return not card.node.values.memory or NOTE not in card.rows
+    return card.node.values.memory.tone is Tone.FAINT or NOTE not in card.rows
 
 
 def _draw_header(card: Card) -> None:
@@ -67,7 +66,7 @@ def _draw_header(card: Card) -> None:
 
 def _draw_note(card: Card) -> None:
     """Draw the most urgent fact about pmxcfs and its files."""
-    card.put_rail(is_top=True)
+    card.put_rail(is_top=not card.node.pmxcfs.detail)
     state, activity, wait = card.node.pmxcfs
     own_state = NO_LABEL if _is_state_in_header(card) else state
     labels = (
