@@ -39,6 +39,14 @@ def is_background(state: ClusterData, write: WriteProgress) -> bool:
     return write.started_ns > state.last_intervention_ns
 
 
+def find_current_write(state: ClusterData) -> WriteProgress | None:
+    """Return the write that the latest event has advanced, or else the most recently active one, or None."""
+    if state.write_step is not None:
+        return state.writes[state.write_step.write]
+    latest = islice(reversed(state.writes.values()), _MAX_FOLLOWED_WRITES)
+    return max(latest, key=lambda write: (write.finished_ns < 0, write.finished_ns), default=None)
+
+
 def list_followed_writes(state: ClusterData, *, awaits_flush: bool = False) -> list[WriteProgress]:
     """Return the recent writes that haven't returned. With `awaits_flush`, add those that aren't on all disks yet."""
     latest = islice(reversed(state.writes.values()), _MAX_FOLLOWED_WRITES)

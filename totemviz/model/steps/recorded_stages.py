@@ -154,7 +154,7 @@ class RecordedStages:
         return None if kind is None else _create_step(event, kind)
 
     def _tells_cascade(self) -> bool:
-        """Return whether the cards show a fault, which the steps of the cluster's own writes would bury."""
+        """Return whether the cards show a fault, in which case the cluster's writes get no steps."""
         if Layer.FILE not in self.focus.layers or not self.focus.has_visits:
             return False
         problems = self.state.spans.list_problems(self.state.time_ns)

@@ -107,9 +107,9 @@ def _describe_tie(state: ClusterState, sync: FileSync) -> list[str]:
     best = sync.versions.get(sync.leader)
     rivals = [tree for nodeid, tree in sync.versions.items() if nodeid != sync.leader]
     if best in rivals:
-        return ["In a tie, the lowest node ID wins."]
+        return ["If the versions are equal, the lowest node ID wins."]
     if best is not None and any(tree.version == best.version for tree in rivals):
-        return ["In a tie, the latest change wins."]
+        return ["If the versions are equal, the node with the latest change leads."]
     return ["The number of nodes that have a version doesn't matter."]
 
 

@@ -194,7 +194,7 @@ def _is_eventful_stage(state: ClusterState, event: ev.Event, layers: frozenset[L
 
 
 def _follows_repairs(state: ClusterState, layers: frozenset[Layer]) -> bool:
-    """Return whether the repair of a lost message has steps. During a lasting fault, the cards tell its cascade."""
+    """Return whether retransmissions get steps. During a lasting fault, the cards show its effects instead."""
     is_lasting_fault = state.is_recorded or (state.experiment is not None and not state.experiment.is_brief)
     return Layer.FILE not in layers or not is_lasting_fault or bool(list_followed_writes(state))
 

@@ -17,12 +17,12 @@ from totemviz.formatting import pluralize
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.status_text import fill_wording
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.durability import is_background, is_only_cached, list_followed_writes
+from totemviz.model.state.durability import find_current_write, is_background, is_only_cached, list_followed_writes
 from totemviz.model.state.file_sync import FileSync
 from totemviz.model.state.node import FORMING_STATES
 from totemviz.model.state.periods import list_periods
 from totemviz.model.state.spans import Span
-from totemviz.model.state.writes import WriteProgress
+from totemviz.model.state.writes import FileOperationProgress, WriteProgress
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.step import Step, StepKind
@@ -220,9 +220,9 @@ class _Trail:
     # Writes
 
     def trace_write(self, focus: Focus) -> list[Crumb]:
-        """Return how far the user's latest write has come, unless another action has followed it."""
+        """Return how far the current write has come, unless another action has followed it."""
         state = self._state
-        write = next(reversed(state.writes.values()), None)
+        write = find_current_write(state)
         if write is None or not focus.has_places or is_background(state, write):
             return []
         is_superseded = 0 <= write.finished_ns < state.last_intervention_ns and state.write_step is None
@@ -236,6 +236,7 @@ class _Trail:
         for change in write.changes[-1:]:
             if change.seq >= 0:
                 yield Crumb("multicast")
+                yield from self._iter_loss(change)
             elif change.submitted_ns >= 0:
                 yield Crumb("send queue")
         for change in write.list_effective_changes()[-1:]:
@@ -246,6 +247,13 @@ class _Trail:
                 yield Crumb(f"on disk on {self._name_nodes(sorted(change.durable))}", Severity.HEALTHY)
             elif any(is_only_cached(change, node) for node in nodes.values()):
                 yield Crumb("OK, but not on disk yet" if write.finished_ns >= 0 else "not on disk yet")
+
+    def _iter_loss(self, change: FileOperationProgress) -> Iterator[Crumb]:
+        message = self._state.multicasts.messages.get((change.ring_id, change.seq)) if change.ring_id else None
+        if message is not None and message.missed_by:
+            yield Crumb(f"lost on its way to {self._name_nodes(sorted(message.missed_by))}", Severity.WARNING)
+            if len(message.send_event_ids) > 1:
+                yield Crumb("resent")
 
     # Resyncs
 

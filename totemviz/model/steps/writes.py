@@ -51,6 +51,8 @@ def is_at_write_stop(state: ClusterState, layers: frozenset[Layer]) -> bool:
         return is_effective and _has_all_members(state, step.node, change.durable)
     if step.stage is WriteStage.APPLIED and Layer.DISK not in layers:  # Only the value shows the progress.
         return is_effective
+    if step.stage is WriteStage.SYNCING and change.get_version(step.node) != state.nodes[step.node].version:
+        return False  # This fsync belongs to a later change.
     if step.node == write.node and step.stage in (WriteStage.APPLIED, WriteStage.CACHED):
         # Only pmxcfs shows the temporary file. Its rename moves the value through all places.
         return is_effective or step.stage is WriteStage.APPLIED

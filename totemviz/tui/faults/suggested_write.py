@@ -19,8 +19,8 @@ _INCREMENTS = {"cores": 2, "memory": 2048}
 def suggest_write(state: ClusterState, nodeid: int) -> WriteInPlace | WriteFile:
     """Return a write on a node that raises the watched value, in one message.
 
-    If the watched file has no such value, another guest's file is changed. Without any, the write creates a guest. If
-    `nodeid` is 0, the first node on which pmxcfs is running is used.
+    If the watched file has no such value, another guest's file is changed. If no guest exists, the write creates one.
+    If `nodeid` is 0, the first node on which pmxcfs is running is used.
     """
     nodeid = nodeid or min(state.files.replicas or state.nodes)
     source = nodeid if nodeid in state.files.replicas else min(state.files.replicas, default=0)

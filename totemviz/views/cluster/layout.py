@@ -145,6 +145,9 @@ def _list_panels(scene: ClusterScene) -> Iterator[_Candidate]:
 
 
 def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
+    # The trail gives way if a lesson is only about messages, or about a single write.
+    needs_trail = scene.layers & _TRAIL_LAYERS or scene.marked_packets is not None
+    yield _Candidate(LayoutRow.TRAIL, 1 if needs_trail else 5)
     yield from _list_card_rows(scene)
     yield _Candidate(LayoutRow.STEMS, 4)
     has_traffic = scene.layers & _NETWORK_LAYERS or scene.marked_packets is not None
@@ -157,9 +160,6 @@ def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     if scene.qdevice:
         yield _Candidate(LayoutRow.QDEVICE, 0, 2)
     yield from _list_panels(scene)
-    # The trail gives way if a lesson is only about messages, or about a single write.
-    needs_trail = scene.layers & _TRAIL_LAYERS or scene.marked_packets is not None
-    yield _Candidate(LayoutRow.TRAIL, 1 if needs_trail else 4)
 
 
 def _select_rows(candidates: list[_Candidate], height: int) -> dict[_Part, int] | None:
@@ -218,7 +218,9 @@ def lay_out_round_ring(scene: ClusterScene, width: int, height: int) -> RoundLay
     min_height = max(6, len(scene.nodes) + 2) + measure_panel_below(scene.layers, width)
     if not _has_round_ring(scene, width) or height < min_height:
         return None
-    candidates = [_Candidate(LayoutRow.RING, 0, min_height), *_list_panels(scene), _Candidate(LayoutRow.TRAIL, 3)]
+    is_about_timeouts = scene.layers & {Layer.TIMERS, Layer.SLOTS} == {Layer.TIMERS}
+    trail = _Candidate(LayoutRow.TRAIL, 1 if is_about_timeouts else 3)
+    candidates = [_Candidate(LayoutRow.RING, 0, min_height), *_list_panels(scene), trail]
     for row in range(min_height, MAX_ROUND_RING_HEIGHT):
         is_spare = row >= GOOD_ROUND_RING_HEIGHT + 2
         candidates.append(_Candidate(LayoutRow.RING, 9 if is_spare else 2))

@@ -24,13 +24,14 @@ def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
     for left, right in scene.splits:
         _draw_split(canvas, layout, left, right)
     _draw_copies(canvas, scene, layout)
+    y = min(layout.plan.bottom, layout.network_y - bool(scene.packets))  # The packets might need the next row.
     for node in scene.nodes.values():
         is_drawn_as_split = scene.splits and node.link.kind in ("cut", "isolated")
         if node.link and not is_drawn_as_split:
             text = node.link.fit(layout.plan.width - 2)
             x = layout.find_middle(node.nodeid) - cell_len(text) // 2
-            canvas.put(x - 1, layout.plan.bottom, f" {text} ", node.link.tone, bold=True)
-            canvas.hotspots.append(node.link.create_hotspot(Region(x, layout.plan.bottom, cell_len(text), 1)))
+            canvas.put(x - 1, y, f" {text} ", node.link.tone, bold=True)
+            canvas.hotspots.append(node.link.create_hotspot(Region(x, y, cell_len(text), 1)))
 
 
 def _draw_split(canvas: Canvas, layout: CardLayout, left: int, right: int) -> None:

@@ -9,6 +9,7 @@ from totemviz.events.status import Part, State
 from totemviz.formatting import format_count, format_countdown
 from totemviz.model.narration.formatting import format_node
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.durability import find_current_write
 from totemviz.model.state.guarantees import Guarantee, Verdict, check_guarantees
 from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
 from totemviz.model.state.rings import RingGroup, RingStatus, group_rings
@@ -46,7 +47,7 @@ from totemviz.views.cluster.scene import (
 )
 from totemviz.views.cluster.status_labels import PMXCFS_PARTS, TITLE_PARTS, StatusLabels
 from totemviz.views.cluster.value_labels import ValueLabels, choose_sender_tones, find_displayed_loss
-from totemviz.views.cluster.write_labels import WriteLabels, find_current_write, label_disk_type
+from totemviz.views.cluster.write_labels import WriteLabels, label_disk_type
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Tone
 

@@ -99,7 +99,7 @@ class ValueLabels:
         return label if self._state.is_simulated else label.add_prefix("≈ ")  # Only the message was seen.
 
     def label_notice(self, nodeid: int) -> Label:
-        """Return whether the value in a node's pmxcfs differs or was lost, or else `NO_LABEL`."""
+        """Return a label if the value in a node's pmxcfs differs or was lost, or `NO_LABEL` otherwise."""
         if self._watched is None or self._values[nodeid].presence is Presence.UNKNOWN:
             return NO_LABEL
         return self._label_difference(nodeid) or self._label_loss(nodeid)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from itertools import islice
-
 from totemviz.events.events import DiskWrittenBack
 from totemviz.events.status import Part
 from totemviz.formatting import format_countdown, format_duration
@@ -23,17 +21,8 @@ from totemviz.views.drawing.palette import Tone
 
 RESULT_VISIBLE_NS = 3 * SECOND
 """How long a card shows the result of an earlier write."""
-MAX_CONCURRENT_WRITES = 4
 MAX_QUEUE_SQUARES = 8
 DEFAULT_DISK = "nvme"
-
-
-def find_current_write(state: ClusterState) -> WriteProgress | None:
-    """Return the write that the view follows, which is the most recently active one, or None if there is none."""
-    if state.write_step is not None:
-        return state.writes[state.write_step.write]
-    latest = islice(reversed(state.writes.values()), MAX_CONCURRENT_WRITES)
-    return max(latest, key=lambda write: (write.finished_ns < 0, write.finished_ns), default=None)
 
 
 def label_disk_type(node: NodeSnapshot) -> Label:
@@ -127,7 +116,7 @@ class WriteLabels:
             wordings = [f"waits {format_countdown(waited_ns)}"] if waited_ns > MS else []
             return create_label("client_waits", Tone.DATA, *wordings, "waits")
         if write.failed:
-            return create_label("client_failed", Tone.PROBLEM, "✕ failed")
+            return create_label("client_failed", Tone.PROBLEM, "✕ failed", "✕")
         if not self._is_recent(write.finished_ns):  # A green OK would suggest that another write would succeed too.
             return create_label("client_ok", Tone.DIM, "got its OK", "got OK", "OK")
         took = format_duration(write.finished_ns - write.started_ns)
@@ -164,7 +153,8 @@ class WriteLabels:
             wordings = f"{span.status.detail or call} hangs", f"{file}{call} hangs", f"{call} hangs", "hangs"
             return create_label("call_hangs", Tone.PROBLEM, *wordings)
         if is_syncing:
-            return create_label("fsync", Tone.DATA, "▼ fsync", solid=self._stage is WriteStage.SYNCING)
+            purpose = ["▼ fsync of the log header", "▼ log header fsync"] if node.only_wal_header_written else []
+            return create_label("fsync", Tone.DATA, *purpose, "▼ fsync", solid=self._stage is WriteStage.SYNCING)
         if self._stage is WriteStage.DURABLE:
             is_flush = self._state.last_event is not None and isinstance(self._state.last_event.body, DiskWrittenBack)
             return create_label("durable", Tone.SUCCESS, "▼ flushed" if is_flush else "▼ fsync done")

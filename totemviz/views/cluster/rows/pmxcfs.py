@@ -76,7 +76,7 @@ def _draw_note(card: Card) -> None:
         card.node.value_notice,
         own_state,
         activity,
-        _name_part(card, "config.db" if Layer.DISK in card.scene.layers else "memdb"),
+        _name_part(card, "▲ memdb ▼ config.db" if Layer.DISK in card.scene.layers else "memdb"),
     )
     label = next(filter(None, labels), NO_LABEL)
     card.put_line(label, state, label.term or "memdb", indent=BRANCH_INDENT)

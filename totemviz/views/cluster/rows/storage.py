@@ -26,8 +26,11 @@ def _draw_place(card: Card, names: tuple[str, ...], value: Label, tone: Tone, ba
     """Draw a name and a value. The first of `names` is the glossary entry."""
     line = Region(card.x + BRANCH_INDENT, card.y, card.width - BRANCH_INDENT, 1)
     card.canvas.fill(line, background)
-    room = line.width - 1 - (measure_values(card) if value else 0)
-    card.canvas.put(line.x + 1, line.y, choose_fitting_wording(room, *names[1:]), tone, bold=tone is Tone.PROBLEM)
+    room = line.width - (measure_values(card) if value else 0)
+    margin = int(room > len("cache"))
+    card.canvas.put(
+        line.x + margin, line.y, choose_fitting_wording(room - margin, *names[1:]), tone, bold=tone is Tone.PROBLEM
+    )
     card.canvas.explain(line.x, line.y, line.width, names[0])
     if value:
         draw_value(card, value)

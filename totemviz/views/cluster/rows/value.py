@@ -11,7 +11,7 @@ from totemviz.views.cluster.scene import Label
 from totemviz.views.drawing.palette import Tone
 
 _MIN_VALUE_WIDTH = 10
-_MIN_NAME_WIDTH = 8
+_MIN_NAME_WIDTH = 7
 _NUMBER_WIDTH = len(" 2048 ")
 _MAX_ARRIVALS = 3
 _COMPARABLE = frozenset({"value", "new_value", "no_value"})
