@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.progress import ProgressStore
@@ -124,3 +125,20 @@ def test_corrupt_file_is_renamed(tmp_path: Path) -> None:
         assert backup.name in progress.warning
         assert backup.read_text() == "{ no JSON"
         assert not path.exists()
+
+
+def test_revised_lesson_continues_at_the_same_step_on_its_new_scenario(tmp_path: Path) -> None:
+    old = play_until(1)
+    ProgressStore(tmp_path).save(old)
+    scenario = replace(old.lesson.scenario, seed=old.lesson.scenario.seed + 1)
+    new = ProgressStore(tmp_path).resume(replace(old.lesson, revision=old.lesson.revision + 1, scenario=scenario))
+    assert (new.index, new.session.scenario.seed) == (1, scenario.seed)
+
+
+def test_resume_does_not_repeat_the_write_of_the_first_step(tmp_path: Path) -> None:
+    old = LessonRun.open(find_lesson("the-problem"))
+    while (old.index, old.phase) != (1, Phase.EXPLAIN):
+        complete_phase(old)
+    ProgressStore(tmp_path).save(old)
+    new = ProgressStore(tmp_path).resume(old.lesson)
+    assert len(new.session.world.applied) == len(old.session.world.applied)

@@ -162,3 +162,36 @@ def test_healthy_node_names_the_member_that_it_waits_for_and_the_trail_has_both_
     frame = step_to(tour, state)
     assert any(f"{process} on C" in label.wordings[0] for label in read_scene(tour).nodes[1].labels)
     assert all("C disk hangs" in picture and f"B {process} restarts" in picture for picture in frame.pictures)
+
+
+def test_trail_follows_the_write_that_the_step_is_about() -> None:
+    tour = start(Picture.CARDS)
+    write(tour, 1)
+    write(tour, 2)
+    state = tour.session.cursor.state
+    writers = set()
+    while any(each.finished_ns < 0 for each in state.writes.values()):
+        tour.forward()
+        state = tour.session.cursor.state
+        if state.write_step is not None:
+            writer = "AB"[state.writes[state.write_step.write].node - 1]
+            assert read_scene(tour).trail[0].text.endswith(writer)
+            writers.add(writer)
+    assert writers == {"A", "B"}
+
+
+def test_trail_and_card_show_a_dropped_copy_of_a_write() -> None:
+    tour = start(Picture.CARDS)
+    tour.act(do.DropMessage(target=2))
+    write(tour, 1)
+    step_to_ok(tour)
+    assert any("lost" in crumb.text and "B" in crumb.text for crumb in read_scene(tour).trail)
+    assert all("lost" in picture and "A→C" in picture for picture in tour.frames[-1].pictures)
+
+
+@pytest.mark.slow
+def test_later_fsyncs_of_a_lying_disk_are_not_steps_of_the_write() -> None:
+    tour = start(Picture.CARDS, host_model="article")
+    tour.act(do.InjectDiskFault(node=1, fault="lies"))
+    write(tour, 1)
+    tour.finish(25)

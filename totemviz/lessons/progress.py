@@ -20,6 +20,7 @@ from totemviz.lessons.puzzles.level import Level
 from totemviz.lessons.quiz import QuizAnswer
 from totemviz.lessons.runner import LessonRun, LessonRunSnapshot
 from totemviz.lessons.schema import Lesson
+from totemviz.lessons.task_solver import complete_phase
 from totemviz.protocols.corosync.conf import ConfError
 from totemviz.session.storage_paths import PROGRESS_SUBDIR, get_state_dir, write_private_file
 from totemviz.sim.scenario import Scenario, ScenarioError, dump_scenario, parse_scenario, validate_scenario
@@ -58,6 +59,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JS
         position: The ID of the event at the cursor.
         times_finished: How many times the lesson was finished. This selects the next variant.
         step_titles: The titles of the steps, which show whether the lesson has been rewritten since.
+        revision: The revision of the lesson that the saved run belongs to.
         fewest_moves: For a level of "Break the protocol," the length of the learner's shortest solution. Otherwise 0.
     """
 
@@ -72,6 +74,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JS
     position: int = -1
     times_finished: int = 0
     step_titles: tuple[str, ...] = ()
+    revision: int = 1
     fewest_moves: int = 0
 
     @property
@@ -175,14 +178,15 @@ class ProgressStore:
         """Open a lesson where the learner left off.
 
         The lesson starts from the beginning if it is new or finished, or if the saved progress no longer fits the
-        lesson file.
+        lesson file. If only its `revision` has changed, it continues at the start of the same step, on a new run.
         """
         self.reload()
         record = self.records.get(lesson.name)
         lesson = lesson.for_attempt(record.times_finished if record is not None else 0)
         run = None
         if record is not None and not record.finished and record.step_titles == _list_step_titles(lesson):
-            run = _restore_run(lesson, record)
+            is_revised = record.revision != lesson.revision
+            run = _play_until(lesson, record.completed_steps) if is_revised else _restore_run(lesson, record)
         return run if run is not None else LessonRun.open(lesson)
 
     def _read_json(self, path: Path, data_type: type[T]) -> T | None:
@@ -232,7 +236,20 @@ def _make_record(run: LessonRun, previous: ProgressRecord | None) -> ProgressRec
         times_finished=(previous.times_finished if previous is not None else 0)
         + (run.finished and not (previous and previous.finished)),
         step_titles=_list_step_titles(run.lesson),
+        revision=run.lesson.revision,
     )
+
+
+def _play_until(lesson: Lesson, index: int) -> LessonRun | None:
+    """Return a run in which the steps before `index` are solved, or None if a solution doesn't work."""
+    run = LessonRun.open(lesson)
+    while run.index < index:
+        before = run.progress_key
+        with suppress(ValueError):
+            complete_phase(run)
+        if run.progress_key == before:
+            return None
+    return run
 
 
 def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:

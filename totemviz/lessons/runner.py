@@ -76,7 +76,8 @@ class LessonRun:
     """One attempt at a lesson, which takes the learner through the questions and tasks of each step.
 
     Use `LessonRun.open(lesson)` to start a lesson, and call `update` after each change to the session. The constructor
-    takes the lesson and an existing session, and starts the first step at the session's cursor.
+    takes the lesson and an existing session, and starts the first step at the session's cursor, or else continues
+    from `progress`.
 
     Attributes:
         lesson: The lesson that is being played.
@@ -88,7 +89,7 @@ class LessonRun:
         start_event_id: The ID of the event at which the lesson began.
     """
 
-    def __init__(self, lesson: Lesson, session: Session) -> None:
+    def __init__(self, lesson: Lesson, session: Session, progress: LessonRunSnapshot | None = None) -> None:
         self.lesson = lesson
         self.index = 0
         self.phase = Phase.TASK
@@ -110,7 +111,14 @@ class LessonRun:
         self._tracker: TaskTracker | None = None
         self._newly_completed: list[LessonStep] = []
         self._bookmark: Bookmark | None = None
-        self.attach(session)
+        self._connect(session)
+        if progress is not None:
+            self.index = max(0, min(progress.step_index, len(lesson.steps)))
+            self.start_event_id = progress.start_event_id
+            self.predictions = dict(progress.predictions)
+            self.completed_at = dict(progress.completed_at)
+            self.named_events = dict(progress.named_events)
+        self._enter_phase()
 
     @classmethod
     def open(cls, lesson: Lesson) -> LessonRun:
@@ -151,14 +159,7 @@ class LessonRun:
             while len(session.timeline) <= position and session.world.step(by_stage=True):
                 pass
         session.cursor.move_to(position)
-        run = cls(lesson, session)
-        run.index = max(0, min(progress.step_index, len(lesson.steps)))
-        run.start_event_id = progress.start_event_id
-        run.predictions = dict(progress.predictions)
-        run.completed_at = dict(progress.completed_at)
-        run.named_events = dict(progress.named_events)
-        run._enter_phase()
-        return run
+        return cls(lesson, session, progress)
 
     def snapshot(self) -> Callable[[], LessonRun]:
         """Return a function that creates an independent copy of the run at its current step and cursor position.
@@ -518,10 +519,7 @@ class LessonRun:
         if isinstance(self.session, Simulation) and not self.near_miss_text:
             for performed in self._list_task_interventions(self.session):
                 upcoming = next((action for action in remaining if isinstance(action, Intervention)), None)
-                if upcoming is not None and (type(upcoming), upcoming.arguments) == (
-                    type(performed),
-                    performed.arguments,
-                ):
+                if type(upcoming) is type(performed) and upcoming.arguments == performed.arguments:
                     remaining = remaining[remaining.index(upcoming) + 1 :]
         return remaining
 
@@ -563,6 +561,10 @@ class LessonRun:
 
         This resets `completed_at`, so the step's task is open again. A simulation is set up to pause for the lesson.
         """
+        self._connect(session)
+        self._enter_phase()
+
+    def _connect(self, session: Session) -> None:
         self.session = session
         if isinstance(session, Simulation):
             session.should_pause = self._should_pause
@@ -570,7 +572,6 @@ class LessonRun:
         self._timeline = session.timeline
         self.completed_at = {}
         self.start_event_id = session.cursor.position
-        self._enter_phase()
 
     def start_free_play(self) -> None:
         """Suspend the lesson, so that it neither checks tasks nor pauses until `end_free_play`."""

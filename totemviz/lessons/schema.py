@@ -164,6 +164,7 @@ class _LessonFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_
     scenario: Scenario = Scenario()
     variants_file: str = msgspec.field(default="", name="variants")
     minutes: int = 10
+    revision: int = 1
     start: Duration = Duration(3 * SECOND)
 
 
@@ -180,6 +181,7 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         home: A suggestion of what to try on a real cluster, or "".
         levels: The names of the levels of "Break the protocol" that remove the rules that the lesson teaches.
         minutes: The estimated time that a learner needs.
+        revision: A number that the author raises if a saved run of the lesson no longer fits its text.
         start: The virtual time at which the lesson begins.
         path: The lesson file. For a challenge, this is only its name.
         conf: The corosync configuration of the scenario.

@@ -69,4 +69,4 @@ def test_node_that_was_offline_during_a_write_has_not_lost_it():
     cursor.move_to(len(timeline) - 1)
     change = cursor.state.writes[1].changes[-1]
     assert 2 not in change.applied
-    assert not change.is_lost_on(2)
+    assert not cursor.state.files.lost_writes

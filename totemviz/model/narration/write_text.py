@@ -198,8 +198,7 @@ def describe_pending_write(state: ClusterState, write: WriteProgress) -> list[st
     subject = f"{_name_write(write)} on {format_node(state, write.node)}"
     change = write.changes[-1]
     if write.finished_ns < 0:
-        is_queued = change.submitted_ns >= 0 and change.seq < 0
-        return [f"{subject} waits in the send queue." if is_queued else f"{subject} hasn't returned yet."]
+        return [f"{subject} waits in the send queue." if change.is_queued else f"{subject} hasn't returned yet."]
     is_cached = any(is_only_cached(change, node) for node in state.nodes.values())
     if is_cached and not change.durable:
         return [f"{subject} stays in RAM until Linux flushes it."]

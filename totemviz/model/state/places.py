@@ -29,6 +29,12 @@ class Places(NamedTuple):
     cache: WatchedValue
     disk: WatchedValue
 
+    @property
+    def is_unflushed(self) -> bool:
+        """Whether the page cache is known to have another value than the disk."""
+        is_known = Presence.UNKNOWN not in (self.cache.presence, self.disk.presence)
+        return is_known and (self.cache.presence, self.cache.text) != (self.disk.presence, self.disk.text)
+
 
 def read_places(state: ClusterData, nodeid: int, line: WatchedLine) -> Places:
     """Return what a node has in `line`. A recording shows neither the page cache nor the disk."""

@@ -76,9 +76,10 @@ class FileOperationProgress(msgspec.Struct):
         """
         return self.versions.get(nodeid, self.version)
 
-    def is_lost_on(self, nodeid: int) -> bool:
-        """Return whether a node has lost the change. A node that never had it is only behind while another has it."""
-        return nodeid in self.lost and (nodeid in self.versions or nodeid in self.copied or not self.applied)
+    @property
+    def is_queued(self) -> bool:
+        """Whether the message is waiting in Totem's send queue."""
+        return self.submitted_ns >= 0 and self.seq < 0
 
 
 class WriteProgress(msgspec.Struct):

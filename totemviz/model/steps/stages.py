@@ -101,6 +101,19 @@ def classify_event(state: ClusterState, layers: frozenset[Layer]) -> StepKind | 
     return StepKind.EVENT if isinstance(body, _HEADLINE_EVENTS) or is_duplicate_token(body) else None
 
 
+def narrow_layers(state: ClusterState, layers: frozenset[Layer], step: Step | None) -> frozenset[Layer]:
+    """Return the layers that explain the current step. The cards show the token's details only if it is about them."""
+    if not {Layer.FILE, Layer.STAGES} <= layers:
+        return layers
+    if step is None:
+        is_about_token = not state.spans.list_problems(state.time_ns)
+    elif step.spans or step.kind in (StepKind.OUTCOME, StepKind.SYNC):
+        return layers - {Layer.STAGES, Layer.SEQ, Layer.MESSAGES}
+    else:
+        is_about_token = state.last_event is not None and isinstance(state.last_event.body, VISIT_STAGE_TYPES)
+    return layers if is_about_token else layers - {Layer.STAGES, Layer.SEQ}
+
+
 def find_arrived_message(state: ClusterState, event: ev.Event) -> MulticastProgress | None:
     """Return the message that a node receives or delivers in an event, or None."""
     body = event.body

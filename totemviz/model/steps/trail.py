@@ -166,7 +166,7 @@ class _Trail:
         if not change.is_end:
             direct = [cause for each in change.spans for cause in self._list_causes(each)[-1:]]
             main = max(direct, key=lambda cause: len(cause.roots), default=None)
-            return main and _Change([cause for cause in direct if _is_alike(cause, main)])
+            return None if main is None else _Change([cause for cause in direct if _is_alike(cause, main)])
         if span.ended_by:
             return _Change([self._spans[span.ended_by[-1]]])
         causes = (cause for cause in self._list_causes(span) if not span.is_triggered_by(cause))
@@ -230,14 +230,18 @@ class _Trail:
 
     def _iter_write_stages(self, write: WriteProgress) -> Iterator[Crumb]:
         yield Crumb(f"write on {format_node(self._state, write.node)}")
+        if any(lost.write == write.write for lost in self._state.files.lost_writes):
+            yield from (Crumb("OK"), Crumb("lost", Severity.FAULT))
+            return
         if write.failed:
-            yield Crumb("fails", Severity.FAULT)
+            yield Crumb("the client gets no OK", Severity.FAULT)
+        if any((change.result or 0) < 0 and change.applied for change in write.changes):  # pmxcfs has rejected it.
             return
         for change in write.changes[-1:]:
             if change.seq >= 0:
                 yield Crumb("multicast")
                 yield from self._iter_loss(change)
-            elif change.submitted_ns >= 0:
+            elif change.is_queued and not write.failed:
                 yield Crumb("send queue")
         for change in write.list_effective_changes()[-1:]:
             nodes = self._state.nodes
@@ -246,7 +250,9 @@ class _Trail:
             if change.durable:
                 yield Crumb(f"on disk on {self._name_nodes(sorted(change.durable))}", Severity.HEALTHY)
             elif any(is_only_cached(change, node) for node in nodes.values()):
-                yield Crumb("OK, but not on disk yet" if write.finished_ns >= 0 else "not on disk yet")
+                yield Crumb(
+                    "OK, but not on disk yet" if write.finished_ns >= 0 and not write.failed else "not on disk yet"
+                )
 
     def _iter_loss(self, change: FileOperationProgress) -> Iterator[Crumb]:
         message = self._state.multicasts.messages.get((change.ring_id, change.seq)) if change.ring_id else None

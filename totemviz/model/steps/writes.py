@@ -12,7 +12,7 @@ from totemviz.events.status import Part
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.durability import is_background
 from totemviz.model.state.stalls import find_stall
-from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage
+from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage, WriteStageRecord
 from totemviz.model.steps.layers import Layer
 
 _PREPARATIONS = ("create", "truncate")
@@ -46,6 +46,13 @@ def is_at_write_stop(state: ClusterState, layers: frozenset[Layer]) -> bool:
     change = write.changes[step.change]
     if change.operation in _PREPARATIONS:
         return step.stage is WriteStage.QUEUED and change is write.changes[0]
+    return _is_notable_stage(state, step, layers)
+
+
+def _is_notable_stage(state: ClusterState, step: WriteStageRecord, layers: frozenset[Layer]) -> bool:
+    """Return whether a stage between the client's call and the disk changes the picture enough to be a step."""
+    write = state.writes[step.write]
+    change = write.changes[step.change]
     is_effective = change in write.list_effective_changes()
     if step.stage is WriteStage.DURABLE:
         return is_effective and _has_all_members(state, step.node, change.durable)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from itertools import count
+from posixpath import basename
 
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.watched_values import FIRST_KEY, find_watched_line, find_watched_path
@@ -38,5 +40,7 @@ def suggest_write(state: ClusterState, nodeid: int) -> WriteInPlace | WriteFile:
             highest = max(map(int, line.findall("\n".join((content, *earlier)))))
             changed = line.sub(f"{key}: {highest + _INCREMENTS[key]}", content, count=1)
             return WriteInPlace(node=nodeid, path=path, content=changed)
-    used = [guest.vmid for guest in map(parse_guest_path, guest_paths) if guest]
-    return WriteFile(node=nodeid, path=f"qemu-server/{max(used, default=FIRST_VMID - 1) + 1}.conf")
+    used_names = {basename(path) for path in (*guest_paths, *(write.path for write in state.writes.values()))}
+    name = next(f"{vmid}.conf" for vmid in count(FIRST_VMID) if f"{vmid}.conf" not in used_names)
+    cores = _INCREMENTS["cores"] * (len(state.writes) + 1)
+    return WriteFile(node=nodeid, path=f"qemu-server/{name}", content=f"cores: {cores}\nmemory: 2048\n")

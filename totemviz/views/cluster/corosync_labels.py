@@ -78,9 +78,8 @@ class CorosyncLabels:
         timeout = self.label_timeout(statuses)
         timer = NO_LABEL if timeout.tone is Tone.FAINT else timeout
         if self._node.state in FORMING_STATES:
-            shows_queue = Layer.FILE in self._layers or Layer.SLOTS in self._layers
             activity = statuses.label_wait_for_peers() or self._label_forming(timer)
-            return LayerLabels(self._label_phase(), activity, queue if shows_queue else NO_LABEL)
+            return LayerLabels(self._label_phase(), activity, queue)
         problem = statuses.label(Part.TOKEN) or statuses.label_if_unknown(Part.COROSYNC)
         if timer and problem.kind == State.TOKEN_LATE:  # The node itself is healthy, and its timer says the same.
             problem = NO_LABEL

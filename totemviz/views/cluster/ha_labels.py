@@ -37,8 +37,11 @@ def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span], now
         if healthy := [name for name in running if state.spans.get_state(WORLD, Part.GUEST, name) is State.OK]:
             wordings[:0] = map(", ● ".join, product(wordings, _list_names(healthy)))
         return status._replace(wordings=(*wordings, status.wordings[-1]))
-    is_shown = running and not state.nodes[nodeid].is_powered_off
-    return create_label("guests", Tone.TEXT, *_list_names(running)).add_prefix("● ") if is_shown else NO_LABEL
+    if not running:
+        return NO_LABEL
+    if state.nodes[nodeid].is_powered_off:  # The guests' outage has a step of its own.
+        return create_label("guests", Tone.FAINT, *_list_names(running))
+    return create_label("guests", Tone.TEXT, *_list_names(running)).add_prefix("● ")
 
 
 def _list_hosts(state: ClusterState, guest: GuestSnapshot) -> Collection[int]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from itertools import chain, pairwise, product
+from itertools import pairwise, product
 
 from totemviz.events.events import NORMAL_DELAY_NS
 from totemviz.events.message_contents import Purpose
@@ -76,28 +76,27 @@ def _list_multicasts(state: ClusterState, now_ns: int, layers: Collection[Layer]
 def _label_message(state: ClusterState, progress: MulticastProgress, layers: Collection[Layer]) -> Label:
     """Return the label of a multicast, or `NO_LABEL` for routine traffic on the cards."""
     message = state.deliveries.find_message(progress.ring_id, progress.seq)
-    if Layer.PMXCFS in layers and message and not _concerns_files(state, message, layers):
+    if Layer.PMXCFS in layers and message and not _concerns_files(message, layers):
         return NO_LABEL
     contents = label_message(state, message.contents) if message else ()
     if message and carries_watched_file(state, message):
         contents = format_value(read_watched_value(state, message.sender)) or contents[0], *contents
     seq = shorten_seq(progress.seq)
     number = f"{seq} again" if len(progress.send_event_ids) > 1 else seq
-    shortest = chain.from_iterable(map(list_line_wordings, contents[-1:]))
-    wordings = *(f"{number}: {content}" for content in (*contents[:-1], *shortest)), f"message {number}", number, seq
+    if contents:
+        contents = *contents[:-1], *list_line_wordings(contents[-1])
+    wordings = *(f"{number}: {content}" for content in contents), f"message {number}", number, seq
     if Layer.PMXCFS in layers and contents:  # The cards follow the content, and the ring follows the numbers.
-        numbered = wordings[:1] if Layer.SEQ in layers and not contents[1:] else ()
-        wordings = *numbered, *contents, *list_line_wordings(contents[-1])
+        wordings = contents
     has_own_color = Layer.SLOTS in layers or (Layer.FILE in layers and message and message.file_changes)
     tone = choose_message_tone(state, message) if has_own_color else Tone.DATA
     return create_label("packet", Tone.MEMBERSHIP if progress.recovery_seq else tone, *wordings, term="multicast")
 
 
-def _concerns_files(state: ClusterState, message: Message, layers: Collection[Layer]) -> bool:
-    """Return whether a message changes a file, belongs to a resync, or is the user's test message."""
-    purposes = {content.purpose for content in message.contents}
-    is_resync = Layer.SYNC in layers and purposes & SYNC_PURPOSES and state.find_resync(state.time_ns)
-    return bool(message.file_changes or is_resync or Purpose.TEST_MESSAGE in purposes)
+def _concerns_files(message: Message, layers: Collection[Layer]) -> bool:
+    """Return whether a message changes a file, belongs to a visible synchronization, or is the user's test message."""
+    shown = {Purpose.FILE_CHANGE, Purpose.TEST_MESSAGE, *(SYNC_PURPOSES if Layer.SYNC in layers else ())}
+    return any(content.purpose in shown for content in message.contents)
 
 
 def _list_latest_join(state: ClusterState, now_ns: int) -> Iterator[PacketScene]:

@@ -156,30 +156,27 @@ class Card:
         `term` is the glossary entry for the tooltip, if that isn't `name`.
         """
         canvas = self.canvas
-        x = self.x
-        y = self.y
-        width = self.width
         self.has_highlight |= state.is_highlight
         is_urgent = state.is_highlight or state.tone in (Tone.PROBLEM, Tone.MEMBERSHIP)
-        if is_urgent and len(name) + len(state.wordings[-1]) >= width:
+        if is_urgent and len(name) + len(state.wordings[-1]) >= self.width:
             term = term or name
             name = ""
-        room = width - len(name) - 1
+        room = self.width - len(name) - 1
         # Drop the margins if the label doesn't fit between them.
         margin = 1 if choose_label(state.wordings, room - 2) or not state.wordings[-1] else 0
         text = state.fit(room - 2 * margin)
         if state.solid:
-            content = name + text.rjust(width - len(name) - 2 * margin)
-            canvas.put(x, y, content.center(width), Tone.INK, state.tone, bold=True)
+            content = name + text.rjust(self.width - len(name) - 2 * margin)
+            canvas.put(self.x, self.y, content.center(self.width), Tone.INK, state.tone, bold=True)
         else:
-            canvas.fill(Region(x, y, width, 1), self.choose_background(state))
+            canvas.fill(Region(self.x, self.y, self.width, 1), self.choose_background(state))
             color = Tone.FAINT if self.node.is_offline else Tone.HEAD if state.tone in HUES else Tone.DIM
-            canvas.put(x + margin, y, name, color, bold=color is Tone.HEAD)
-            canvas.put_right(x + width - margin, y, text, state.tone, bold=state.tone is Tone.PROBLEM)
-        canvas.explain(x, y, width, term or name)
+            canvas.put(self.x + margin, self.y, name, color, bold=color is Tone.HEAD)
+            canvas.put_right(self.x + self.width - margin, self.y, text, state.tone, bold=state.tone is Tone.PROBLEM)
+        canvas.explain(self.x, self.y, self.width, term or name)
         if state.tooltip:
-            canvas.hotspots.append(state.create_hotspot(Region(x + len(name) + 1, y, room, 1)))
-        return range(x + len(name) + 2, x + width - len(text) - 1 - bool(text))
+            canvas.hotspots.append(state.create_hotspot(Region(self.x + len(name) + 1, self.y, room, 1)))
+        return range(self.x + len(name) + 2, self.x + self.width - len(text) - 1 - bool(text))
 
     def put_line(self, label: Label, state: Label, term: str = "", *, indent: int = 0) -> None:
         """Draw `label` in a line of a layer whose status is `state`. `term` is the glossary entry for the tooltip."""

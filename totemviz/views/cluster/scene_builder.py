@@ -18,8 +18,7 @@ from totemviz.model.state.watched_values import choose_lost_line, find_watched_l
 from totemviz.model.state.writes import WriteProgress
 from totemviz.model.steps.focus import get_focus
 from totemviz.model.steps.layers import ALL_LAYERS, HA_LAYERS, PICTURE_LAYERS, Layer
-from totemviz.model.steps.stages import VISIT_STAGE_TYPES
-from totemviz.model.steps.step import Step, StepKind
+from totemviz.model.steps.stages import narrow_layers
 from totemviz.model.steps.trail import Crumb, list_trail
 from totemviz.protocols.totem.states import COMMIT, RECOVERY
 from totemviz.session.pictures import choose_opening_picture
@@ -58,7 +57,7 @@ MAX_UNSEEN_HOP_NS = 5 * MS
 
 _INVITATION = create_label("invitation", Tone.DATA, "click a node")
 _HA_PARTS = frozenset({Part.WATCHDOG, Part.LOCK, Part.HA})
-_STORAGE_PARTS = frozenset({Part.DISK, Part.FSYNC})
+_STORAGE_PARTS = frozenset({Part.DISK, Part.FSYNC, Part.PMXCFS})
 _WRITE_PATH = (*PMXCFS_PARTS, Part.QUORUM, Part.COROSYNC, Part.TOKEN)
 """The parts that a write to /etc/pve can wait for. Renewing the HA lock is such a write."""
 
@@ -94,18 +93,6 @@ def _find_absent_layers(session: Session) -> set[Layer]:
     return absent
 
 
-def _find_distracting_layers(state: ClusterState, layers: frozenset[Layer], step: Step | None) -> set[Layer]:
-    """Return the details of the token that the cards leave out, because the current step is about something else."""
-    if not {Layer.FILE, Layer.STAGES} <= layers:
-        return set()
-    if step is None:
-        return {Layer.STAGES, Layer.SEQ} if state.spans.list_problems(state.time_ns) else set()
-    if step.kind in (StepKind.OUTCOME, StepKind.SYNC) or step.spans:
-        return {Layer.STAGES, Layer.SEQ, Layer.MESSAGES}
-    is_visit = state.last_event is not None and isinstance(state.last_event.body, VISIT_STAGE_TYPES)
-    return set() if is_visit else {Layer.STAGES, Layer.SEQ}
-
-
 def _order_nodes(rings: Sequence[RingGroup]) -> list[int]:
     """Return the node IDs from left to right. They stay sorted, unless two rings would cross each other."""
     grouped = [nodeid for ring in rings for nodeid in ring.nodeids]
@@ -125,7 +112,7 @@ class _SceneBuilder:
         self._is_lesson = context.in_lesson or self._has_chosen_layers
         self._absent = layers & _find_absent_layers(context.session)
         self._layers = layers - self._absent
-        self._label_layers = self._layers - _find_distracting_layers(state, self._layers, context.step)
+        self._label_layers = narrow_layers(state, self._layers, context.step)
         self._rings = group_rings(state)
         self._problems = state.spans.list_problems(self._now_ns)
         self._statuses = {nodeid: StatusLabels(state, nodeid, self._problems, self._now_ns) for nodeid in state.nodes}
@@ -134,18 +121,11 @@ class _SceneBuilder:
         self._guarantees = _choose_guarantees(state)
         troubled = {span.status.part for span in self._problems}
         self._has_ha_trouble = not troubled.isdisjoint(_HA_PARTS)
-        # Without a write, the values don't explain a fault. Only a disk fault needs the places that they are in.
+        # Without a write, the values don't explain a fault. Only a fault of a disk or of pmxcfs needs their places.
         self._is_about_fault = bool(troubled) and state.files.watched is None and not self._is_lesson
-        self._shows_storage = (
-            not self._is_about_fault or not troubled.isdisjoint(_STORAGE_PARTS) or self._is_about_disk()
-        )
+        self._shows_storage = not self._is_about_fault or not troubled.isdisjoint(_STORAGE_PARTS)
         displayed_line = self._watched if Layer.FILE in layers and self._shows_storage else None
         self._values = ValueLabels(state, displayed_line, self._guarantees[Guarantee.SAME_FILES])
-
-    def _is_about_disk(self) -> bool:
-        """Return whether the step highlights a disk, which might just have recovered."""
-        step = self._context.step
-        return step is not None and any(span.status.part in _STORAGE_PARTS for span in (*step.spans, *step.effects))
 
     def build(self) -> ClusterScene:
         state = self._state
@@ -196,6 +176,7 @@ class _SceneBuilder:
             values = PlaceLabels(*(value._replace(tone=Tone.FAINT) for value in values))
         disk = statuses.label(Part.DISK)
         disk = disk._replace(wordings=disk.add_prefix("disk ").wordings + disk.wordings)
+        call = write.label_fsync_line(statuses, is_unflushed=self._values.is_unflushed(nodeid))
         unplaced_disk = disk if Layer.DISK in self._absent else NO_LABEL
         return NodeScene(
             nodeid=nodeid,
@@ -214,9 +195,7 @@ class _SceneBuilder:
             pmxcfs=LayerLabels(
                 self._label_pmxcfs(node, statuses), write.label_temporary_file(), _label_disk_as_cause(statuses)
             ),
-            disk=LayerLabels(
-                disk, label_disk_type(node), write.label_fsync_line(statuses, values) or statuses.label(Part.FSYNC)
-            ),
+            disk=LayerLabels(disk, label_disk_type(node), call or statuses.label(Part.FSYNC)),
             cpg=_label_corosync_wait(statuses) or write.label_cpg(),
             corosync=corosync.label(statuses),
             timeout=corosync.label_timeout(statuses),
@@ -301,9 +280,7 @@ class _SceneBuilder:
         members = self._state.nodes[ring.witness].members
         is_unidentified = len(ring.nodeids) == 1 and members and ring.witness not in members  # Its ID is unknown.
         fields = label_token_fields(self._state, ring, self._label_layers)
-        is_calm = not (self._problems or self._is_lesson or self._state.qdevice)
-        layers = self._layers - {Layer.QUORUM} if is_calm else self._layers
-        captions = tuple(label_ring(self._state, ring, layers, is_stalled=is_stalled))
+        captions = tuple(label_ring(self._state, ring, self._layers, is_stalled=is_stalled))
         return RingScene(
             nodeids=ring.nodeids,
             status=RingStatus.NONE if is_unidentified else ring.status,

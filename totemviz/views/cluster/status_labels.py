@@ -82,8 +82,9 @@ class StatusLabels:
     def label_wait_for_peers(self) -> Label:
         """Return a label if the node can't finish forming a membership because of particular nodes."""
         span = self._state.spans.get_current(self._nodeid, Part.TOKEN)
-        is_waiting = span is not None and span.state is State.FORMING and span.status.peers
-        return label_span(self._state, span, self._now_ns)._replace(solid=False) if span and is_waiting else NO_LABEL
+        if span is None or span.state is not State.FORMING or not span.status.peers:
+            return NO_LABEL
+        return label_span(self._state, span, self._now_ns)._replace(solid=False)
 
     def find_wait_for_disk(self) -> Span | None:
         """Return the span of the daemon that is itself blocked in a call to the disk, or None."""

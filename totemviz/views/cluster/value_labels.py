@@ -13,7 +13,7 @@ from totemviz.model.state.files import StoredWrite
 from totemviz.model.state.guarantees import Status, Verdict
 from totemviz.model.state.places import read_places
 from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue, has_line
-from totemviz.model.state.watched_values import read_content, read_watched_value
+from totemviz.model.state.watched_values import read_content
 from totemviz.views.cluster.scene import NO_LABEL, Label, PlaceLabels, create_label
 from totemviz.views.drawing.palette import SENDER_TONES, Tone
 
@@ -68,7 +68,7 @@ class ValueLabels:
         self._state = state
         self._watched = watched
         self._verdict = verdict
-        self._values = {nodeid: read_watched_value(state, nodeid, watched) for nodeid in state.nodes if watched}
+        self._places = {nodeid: read_places(state, nodeid, watched) for nodeid in state.nodes if watched}
         self._tones = choose_sender_tones(state)
         self._lost = find_displayed_loss(state)
 
@@ -76,14 +76,19 @@ class ValueLabels:
         """Return the value in each place of a node."""
         if self._watched is None:
             return PlaceLabels()
-        memory, cache, disk = map(self._label_value, read_places(self._state, nodeid, self._watched))
+        memory, cache, disk = map(self._label_value, self._places[nodeid])
         if self._label_difference(nodeid).kind == "value_differs":
             memory = memory._replace(tone=Tone.PROBLEM, solid=True)
         if not self._state.is_simulated:
             return PlaceLabels(memory)
+        disk = disk or _UNKNOWN
         if self._state.nodes[nodeid].is_powered_off:
-            return PlaceLabels(_ERASED, _ERASED, disk or _UNKNOWN)
-        return PlaceLabels(memory, cache or _UNKNOWN, disk or _UNKNOWN)
+            return PlaceLabels(_ERASED, _ERASED, disk)
+        return PlaceLabels(memory, cache or _UNKNOWN, disk)
+
+    def is_unflushed(self, nodeid: int) -> bool:
+        """Return whether a node's page cache has a value that its disk lacks."""
+        return nodeid in self._places and self._places[nodeid].is_unflushed
 
     def _label_value(self, value: WatchedValue) -> Label:
         assert self._watched is not None
@@ -100,13 +105,13 @@ class ValueLabels:
 
     def label_notice(self, nodeid: int) -> Label:
         """Return a label if the value in a node's pmxcfs differs or was lost, or `NO_LABEL` otherwise."""
-        if self._watched is None or self._values[nodeid].presence is Presence.UNKNOWN:
+        if self._watched is None or self._places[nodeid].memory.presence is Presence.UNKNOWN:
             return NO_LABEL
         return self._label_difference(nodeid) or self._label_loss(nodeid)
 
     def _has_same_value(self, nodeid: int, other: int) -> bool:
-        ours = self._values[nodeid]
-        theirs = self._values[other]
+        ours = self._places[nodeid].memory
+        theirs = self._places[other].memory
         return (ours.presence, ours.text) == (theirs.presence, theirs.text)
 
     def _label_difference(self, nodeid: int) -> Label:

@@ -10,11 +10,11 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.watched_line import WatchedLine
-from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage
+from totemviz.model.state.writes import WriteProgress, WriteStage
 from totemviz.protocols.pmxcfs.linux_errno import strerror
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 from totemviz.units import MS, SECOND
-from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, PlaceLabels, create_label
+from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, create_label
 from totemviz.views.cluster.status_labels import StatusLabels
 from totemviz.views.cluster.value_labels import find_displayed_loss, list_line_wordings
 from totemviz.views.drawing.palette import Tone
@@ -23,6 +23,14 @@ RESULT_VISIBLE_NS = 3 * SECOND
 """How long a card shows the result of an earlier write."""
 MAX_QUEUE_SQUARES = 8
 DEFAULT_DISK = "nvme"
+
+_SQLITE_CALLS = {
+    (False, True): ("log write", "write"),
+    (False, False): ("checkpoint", "write"),
+    (True, True): ("fsync",),
+    (True, False): ("checkpoint fsync", "checkpoint", "fsync"),
+}
+"""The names of the call that SQLite is in, by (whether it is an fsync, whether it is for the write-ahead log)."""
 
 
 def label_disk_type(node: NodeSnapshot) -> Label:
@@ -60,12 +68,11 @@ class WriteLabels:
         self._watched = watched
         self._stage = self._find_stage()
         self._own_write = self._find_own_write()
-        self._change = self._find_applied_change()
 
     def _find_stage(self) -> WriteStage | None:
         """Return the stage that the current step shows on this node. Several nodes can share a step."""
         step = self._state.write_step
-        if step is None or self._write is None or self._now_ns != self._state.time_ns:
+        if step is None or self._write is None or self._now_ns != self._state.time_ns or self._node.is_powered_off:
             return None
         if step.node == self._nodeid:
             return step.stage
@@ -84,14 +91,6 @@ class WriteLabels:
         is_latest = write.started_ns >= self._state.last_intervention_ns and not self._node.is_powered_off
         return write if is_latest or write.finished_ns < 0 or self._is_recent(write.finished_ns) else None
 
-    def _find_applied_change(self) -> FileOperationProgress | None:
-        """Return the latest operation that this node has applied, if it belongs to a write to the displayed file."""
-        write = self._write
-        if write is None or write.failed or self._watched is None or not self._watched.matches(write.path):
-            return None
-        accepted = (change for change in reversed(write.changes) if (change.result or 0) >= 0)
-        return next((change for change in accepted if self._nodeid in change.applied), None)
-
     def _is_recent(self, time_ns: int) -> bool:
         return self._now_ns - time_ns < RESULT_VISIBLE_NS
 
@@ -107,7 +106,8 @@ class WriteLabels:
         if write is None:
             return LayerLabels()
         is_acting = self._stage in (WriteStage.CALLED, WriteStage.FINISHED)
-        content = create_label("client_file", Tone.TEXT, *self._list_written(write))
+        line, *values = self._list_written(write)
+        content = create_label("client_file", Tone.TEXT, line, *map("→ {}".format, values))
         return LayerLabels(self._label_result(write)._replace(solid=is_acting), content)
 
     def _label_result(self, write: WriteProgress) -> Label:
@@ -136,43 +136,46 @@ class WriteLabels:
     def label_temporary_file(self) -> Label:
         """Return the content of the temporary file of a save, until it is renamed."""
         write = self._write
-        change = self._change
-        if write is None or change is None or change in write.list_effective_changes() or self._node.is_powered_off:
+        if write is None or write.failed or self._watched is None or not self._watched.matches(write.path):
+            return NO_LABEL
+        accepted = (change for change in reversed(write.changes) if (change.result or 0) >= 0)
+        change = next((change for change in accepted if self._nodeid in change.applied), None)
+        if change is None or change in write.list_effective_changes() or self._node.is_powered_off:
             return NO_LABEL
         contents = self._list_written(write) if change.operation == "write" else ("empty",)
         wordings = (f"{name}: {content}" for content in contents for name in ("temp file", "temp"))
         return create_label("temporary", Tone.DATA, *wordings, "temp file", solid=self._stage is WriteStage.APPLIED)
 
-    def label_fsync_line(self, statuses: StatusLabels, places: PlaceLabels) -> Label:
+    def label_fsync_line(self, statuses: StatusLabels, *, is_unflushed: bool) -> Label:
         """Return the call that crosses the line between the page cache and the disk, or that none has yet."""
         node = self._node
         is_syncing = node.fsync_since_ns >= 0
+        calls = _SQLITE_CALLS[is_syncing, node.last_wrote_wal]
         if span := statuses.find_wait_for_disk():
-            call = "fsync" if is_syncing else "write"
-            file = "log " if span.status.part is Part.PMXCFS and node.last_wrote_wal and not is_syncing else ""
-            wordings = f"{span.status.detail or call} hangs", f"{file}{call} hangs", f"{call} hangs", "hangs"
-            return create_label("call_hangs", Tone.PROBLEM, *wordings)
+            calls = calls if span.status.part is Part.PMXCFS else ("ring ID write", "write")
+            wordings = (f"{call} hangs" for call in (span.status.detail, *calls))
+            return create_label("call_hangs", Tone.PROBLEM, *wordings, "hangs")
         if is_syncing:
-            purpose = ["▼ fsync of the log header", "▼ log header fsync"] if node.only_wal_header_written else []
-            return create_label("fsync", Tone.DATA, *purpose, "▼ fsync", solid=self._stage is WriteStage.SYNCING)
+            calls = ("log header fsync", "fsync") if node.only_wal_header_written else calls
+            return create_label("fsync", Tone.DATA, *calls, solid=self._stage is WriteStage.SYNCING).add_prefix("▼ ")
         if self._stage is WriteStage.DURABLE:
             is_flush = self._state.last_event is not None and isinstance(self._state.last_event.body, DiskWrittenBack)
             return create_label("durable", Tone.SUCCESS, "▼ flushed" if is_flush else "▼ fsync done")
-        if places.cache.wordings != places.disk.wordings and not node.is_powered_off:
-            return create_label("cached", Tone.DIM, "no fsync yet", "no fsync")
-        return NO_LABEL
+        return create_label("cached", Tone.DIM, "no fsync yet", "no fsync") if is_unflushed else NO_LABEL
 
     def label_cpg(self) -> Label:
         """Return what is passing between pmxcfs and corosync, or is waiting for pmxcfs."""
         write = self._write
-        change = write.changes[-1] if write and write.changes and not self._node.is_powered_off else None
-        content = self._list_written(write)[0] if write and change and change.operation == "write" else "change"
-        is_unapplied = change is not None and self._nodeid in change.delivered.keys() - {*change.applied, *change.lost}
+        if write is None or not write.changes or self._node.is_powered_off:
+            return self._label_backlog("")
+        change = write.changes[-1]
+        content = self._list_written(write)[0] if change.operation == "write" else "change"
         if find_stall(self._state.spans, self._nodeid, Part.PMXCFS):
-            return self._label_backlog(content if is_unapplied else "")
+            unapplied = change.delivered.keys() - {*change.applied, *change.lost}
+            return self._label_backlog(content if self._nodeid in unapplied else "")
         if self._stage is WriteStage.DELIVERED:
             return create_label("cpg_delivers", Tone.DATA, f"┗ {content} via CPG", "┗ via CPG", "┗ CPG", solid=True)
-        if write is self._own_write and write and change and change.submitted_ns >= 0 > change.seq and not write.failed:
+        if write is self._own_write and change.is_queued and not write.failed:
             wordings = f"▼ {content} via CPG", "▼ via CPG", "▼ CPG"
             return create_label("cpg_queues", Tone.DATA, *wordings, solid=self._stage is WriteStage.QUEUED)
         return NO_LABEL
@@ -180,7 +183,7 @@ class WriteLabels:
     def _label_backlog(self, content: str) -> Label:
         """Return the messages that wait for a pmxcfs that doesn't respond. `content` names the user's change."""
         count = self._state.files.count_backlog(self._nodeid)
-        if not count:
+        if not count or not find_stall(self._state.spans, self._nodeid, Part.PMXCFS):
             return NO_LABEL
         squares = "■" * min(count, MAX_QUEUE_SQUARES)
         wordings = [f"┗ {squares} {count} queued", f"┗ {count} queued"]

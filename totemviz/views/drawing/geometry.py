@@ -109,8 +109,3 @@ class Region(NamedTuple):
         """Return what is left of the region inside a margin."""
         top, right, bottom, left = margin
         return self.grow((-top, -right, -bottom, -left))
-
-    def split_vertical(self, columns: int) -> tuple[Region, Region]:
-        """Return the first `columns` columns of the region, and the rest."""
-        rest = Region(self.x + columns, self.y, self.width - columns, self.height)
-        return self._replace(width=columns), rest

@@ -69,7 +69,7 @@ def _draw_line(card: Card) -> None:
 
 def _draw_disk(card: Card) -> None:
     fault, disk_type, _ = card.node.disk
-    names = "disk", *disk_type.wordings[: bool(disk_type)], "disk"
+    names = "disk", *filter(None, disk_type.wordings), "disk"
     if fault.tone is Tone.PROBLEM:
         _draw_place(card, names, card.node.values.disk, Tone.PROBLEM, Blend(Tone.PAGE, Tone.PROBLEM, TINT))
     else:
