@@ -21,7 +21,7 @@ from totemviz.views.drawing.context import RenderContext
 SITUATION_NAMES = [
     pytest.param(name, marks=pytest.mark.slow) if "12" in name or "recorded" in name else name for name in SITUATIONS
 ]
-MECHANISM_WORDS = "latest aru", "proc set", "old ring", "leader"
+MECHANISM_WORDS = "latest aru", "proc set", "old ring", "A leads"
 
 
 @cache

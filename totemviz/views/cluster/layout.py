@@ -150,8 +150,7 @@ def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     yield _Candidate(LayoutRow.TRAIL, 1 if needs_trail else 5)
     yield from _list_card_rows(scene)
     yield _Candidate(LayoutRow.STEMS, 4)
-    has_traffic = scene.layers & _NETWORK_LAYERS or scene.marked_packets is not None
-    yield _Candidate(LayoutRow.NETWORK, 0 if has_traffic else 3)
+    yield _Candidate(LayoutRow.NETWORK, 0 if scene.layers & _NETWORK_LAYERS else 3)
     yield _Candidate(LayoutRow.RETURN, 0)
     if scene.marked_packets is not None:
         lane_count = sum(bool(packet.content) for packet in scene.marked_packets)
