@@ -195,3 +195,12 @@ def test_later_fsyncs_of_a_lying_disk_are_not_steps_of_the_write() -> None:
     tour.act(do.InjectDiskFault(node=1, fault="lies"))
     write(tour, 1)
     tour.finish(25)
+
+
+def test_network_fault_without_a_write_hides_the_values_and_moves_no_node() -> None:
+    tour = start(Picture.CARDS)
+    tour.act(do.CutLinks(nodes=(3,)))
+    picture = step_to(tour, State.WATCHDOG_OVERDUE).pictures[0]
+    assert OLD in tour.frames[0].pictures[0] and OLD not in picture
+    for word in "pve1", "corosync":
+        assert picture.index(word) == tour.frames[0].pictures[0].index(word)

@@ -5,6 +5,7 @@ A row keeps its space while it has nothing to show, so the picture holds still a
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import IntEnum, auto
@@ -14,6 +15,7 @@ from totemviz.model.steps.layers import ROUND_RING_LAYERS, Layer
 from totemviz.views.cluster.contents import CARD_ROWS, PANELS
 from totemviz.views.cluster.parts import CardRow, Panel
 from totemviz.views.cluster.ring_layout import measure_panel_below
+from totemviz.views.cluster.rows import high_availability, pmxcfs, storage
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.geometry import Region
 
@@ -146,8 +148,7 @@ def _list_panels(scene: ClusterScene) -> Iterator[_Candidate]:
 
 def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     # The trail gives way if a lesson is only about messages, or about a single write.
-    needs_trail = scene.layers & _TRAIL_LAYERS or scene.marked_packets is not None
-    yield _Candidate(LayoutRow.TRAIL, 1 if needs_trail else 5)
+    yield _Candidate(LayoutRow.TRAIL, 1 if scene.layers & _TRAIL_LAYERS else 4)
     yield from _list_card_rows(scene)
     yield _Candidate(LayoutRow.STEMS, 4)
     yield _Candidate(LayoutRow.NETWORK, 0 if scene.layers & _NETWORK_LAYERS else 3)
@@ -187,7 +188,16 @@ def _stack(selected: dict[_Part, int], y: int) -> dict[_Part, range]:
     return stacked
 
 
-def _create_plan(selected: dict[_Part, int], width: int, y: int) -> CardGeometry:
+def _omit_storage(selected: dict[_Part, int]) -> dict[_Part, int]:
+    """Give the lines of config.db to the watchdog's bar and to pmxcfs, so that the card keeps its size."""
+    heights = Counter(selected)
+    spare = heights.pop(storage.CACHE, 0) + heights.pop(storage.LINE, 0) + heights.pop(storage.DISK, 0)
+    bar = min(spare, 2 - heights[high_availability.WATCHDOG])
+    return heights + Counter({high_availability.WATCHDOG: bar, pmxcfs.NOTE: spare - bar})
+
+
+def _create_plan(scene: ClusterScene, selected: dict[_Part, int], width: int, y: int) -> CardGeometry:
+    selected = selected if scene.shows_storage else _omit_storage(selected)
     stacked = _stack(selected, y)
     last = LayoutRow.TAGS if LayoutRow.TAGS in stacked else LayoutRow.RING
     return CardGeometry(
@@ -248,7 +258,7 @@ def lay_out_single_card(scene: ClusterScene, area: Region) -> CardGeometry | Non
     """Return the layout of a card that stands alone at the top of `area`, or None if its required rows don't fit."""
     candidates = [candidate for candidate in _list_card_rows(scene) if candidate.priority < _PANEL_GAP_PRIORITY]
     selected = _select_rows(candidates, area.height) if area.width >= MIN_CARD_WIDTH else None
-    return replace(_create_plan(selected, area.width, area.y), is_alone=True) if selected else None
+    return replace(_create_plan(scene, selected, area.width, area.y), is_alone=True) if selected else None
 
 
 def lay_out_cards(scene: ClusterScene, width: int, height: int) -> CardLayout | None:
@@ -269,7 +279,7 @@ def lay_out_cards(scene: ClusterScene, width: int, height: int) -> CardLayout | 
     top = spare_rows // 3
     if scene.marked_packets is not None:  # In a puzzle, lanes and panels can appear and disappear below the cards.
         top = min(spare_rows, max(0, height - _MAX_PUZZLE_HEIGHT) // 3)
-    return CardLayout(_create_plan(selected, card_width, top), columns)
+    return CardLayout(_create_plan(scene, selected, card_width, top), columns)
 
 
 def measure_ideal_height(scene: ClusterScene, width: int) -> int:

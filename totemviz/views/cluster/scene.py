@@ -305,7 +305,7 @@ class ClusterScene:
         write: The write whose progress is shown, or None.
         watched: The line that the cards show, or None.
         guarantees: The verdict on each guarantee.
-        shows_storage: Whether the cards draw config.db. Its rows stay blank during an unrelated fault.
+        shows_storage: Whether the cards draw config.db. It is left out during an unrelated fault.
         trail: The causes that have led to the current step.
         sender_tones: The shade of blue for the data that each node has written, by node ID.
         marked_packets: In a puzzle, the packets that are drawn in place of the network. Otherwise None.

@@ -41,7 +41,7 @@ def _fit(trail: Sequence[Crumb], width: int) -> list[str]:
 def draw_trail(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     """Draw the guarantees in a region of one line, followed by the trail, whose last entry stands out."""
     x = draw_guarantees(canvas, scene, region) + 1
-    if not scene.trail or x >= region.right:
+    if not scene.trail:
         return
     *earlier, last = _fit(scene.trail, region.right - x - 1)
     for text in earlier:

@@ -84,8 +84,7 @@ def _draw_activity(card: Card) -> None:
     if queue and QUEUE not in card.rows and not (card.node.stop or is_timer_running):
         activity = queue
     bar_width = 0
-    has_bar = Layer.TIMERS in card.scene.layers and (is_timer_running or card.scene.is_lesson)
-    if has_bar and activity in (NO_LABEL, timeout):
+    if Layer.TIMERS in card.scene.layers and is_timer_running and activity in (NO_LABEL, timeout):
         bar_width = card.width // 3
         draw_timeout_bar(card.canvas, timeout, Region(card.x + 1, card.y, bar_width - 1, 1))
     card.put_line(activity, state, activity.term, indent=bar_width)

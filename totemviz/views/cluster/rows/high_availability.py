@@ -20,10 +20,16 @@ def _draw_guests(card: Card) -> None:
 
 
 def _draw_watchdog(card: Card) -> None:
-    """Draw the watchdog. During a countdown, the row is a bar that drains toward the deadline."""
+    """Draw the watchdog with a bar that drains to its deadline. If it has one line, the bar is behind the text."""
     watchdog = card.node.watchdog
-    _draw_header(card, "watchdog", watchdog._replace(solid=watchdog.solid and watchdog.share is None))
-    if watchdog.share is not None:
+    if watchdog.share is None:
+        _draw_header(card, "watchdog", watchdog)
+    elif card.height > 1:
+        card.fill(watchdog)
+        card.put_header("watchdog", watchdog)
+        card.canvas.put_bar(card.x + 1, card.y + 1, card.width - 2, 1 - watchdog.share, watchdog.tone)
+    else:
+        card.put_header("watchdog", watchdog._replace(solid=False))
         card.canvas.invert(card.x, card.y, ceil(card.width * (1 - watchdog.share)), watchdog.tone)
 
 
@@ -47,7 +53,7 @@ def draw_lock(card: Card) -> None:
 
 GUESTS = CardRow({Layer.GUESTS}, [Space(0)], _draw_guests, Column("guests", 10, 8, lambda _, node: node.guests))
 WATCHDOG = CardRow(
-    {Layer.WATCHDOG}, [Space(0)], _draw_watchdog, Column("watchdog", 10, 3, lambda _, node: node.watchdog)
+    {Layer.WATCHDOG}, [Space(0), Space(4)], _draw_watchdog, Column("watchdog", 10, 3, lambda _, node: node.watchdog)
 )
 FEED = CardRow({Layer.WATCHDOG, Layer.LOCK}, [Space(2)], _draw_feed)
 LOCK = CardRow({Layer.LOCK}, [Space(0)], draw_lock, unless=Layer.CLIENT)

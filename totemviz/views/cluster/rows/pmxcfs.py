@@ -79,7 +79,8 @@ def _draw_note(card: Card) -> None:
         _name_part(card, "▲ memdb ▼ config.db" if Layer.DISK in card.scene.layers else "memdb"),
     )
     label = next(filter(None, labels), NO_LABEL)
-    card.put_line(label, state, label.term or "memdb", indent=BRANCH_INDENT)
+    if label or card.scene.shows_storage:
+        card.put_line(label, state, label.term or "memdb", indent=BRANCH_INDENT)
 
 
 def _draw_cpg(card: Card) -> None:

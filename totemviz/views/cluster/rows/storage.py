@@ -6,8 +6,6 @@ because a change doesn't pass through them on its way between pmxcfs and corosyn
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.parts import BRANCH_INDENT, Card, CardRow, Column, Space
 from totemviz.views.cluster.rows.value import draw_value, measure_values
@@ -24,6 +22,7 @@ _DISK_BACKGROUND = Blend(Tone.BLOCK, Tone.TEXT, 0.08)
 
 def _draw_place(card: Card, names: tuple[str, ...], value: Label, tone: Tone, background: Paint) -> None:
     """Draw a name and a value. The first of `names` is the glossary entry."""
+    card.put_rail()
     line = Region(card.x + BRANCH_INDENT, card.y, card.width - BRANCH_INDENT, 1)
     card.canvas.fill(line, background)
     room = line.width - (measure_values(card) if value else 0)
@@ -49,6 +48,7 @@ def _choose_line_label(node: NodeScene) -> Label:
 
 
 def _draw_line(card: Card) -> None:
+    card.put_rail()
     label = _choose_line_label(card.node)
     x = card.x + BRANCH_INDENT
     width = card.width - BRANCH_INDENT
@@ -78,6 +78,7 @@ def _draw_disk(card: Card) -> None:
 
 def _draw_log(card: Card) -> None:
     """Draw the write-ahead log as a gauge, and under it the main file, into which a checkpoint copies the log."""
+    card.put_rail()
     node = card.scene.state.nodes[card.node.nodeid]
     if node.is_powered_off:
         return
@@ -92,17 +93,6 @@ def _draw_log(card: Card) -> None:
     card.canvas.explain(x, card.y + 1, card.right - x, "checkpoint")
 
 
-def _beside_rail(draw: Callable[[Card], None]) -> Callable[[Card], None]:
-    """Return a function that draws the line to corosync, and next to it a row, unless the story doesn't need that."""
-
-    def draw_row(card: Card) -> None:
-        card.put_rail()
-        if card.scene.shows_storage:
-            draw(card)
-
-    return draw_row
-
-
 def _summarize_cache(_scene: ClusterScene, node: NodeScene) -> Label:
     return NO_LABEL if node.is_offline else node.values.cache
 
@@ -114,9 +104,9 @@ def _summarize_disk(_scene: ClusterScene, node: NodeScene) -> Label:
 CACHE = CardRow(
     {Layer.DISK, Layer.FILE},
     [Space(2)],
-    _beside_rail(_draw_cache),
+    _draw_cache,
     Column("cache", 10, 3, _summarize_cache, "page cache"),
 )
-LINE = CardRow({Layer.DISK}, [Space(0)], _beside_rail(_draw_line))
-DISK = CardRow({Layer.DISK}, [Space(0)], _beside_rail(_draw_disk), Column("disk", 10, 2, _summarize_disk))
-LOG = CardRow({Layer.WAL}, [Space(1, 2)], _beside_rail(_draw_log))
+LINE = CardRow({Layer.DISK}, [Space(0)], _draw_line)
+DISK = CardRow({Layer.DISK}, [Space(0)], _draw_disk, Column("disk", 10, 2, _summarize_disk))
+LOG = CardRow({Layer.WAL}, [Space(1, 2)], _draw_log)
