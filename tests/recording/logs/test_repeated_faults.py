@@ -6,6 +6,8 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator
 
 import pytest
+from hypothesis import Phase, given, settings
+from hypothesis import strategies as st
 
 from tests.recording.timelines import collect_spans
 from tests.session.explain.reading import open_logs
@@ -54,7 +56,44 @@ RUNS = {
         ["disk_fault node=1 fault=stuck at=10s", *repeat("restart_service node=3 process=pmxcfs", 20, 40)],
         95,
     ),
+    "HA misses a member while another node is out": (
+        3,
+        ["pause node=3 process=corosync duration=25s at=11s", "restart_service node=2 process=pmxcfs at=30s"],
+        50,
+    ),
+    "two nodes are fenced minutes apart": (
+        3,
+        ["partition nodes=1 at=10s", "heal at=90s", "partition nodes=2 at=340s"],
+        420,
+    ),
 }
+"""The number of nodes, the faults, and the duration of runs that have exposed a false report."""
+
+FAULTS = (
+    "fail_switch duration={duration_s}s",
+    "fail_switch node={node} duration={duration_s}s",
+    "pause node={node} process=corosync duration={duration_s}s",
+    "pause node={node} process=pmxcfs duration={duration_s}s",
+    "stall_disk node={node} duration={duration_s}s",
+    "restart_service node={other} process=pmxcfs",
+    "restart_service node={node} process=corosync",
+)
+
+
+@st.composite
+def draw_faults(draw: st.DrawFn) -> list[str]:
+    """Draw two faults for a cluster of three nodes. Each is repeated at a fixed interval.
+
+    Only one node loses contact on its own, because one log can't show when two other nodes find each other.
+    """
+    node, other = draw(st.tuples(st.integers(1, 3), st.integers(1, 3)))
+    faults = []
+    for template in draw(st.tuples(st.sampled_from(FAULTS), st.sampled_from(FAULTS))):
+        duration_s = draw(st.sampled_from([12, 4, 7, 25, 75]))
+        fault = template.format(node=node, other=other, duration_s=duration_s)
+        interval_s = duration_s + draw(st.integers(5, 25))
+        faults += repeat(fault, *range(draw(st.integers(10, 30)), 100, interval_s))
+    return faults
 
 
 def measure_longest_ns(truth: list[Span], states: Collection[State], end_ns: int) -> Counter[int]:
@@ -62,7 +101,9 @@ def measure_longest_ns(truth: list[Span], states: Collection[State], end_ns: int
     longest_ns: Counter[int] = Counter()
     waited_ns: Counter[int | None] = Counter()
     for span in truth:
-        if span.state in states:
+        # The token of a paused corosync is inactive, but a wait that continues afterward hasn't had a break.
+        is_paused = span.state is State.INACTIVE and span.id in waited_ns and span.next_state in states
+        if span.state in states or is_paused:
             wait_ns = waited_ns[span.id] + (span.end_ns or end_ns) - span.start_ns
             waited_ns[span.end_id] = wait_ns
             longest_ns[span.node] = max(longest_ns[span.node], wait_ns)
@@ -92,9 +133,8 @@ def iter_reported_waits(inputs: Inputs) -> Iterator[tuple[str, int, Collection[S
             yield names[span.node], span.get_duration_ns(incidents.end_ns), states
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("nodes", "faults", "duration_s"), RUNS.values(), ids=RUNS)
-def test_report_overstates_no_wait_and_omits_no_fenced_node(nodes: int, faults: list[str], duration_s: int) -> None:
+def check_report(nodes: int, faults: list[str], duration_s: int) -> Inputs:
+    """Check the reports on the logs of a run, and return the complete logs."""
     world = World(*build_scenario(ClusterOptions(nodes=nodes, ha=True, fault=tuple(faults))))
     world.run_until(duration_s * SECOND)
     truth = collect_spans(world.timeline)
@@ -109,4 +149,17 @@ def test_report_overstates_no_wait_and_omits_no_fenced_node(nodes: int, faults: 
     sentences = build_explain_report(complete).headline.split(". ")
     for node in {span.node for span in truth if span.state is State.FENCED}:
         assert any(f"pve{node}" in sentence and "fenced" in sentence for sentence in sentences), sentences
-    assert any(iter_reported_waits(complete))
+    return complete
+
+
+@pytest.mark.slow
+@settings(max_examples=12, derandomize=True, phases=[Phase.generate])  # Shrinking would take minutes.
+@given(draw_faults())
+def test_report_overstates_no_wait_and_omits_no_fenced_node(faults: list[str]) -> None:
+    check_report(3, faults, 130)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("nodes", "faults", "duration_s"), RUNS.values(), ids=RUNS)
+def test_report_on_a_known_hard_run_is_true(nodes: int, faults: list[str], duration_s: int) -> None:
+    assert any(iter_reported_waits(check_report(nodes, faults, duration_s)))

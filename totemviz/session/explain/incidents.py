@@ -76,10 +76,21 @@ class RecordedIncidents:
         return incident.start_ns - _MARGIN_NS <= local_ns - self._epoch_ns <= incident.end_ns + _MARGIN_NS
 
     def write_opening(self, incident: Incident) -> str:
-        """Return sentences that give an incident's start time, its summary, and the duration of any ring stall."""
+        """Return sentences that give an incident's start time, its summary, any ring stall, and other fenced nodes."""
         spans = [span for span in self.state.spans if self.covers(incident, self._epoch_ns + span.start_ns)]
-        sentences = [self._describe_start(incident), self.summarize(incident), describe_stall(spans, self._phraser)]
+        sentences = [
+            self._describe_start(incident),
+            self.summarize(incident),
+            describe_stall(spans, self._phraser),
+            self._describe_other_fences(incident),
+        ]
         return " ".join(filter(None, sentences))
+
+    def _describe_other_fences(self, incident: Incident) -> str:
+        """Return a sentence about the nodes that were fenced in other incidents, or "" if there are none."""
+        own = self._list_periods(incident)
+        fences = [period for period in self._periods if period.state is State.FENCED and period not in own]
+        return f"At another time, {self._phraser.describe_fully(fences)}." if fences else ""
 
     def _describe_start(self, incident: Incident) -> str:
         first = min(incident.cards, key=lambda card: card.time_ns).span
@@ -99,18 +110,17 @@ class RecordedIncidents:
         sentences = summarize(self.state.spans, periods, self._phraser)
         if not sentences or worst.span.state is State.HOST_PROBLEM:
             sentences = [self._phraser.to_sentence(self._describe(worst))]
-        if len(sentences) == 1 and (others := _list_unrelated_problems(incident)):
+        if problems := _list_earlier_host_problems(incident):
+            addition = [f"Before that, {self._describe(problems[0])}."]
+        elif len(sentences) == 1 and (others := _list_unrelated_problems(incident)):
             addition = [f"In addition, {self._phraser.describe_fully(others[0].spans)}."]
         else:
             addition = []
-        problems = _list_earlier_host_problems(incident)
         roots = [root.span for root in _list_roots(incident)]
         if {root.status.part for root in roots} == {Part.WATCHDOG}:
-            sentences[1:] = ["The watchdog was no longer being updated, but totemviz can't tell why."]
-        elif not (problems or addition) and all(root.state in _EFFECTS for root in roots or [worst.span]):
+            sentences[1:2] = ["The watchdog was no longer being updated, but totemviz can't tell why."]
+        elif not addition and all(root.state in _EFFECTS for root in roots or [worst.span]):
             sentences.append("The root cause is unknown.")
-        if problems:
-            return " ".join([*sentences[:2], f"Before that, {self._describe(problems[0])}."])
         return " ".join([*sentences, *addition])
 
     def build_steps_section(self, incident: Incident) -> ReportSection:
@@ -192,6 +202,8 @@ class RecordedIncidents:
     def _describe(self, card: Card) -> str:
         if card.edge is Edge.END:
             return self._phraser.describe_end(card.spans)
+        if card.span.status.has_unknown_start:  # Otherwise, the step before it would look like its cause.
+            return self._phraser.describe(card.spans, "already the case at this time")
         return self._phraser.describe(card.spans)
 
     def _describe_repeats(self, card: Card, day: str) -> str:
