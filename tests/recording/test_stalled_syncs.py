@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterable
-from itertools import combinations
+from itertools import combinations, product
 from pathlib import Path
 from typing import NamedTuple
 
@@ -33,6 +34,15 @@ def read_spans(paths: Iterable[Path], state: State = State.PMXCFS_SYNCING) -> li
     with InputOpener() as opener:
         spans = collect_spans(opener.open_inputs(map(str, paths)).merged.notable_events)
     return [span for span in spans if span.state is state]
+
+
+def read_real_logs() -> list[str]:
+    return [path.read_text() for path in sorted(RECORDING.glob("*.log"))]
+
+
+def find_nodes(state: State, *logs: str) -> set[int]:
+    """Return the nodes that have been in a state according to some logs."""
+    return {span.node for span in collect_spans(open_logs(*logs).merged.notable_events) if span.state is state}
 
 
 def list_waits(spans: list[Span]) -> list[tuple[int, tuple[int, ...]]]:
@@ -64,26 +74,42 @@ def test_report_names_all_fenced_nodes_and_the_member(pattern: str) -> None:
     assert any("starting data syncronisation" in text for text in report["log_messages"])
 
 
-def test_report_on_the_capture_opens_with_the_stall() -> None:
+@pytest.mark.parametrize("names", ["pve2.pcap.gz authkey", "pve2.pcap.gz authkey pve3.log"])
+def test_report_on_the_capture_opens_with_the_stall(names: str) -> None:
     with InputOpener() as opener:
-        report = build_explain_report(opener.open_inputs([str(RECORDING / "pve2.pcap.gz"), str(RECORDING / "authkey")]))
+        report = build_explain_report(opener.open_inputs(str(RECORDING / name) for name in names.split()))
     assert "synchronization" in report.headline and "node 3" in report.headline
 
 
-@pytest.mark.parametrize("host", ["pve1", "pve2"])
-def test_log_that_ends_during_an_ordinary_restart_shows_no_stall(host: str) -> None:
-    texts = {path.stem: path.read_text() for path in (SHIPPED / "catch-up").glob("*.log")}
-    lines = texts.pop(host).splitlines(keepends=True)
-    assert any("starting data syncronisation" in line for line in lines)
-    for end in range(1, len(lines)):
-        spans = collect_spans(open_logs("".join(lines[:end]), *texts.values()).merged.notable_events)
-        assert State.PMXCFS_SYNCING not in {span.state for span in spans}, lines[end - 1]
+def test_hang_is_not_dated_at_the_restart() -> None:
+    report = build_explain_report(open_logs(*read_real_logs()))
+    steps = [item.text for section in report.sections for item in section.items if "hung on pve3" in item.text]
+    assert steps and all("already" in step for step in steps)
+
+
+def test_lowest_id_is_not_blamed_for_a_request_that_was_filtered_out() -> None:
+    lines = "".join(read_real_logs()).splitlines(keepends=True)
+    excerpt = "".join(line for line in lines if re.search("members|syncron|watchdog", line))
+    assert not find_nodes(State.PMXCFS_BLOCKED, excerpt)
+
+
+@pytest.mark.parametrize(("hosts", "blocked"), [(2, "node 3"), (3, "pve3")])
+def test_qnetd_host_is_not_taken_for_the_blocked_member(hosts: int, blocked: str) -> None:
+    line = "corosync-qnetd[5]: Client ::ffff:10.77.0.1:5555 doesn't sent any message during 12000ms. Disconnecting"
+    inputs = open_logs(*read_real_logs()[:hosts], f"2027-01-01T23:45:30.0+00:00 qnetd1 {line}\n")
+    assert f"hung on {blocked}" in build_explain_report(inputs).headline
+
+
+def test_blocked_task_shows_that_the_end_is_overdue() -> None:
+    start = "".join(line for line in read_real_logs()[0].splitlines(keepends=True) if "pmxcfs[" in line)
+    task = "2027-01-01T23:48:00.0+00:00 pve1 kernel: INFO: task pvesh:77 blocked for more than 122 seconds.\n"
+    assert not find_nodes(State.PMXCFS_SYNCING, start)
+    assert find_nodes(State.PMXCFS_SYNCING, start + task) == {1}
 
 
 def test_member_is_not_blamed_while_messages_are_being_resent() -> None:
     resent = "2027-01-01T23:45:08.5+00:00 pve1 corosync[7]:   [TOTEM ] Retransmit List: 2a\n" * 5
-    spans = collect_spans(open_logs(resent, (RECORDING / "pve2.log").read_text()).merged.notable_events)
-    assert State.PMXCFS_BLOCKED not in {span.state for span in spans}
+    assert not find_nodes(State.PMXCFS_BLOCKED, resent, read_real_logs()[1])
 
 
 class Case(NamedTuple):
@@ -92,7 +118,11 @@ class Case(NamedTuple):
     faults: str
     blocked: int
     nodes: int = 3
-    end_s: int = 45
+    end_s: int = 55
+    totem: tuple[str, ...] = ()
+
+
+RESTART = "restart_service node=2 process=pmxcfs at=20s"
 
 
 def hang(blocked: int, restarted: int) -> str:
@@ -100,19 +130,26 @@ def hang(blocked: int, restarted: int) -> str:
 
 
 CASES = {
-    "ordinary restart": Case("restart_service node=2 process=pmxcfs at=20s", 0),
+    "ordinary restart": Case(RESTART, 0),
     "one pmxcfs is left": Case("kill_permanently node=1 process=pmxcfs at=9s; stop_services node=2 at=20s", 0),
-    "power loss during a restart": Case("power_loss node=1 at=20s; restart_service node=2 process=pmxcfs at=20s", 0),
-    "the lowest ID is blocked": Case(f"{hang(1, 3)}; repair_disk node=1 at=35s", 1),
-    "the lowest ID restarts": Case(f"{hang(2, 1)}; repair_disk node=2 at=35s", 2),
-    "the node is turned off": Case(f"{hang(3, 2)}; power_loss node=3 at=32s", 3),
+    "power loss during a restart": Case(f"power_loss node=1 at=20s; {RESTART}", 0),
+    "the lowest ID is blocked": Case(f"{hang(1, 3)}; repair_disk node=1 at=48s", 1),
+    "the lowest ID restarts": Case(f"{hang(2, 1)}; repair_disk node=2 at=48s", 2),
+    "the node is turned off": Case(f"{hang(3, 2)}; power_loss node=3 at=42s", 3),
+    "the lowest ID blocks between two rounds": Case(
+        f"disk_fault node=1 fault=stuck at=18s; {RESTART}; repair_disk node=1 at=48s", 1
+    ),
+    "another member blocks between two rounds": Case(
+        f"{RESTART} downtime=3s; pause node=3 process=pmxcfs duration=28s at=22s", 3
+    ),
     "five nodes are fenced": Case(hang(4, 2), 4, nodes=5, end_s=100),
 }
 
 
 def record(case: Case, directory: Path) -> list[Span]:
     """Write the log and the capture of each node of a simulation, and return its synchronizations."""
-    world = World(*build_scenario(ClusterOptions(nodes=case.nodes, ha=True, fault=tuple(case.faults.split("; ")))))
+    options = ClusterOptions(nodes=case.nodes, ha=True, fault=tuple(case.faults.split("; ")), totem=case.totem)
+    world = World(*build_scenario(options))
     tap = WireTap(world)
     tap.run_until(case.end_s * SECOND)
     lines = [line for line in iter_log_lines(world.timeline) if line.time_ns > START_NS]
@@ -145,3 +182,47 @@ def test_simulated_files_show_who_waits_for_whom(case: Case, tmp_path: Path) -> 
         assert {span.node for span in read_spans(paths, State.PMXCFS_BLOCKED)} == {case.blocked} - {0}
     for paths in (*combinations(logs, 1), *combinations(logs, 2)):
         assert all(span.status.peers in ((), (case.blocked,)) and waits for span in read_spans(paths)), paths
+
+
+@pytest.mark.slow
+def test_log_that_ends_during_an_ordinary_restart_shows_no_stall(tmp_path: Path) -> None:
+    record(Case(RESTART, 0, end_s=25), tmp_path)
+    texts = {path.stem: path.read_text() for path in tmp_path.glob("*.log")}
+    for host, text in texts.items():
+        lines = text.splitlines(keepends=True)
+        assert any("starting data syncronisation" in line for line in lines)
+        others = [texts[other] for other in texts if other != host]
+        unrelated = f"Nov 14 22:17:01 {host} corosync[77]:   [KNET  ] pmtud: Global data MTU changed to: 1397\n"
+        for end, later, logs in product(range(1, len(lines)), ("", unrelated), ([], others)):
+            assert not find_nodes(State.PMXCFS_SYNCING, "".join(lines[:end]) + later, *logs), lines[end - 1]
+
+
+NO_PMXCFS = "kill_permanently node=1 process=pmxcfs at=3s"
+LONG_TOKEN = ("token=10000",)
+UNCLEAR_CASES = {
+    "the lowest ID has no pmxcfs": Case(f"{NO_PMXCFS}; {hang(2, 3)}", 2, nodes=4),
+    "the ring is slow": Case(f"delay delay=700ms at=15s; {RESTART}", 0, end_s=60),
+    "power loss during the round": Case(f"{RESTART}; power_loss node=3 at=20.0002s", 0, totem=LONG_TOKEN),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("case", UNCLEAR_CASES.values(), ids=UNCLEAR_CASES)
+def test_no_other_member_is_blamed(case: Case, tmp_path: Path) -> None:
+    record(case, tmp_path)
+    for path in list(tmp_path.glob("*.log")):
+        lines = [line for line in path.read_text().splitlines(keepends=True) if " pmxcfs[" in line]
+        path.with_suffix(".txt").write_text("".join(lines))
+    for pattern in ("*.log", "*.txt", "*.pcapng"):
+        files = [path for path in sorted(tmp_path.glob(pattern)) if path.stat().st_size]
+        for paths in (files, *combinations(files, 1)):
+            assert {span.node for span in read_spans(paths, State.PMXCFS_BLOCKED)} <= {case.blocked}, paths
+            assert {span.status.peers for span in read_spans(paths)} <= {(), (case.blocked,)}, paths
+
+
+@pytest.mark.slow
+def test_logs_name_the_lowest_id_if_the_capture_has_no_message_from_it(tmp_path: Path) -> None:
+    record(Case(f"pause node=1 process=pmxcfs duration=90s at=7s; {RESTART}", 1, end_s=75), tmp_path)
+    capture = tmp_path / "pve3.pcapng"
+    assert list_waits(read_spans([capture])) == [(3, ())]
+    assert list_waits(read_spans([capture, *tmp_path.glob("*.log")])) == [(2, (1,)), (3, (1,))]

@@ -231,11 +231,11 @@ class _Merger:
             time_ns = logged.time_ns - begin_ns
             candidates = by_key.get(_identify(logged.node, logged.body), [])
             twin = min(candidates, key=lambda event: abs(event.time_ns - time_ns), default=None)
-            is_paired = twin is not None and abs(twin.time_ns - time_ns) <= _SAME_EVENT_NS
-            if twin is not None and is_paired:
+            if twin is not None and abs(twin.time_ns - time_ns) <= _SAME_EVENT_NS:
                 self._twins.setdefault(twin.id, logged)
-            if not is_paired or _is_captured_late(logged.body):
-                unpaired.append(logged)
+                if not _is_better_logged(twin.body):
+                    continue
+            unpaired.append(logged)
         self._pending = unpaired
 
     def _has_logs_before(self, time_ns: int) -> bool:
@@ -279,8 +279,8 @@ class _Merger:
         time_ns = event.time_ns + lead_ns
         body = self._adapt(event.body, lead_ns)
         twin = self._twins.get(event.id)
-        is_logged_earlier = twin is not None and _is_captured_late(body)
-        if isinstance(body, ev.RunStarted) or is_derived(event) or is_logged_earlier:
+        is_replaced = twin is not None and _is_better_logged(body)
+        if isinstance(body, ev.RunStarted) or is_derived(event) or is_replaced:
             new_id = cause
         elif twin is None:
             new_id = self.writer.append(time_ns, event.node, cause, body, event.inferred)
@@ -299,6 +299,8 @@ class _Merger:
         return body
 
 
-def _is_captured_late(body: ev.Body) -> bool:
-    """Return whether a capture shows this type of event late, which makes the log's timestamp more accurate."""
-    return isinstance(body, ev.HostLinkChanged | ev.ProcessStarted)
+def _is_better_logged(captured: ev.Body) -> bool:
+    """Return whether to prefer a log's version of an event, because a capture shows it late or lacks the member."""
+    if isinstance(captured, Status):
+        return (captured.state, captured.peers) == (State.PMXCFS_SYNCING, ())
+    return isinstance(captured, ev.HostLinkChanged | ev.ProcessStarted)

@@ -21,7 +21,8 @@ class Rule(Enum):
     HOST_ID = (
         "L1",
         "A host's node ID follows from the configuration, from the process ID of its pmxcfs, from a stop of its "
-        "corosync, or by elimination. If there are as many logs as pmxcfs has members, they are assumed to be theirs.",
+        "corosync, or by elimination. If as many nodes have logs as pmxcfs has members, they are assumed to be "
+        "those members.",
         "`dfsm.c`, `totemsrp.c`",
     )
     MEMBERSHIP_LINES = (
@@ -75,9 +76,10 @@ class Rule(Enum):
     )
     LOGGED_SYNC = (
         "L11",
-        "If a host's log continues for 5 s without the end of a pmxcfs synchronization, and without trouble in the "
-        "ring, the synchronization has stalled. If no request was logged, pmxcfs is blocked on the member with the "
-        "lowest ID. Otherwise, it is blocked on the only member that isn't known to have received the request.",
+        "If a related line shows that a pmxcfs synchronization hasn't ended within 5 s, and the ring has had no "
+        "trouble, the synchronization has stalled. After 20 s, pmxcfs is blocked on the only member that isn't known "
+        "to have received the request. If no request was logged, it is blocked on the member with the lowest ID, "
+        "provided that only this member didn't log the member list.",
         "`dfsm.c`, and the `one-disk-fences-all` recording",
     )
     PACKET_HEADERS = (
@@ -122,8 +124,9 @@ class Rule(Enum):
     )
     CAPTURED_SYNC = (
         "C8",
-        "If a pmxcfs synchronization doesn't end within 5 s while the token circulates, it has stalled. If only one "
-        "member hasn't sent its request or its state, pmxcfs on that node is blocked.",
+        "If a pmxcfs synchronization doesn't end within 5 s while the ring works, it has stalled. If only one "
+        "member hasn't sent its state, pmxcfs on that node is blocked. If the request is missing, pmxcfs is blocked on "
+        "the member with the lowest ID, provided that the capture shows an earlier message from it.",
         "`dfsm.c`, and the `one-disk-fences-all` recording",
     )
 

@@ -178,6 +178,7 @@ class StatusWriter:
             ev.HostLinkChanged: self._on_link,
             ev.SourceEnded: self._on_source_ended,
             ev.CaptureGap: self._on_capture_gap,
+            Status: self._board.share,  # Only `confirm` gets here, because `append` applies a status itself.
             # These change no status, but are notable because the outcome depends on them.
             ev.StallEnded: lambda *_: None,
             ev.TimeoutsChanged: lambda *_: None,
@@ -216,8 +217,6 @@ class StatusWriter:
         if handler := self._handlers.get(type(body)):
             self._board.begin(time_ns, event_id, _CAPTURE_RULES.get(type(body), Rule.RING).label)
             handler(node, body)
-        elif isinstance(body, Status):
-            self._board.share(node, body)
 
     def get_state(self, node: int, part: Part, name: str = "") -> State:
         """Return the current state of a part."""

@@ -15,22 +15,20 @@ MIN_STALL_NS = 5 * SECOND
 _BLOCKED = Status(Part.PMXCFS, State.PMXCFS_BLOCKED, has_unknown_start=True)
 
 
-def infer_statuses(members: set[int], answered: set[int], waiting: set[int]) -> dict[int, Status]:
+def infer_statuses(suspects: set[int], waiting: set[int], *, is_hang: bool = True) -> dict[int, Status]:
     """Return the statuses for a stalled round, by node ID. A blocked member comes first, because it is the cause.
 
     Args:
-        members: The IDs of the members of the group.
-        answered: The members that are known to have received the request.
-        waiting: The members that are known to be waiting, unless they might be the cause.
+        suspects: The IDs of the members that might be holding up the round.
+        waiting: The members that are known to be waiting, unless they are suspects.
+        is_hang: Whether a slow ring is ruled out as the cause.
 
     Returns:
-        The statuses. They name a member only if no other one might be the cause. There are none if no node is known to
-        be waiting, or if all members have answered, because the input then only lacks the end of the round.
+        The statuses. They name a member only if nothing else might be the cause. There are none if no node is known to
+        be waiting, or if there is no suspect, because the input then only lacks the end of the round.
     """
-    requester = set(sorted(members)[:1])
-    suspects = members - answered - requester if answered else requester
     if not suspects or waiting <= suspects:
         return {}
-    peers = tuple(suspects) if len(suspects) == 1 else ()
+    peers = tuple(suspects) if is_hang and len(suspects) == 1 else ()
     wait = Status(Part.REPLICATION, State.PMXCFS_SYNCING, peers=peers)
     return dict.fromkeys(peers, _BLOCKED) | dict.fromkeys(sorted(waiting - suspects), wait)

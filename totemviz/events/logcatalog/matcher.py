@@ -15,6 +15,7 @@ from totemviz.protocols.totem.effects import Log
 
 COROSYNC = "corosync"
 PMXCFS = "pmxcfs"
+PMXCFS_AND_HA = (PMXCFS, "pve-ha-crm", "pve-ha-lrm", "watchdog-mux")
 
 MESSAGES = tuple(load_messages())
 PROGRAMS = frozenset(program for message in MESSAGES for program in message.programs) - {ANY_PROGRAM}

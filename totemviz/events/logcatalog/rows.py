@@ -58,6 +58,7 @@ class LogEvent(StrEnum):
     BOOTED = auto()
     RESET = auto()
     POWERED_OFF = auto()
+    TASK_BLOCKED = auto()
     DAEMON_STARTED = auto()
     INITIALIZING = auto()
     ALREADY_RUNNING = auto()

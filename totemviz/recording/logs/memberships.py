@@ -62,8 +62,8 @@ def parse_members(line: LogLine) -> tuple[int, ...]:
 
 
 def parse_process_nodes(line: LogLine) -> set[int]:
-    """Return the node IDs in a list of pmxcfs processes, such as `1/812, 2/790`."""
-    return set(map(int, re.findall(r"\b([1-9][0-9]{0,9})/", line.values["processes"])))
+    """Return the node IDs in a list of pmxcfs processes, such as `1/812, 2/790`. Other lines have none."""
+    return set(map(int, re.findall(r"\b([1-9][0-9]{0,9})/", line.values.get("processes", ""))))
 
 
 def read_memberships(lines: list[LogLine]) -> dict[int, MembershipInstalled]:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import count
 
 from totemviz.events.events import NodeInfo
-from totemviz.events.logcatalog.matcher import COROSYNC
+from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS_AND_HA
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.recording.logs.hosts import MAX_NODES, Logs
@@ -43,7 +43,7 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
     ids = {node.name: node.nodeid for node in conf.nodes} if conf is not None else {}
     lines = [line for lines in logs.by_host.values() for line in lines]
     singled_out = known_ids.union(*map(_list_other_nodes, lines))
-    mentioned = singled_out.union(ids.values(), *map(_list_members, lines))
+    mentioned = singled_out.union(ids.values(), *map(_list_members, lines), *map(parse_process_nodes, lines))
     mentioned.update(int(line.values["peer"]) for line in lines if "peer" in line.values)
     candidates = _collect_candidates(logs)
     if max(len(mentioned), len(candidates)) > MAX_NODES:
@@ -65,8 +65,6 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
 
 
 def _list_members(line: LogLine) -> tuple[int, ...]:
-    if line.event is LogEvent.PMXCFS_MEMBERS:
-        return tuple(parse_process_nodes(line))
     is_listing = line.event in (LogEvent.MEMBERS_SYNCING, LogEvent.MEMBERS_LISTED)
     return parse_members(line) if is_listing else parse_changes(line)[0]
 
@@ -81,7 +79,8 @@ def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
     candidates: dict[str, set[int]] = {line.host: set() for line in logs.untimed if not logs.by_host}
     replicas = _find_logged_replicas(logs)
     for host, lines in logs.by_host.items():
-        constraints = [ids for ids in map(_find_own_ids, lines) if ids] or [_find_stopped_ids(lines) or replicas]
+        fallback = _find_stopped_ids(lines) or replicas.get(host, set())
+        constraints = [ids for ids in map(_find_own_ids, lines) if ids] or [fallback]
         # A node lists itself as joined only in its first membership, in which it is alone.
         newcomers = (joined for joined, _ in map(parse_changes, lines) if len(joined) > 1)
         candidates[host] = set.intersection(*constraints).difference(*map(_list_other_nodes, lines), *newcomers)
@@ -91,14 +90,14 @@ def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
     return candidates
 
 
-def _find_logged_replicas(logs: Logs) -> set[int]:
-    """Return the IDs of the members of pmxcfs if there are as many of them as hosts, or else an empty set.
+def _find_logged_replicas(logs: Logs) -> dict[str, set[int]]:
+    """Return the IDs of the members of pmxcfs for each host that is a node, or {} if their numbers differ.
 
-    A blocked pmxcfs logs nothing that shows its ID.
+    A blocked pmxcfs logs nothing that shows its ID. Other hosts, such as a QNetd host, don't count.
     """
-    listings = (line for line in logs.iter_lines() if line.event is LogEvent.PMXCFS_MEMBERS)
-    replicas = set().union(*map(parse_process_nodes, listings))
-    return replicas if len(replicas) == len(logs.by_host) else set()
+    hosts = {line.host for line in logs.iter_lines() if line.program in (COROSYNC, *PMXCFS_AND_HA)}
+    replicas = set().union(*map(parse_process_nodes, logs.iter_lines()))
+    return dict.fromkeys(hosts, replicas) if len(replicas) == len(hosts) else {}
 
 
 def _find_own_ids(line: LogLine) -> set[int]:
@@ -127,9 +126,13 @@ def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
     If HA reports the host as missing, the candidates are the nodes that just left. Otherwise, the set is empty.
     """
     left_ns: dict[int, int] = {}
+    replicas: set[int] = set()
     for line in lines:
         left_ns |= dict.fromkeys(parse_changes(line)[1], line.time_ns)
-        if line.event is LogEvent.HOST_MISSED:
+        if line.event is LogEvent.PMXCFS_MEMBERS:  # HA also misses a node on which only pmxcfs has stopped.
+            left_ns |= dict.fromkeys(replicas - parse_process_nodes(line), line.time_ns)
+            replicas = parse_process_nodes(line)
+        elif line.event is LogEvent.HOST_MISSED:
             since_ns = line.time_ns - _HA_NOTICES_NS
             yield line.values["host"], {nodeid for nodeid, time_ns in left_ns.items() if time_ns >= since_ns}
         elif "host" in line.values:

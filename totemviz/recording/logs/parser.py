@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter, deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain
 from types import MappingProxyType
 
@@ -119,6 +119,11 @@ def parse_log(source: InputSource) -> list[LogLine]:
         OSError: The file can't be read.
     """
     return _LogParser(source).parse()
+
+
+def select_lines(lines: Iterable[LogLine], *events: LogEvent) -> list[LogLine]:
+    """Return the lines that report one of `events`."""
+    return [line for line in lines if line.event in events]
 
 
 class _LogParser:

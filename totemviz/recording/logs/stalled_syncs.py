@@ -5,21 +5,25 @@
     [dcdb] notice: received sync request (epoch 1/3880/00000005)
     [dcdb] notice: received all states
 
-Only a later line of the same host shows that the last of these lines is overdue, because a log can end anywhere.
+Only a later, related line of the same host shows that the last of these lines is overdue, because a log can end
+anywhere, and a user might have put excerpts together.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from itertools import pairwise
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import pairwise, starmap
+from operator import attrgetter
+from typing import NamedTuple
 
+from totemviz.events.logcatalog.matcher import PMXCFS_AND_HA
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.recording.logs.hosts import Logs
 from totemviz.recording.logs.logged_event import LoggedEvent
 from totemviz.recording.logs.memberships import parse_process_nodes
-from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.parser import LogLine, select_lines
 from totemviz.recording.rules import Rule
 from totemviz.recording.sync_rounds import MIN_STALL_NS, infer_statuses
 from totemviz.units import SECOND
@@ -32,10 +36,29 @@ _LATER_STEPS = (LogEvent.PMXCFS_LEADER, LogEvent.PMXCFS_PROGRESSED)
 _ENDS = (*_FINISHES, LogEvent.DAEMON_STOPPED, LogEvent.RESET)
 _RING_TROUBLE = (LogEvent.TOKEN_LATE, LogEvent.TOKEN_LOST, LogEvent.NEW_MEMBERSHIP, LogEvent.SYNC_AWAITED)
 """After one of these lines, a synchronization might be waiting for corosync instead of a member."""
+_RELATED_EVENTS = (*_STARTS, *_ENDS, *_RING_TROUBLE, LogEvent.TASK_BLOCKED)
+_STEPS = (LogEvent.PMXCFS_MEMBERS, LogEvent.PMXCFS_STATE_REQUESTED)
+"""Each member logs these lines in the same words."""
+_MIN_HANG_NS = 20 * SECOND
+"""A shorter round might be waiting for a slow ring, or for a token whose loss corosync hasn't logged yet."""
 _PROMPT_NS = MIN_STALL_NS - SECOND
 """How soon after a change a member must log the request. A blocked member logs it when it resumes."""
-_MAX_RETRANSMITS = 3
-"""With more retransmit lists than this during `_PROMPT_NS`, the states might be stuck in the network."""
+
+
+class _Round(NamedTuple):
+    """One attempt to exchange the states, from its member list until it ends or the ring has trouble."""
+
+    change: LogLine
+    end: LogLine
+
+    @property
+    def wait_ns(self) -> int:
+        return self.end.time_ns - self.change.time_ns
+
+    @property
+    def is_hang(self) -> bool:
+        # If the next sign is a member list, the log might lack the lines of corosync about a failed node.
+        return self.wait_ns >= _MIN_HANG_NS and self.end.event is not LogEvent.PMXCFS_MEMBERS
 
 
 def find_stalled_syncs(logs: Logs, ids: Mapping[str, int]) -> Iterator[LoggedEvent]:
@@ -43,17 +66,18 @@ def find_stalled_syncs(logs: Logs, ids: Mapping[str, int]) -> Iterator[LoggedEve
 
     `ids` has the node ID of each host.
     """
-    for host, lines in logs.by_host.items():
-        for sync in _iter_syncs(lines):
-            if change := next(_iter_stalled_rounds(sync), None):
-                yield from _report(sync, _read_round(change, ids[host], logs, ids))
+    for lines in logs.by_host.values():
+        for sync in _iter_syncs(filter(_is_related, lines)):
+            if attempt := max(_iter_stalled_rounds(sync), key=attrgetter("is_hang"), default=None):
+                yield from _report(sync, _read_round(attempt, logs, ids))
 
 
-def _is_dcdb(line: LogLine, event: LogEvent) -> bool:
-    return (line.header.tag, line.event) == ("dcdb", event)
+def _is_related(line: LogLine) -> bool:
+    """Return whether a line can say something about the dcdb group. The status group has its own synchronizations."""
+    return line.header.tag != "status" and (line.program in PMXCFS_AND_HA or line.event in _RELATED_EVENTS)
 
 
-def _iter_syncs(lines: list[LogLine]) -> Iterator[list[LogLine]]:
+def _iter_syncs(lines: Iterable[LogLine]) -> Iterator[list[LogLine]]:
     """Yield the lines of a host from the start of each synchronization to its end, or to the last one before a gap.
 
     A synchronization is left out if a line shows that it ended at an unknown time.
@@ -61,11 +85,10 @@ def _iter_syncs(lines: list[LogLine]) -> Iterator[list[LogLine]]:
     members: list[LogLine] = []
     sync: list[LogLine] = []
     for line in lines:
-        if _is_dcdb(line, LogEvent.PMXCFS_MEMBERS):
+        if line.event is LogEvent.PMXCFS_MEMBERS:
             members = [line]
         if line.text == DfsmMode.START_SYNC.text:
-            if line.header.tag == "dcdb":
-                sync = [*members, line]
+            sync = [*members, line]
         elif line.event in _LATER_STEPS:
             members = []
             sync = []
@@ -78,14 +101,23 @@ def _iter_syncs(lines: list[LogLine]) -> Iterator[list[LogLine]]:
     yield sync
 
 
-def _read_round(change: LogLine, node: int, logs: Logs, ids: Mapping[str, int]) -> dict[int, Status]:
-    """Return the statuses for a stalled round that begins with the member list `change` in the log of `node`."""
+def _read_round(attempt: _Round, logs: Logs, ids: Mapping[str, int]) -> dict[int, Status]:
+    """Return the statuses for a stalled round. The suspects are the members that didn't get as far as its host."""
+    change = attempt.change
     nearby = [line for line in logs.iter_lines() if abs(line.time_ns - change.time_ns) < _PROMPT_NS]
-    if sum(line.event is LogEvent.RETRANSMIT for line in nearby) > _MAX_RETRANSMITS:
-        return {}
+    if select_lines(nearby, LogEvent.RETRANSMIT):
+        return {}  # The states might be stuck in the network.
+    steps = select_lines(filter(_is_related, nearby), *_STEPS)
+    last_steps = {line.host: line for line in steps}
+    last_step = last_steps[change.host]
     members = parse_process_nodes(change)
-    answered = {ids[line.host] for line in nearby if _is_dcdb(line, LogEvent.PMXCFS_STATE_REQUESTED)}
-    return infer_statuses(members, answered & {node, *members}, {node})
+    suspects = members - {ids[line.host] for line in steps if line.text == last_step.text}
+    requester = set(sorted(members)[:1])
+    if last_step.event is LogEvent.PMXCFS_STATE_REQUESTED:
+        suspects -= requester
+    elif not requester <= suspects:
+        return {}  # The request follows the member list immediately, so the input only lacks its line.
+    return infer_statuses(suspects, {ids[change.host]}, is_hang=attempt.is_hang)
 
 
 def _report(sync: list[LogLine], statuses: dict[int, Status]) -> Iterator[LoggedEvent]:
@@ -99,9 +131,9 @@ def _report(sync: list[LogLine], statuses: dict[int, Status]) -> Iterator[Logged
         yield LoggedEvent(last.time_ns, node, end, last, Rule.LOGGED_SYNC, (status.state,))
 
 
-def _iter_stalled_rounds(sync: list[LogLine]) -> Iterator[LogLine]:
-    """Yield the member list of each round that has waited too long while the ring seemed to work."""
-    marks = [line for line in sync if _is_dcdb(line, LogEvent.PMXCFS_MEMBERS) or line.event in _RING_TROUBLE]
-    for mark, after in pairwise([*marks, *sync[-1:]]):
-        if mark.event is LogEvent.PMXCFS_MEMBERS and after.time_ns - mark.time_ns >= MIN_STALL_NS:
-            yield mark
+def _iter_stalled_rounds(sync: list[LogLine]) -> Iterator[_Round]:
+    """Yield each round that has waited too long while the ring seemed to work."""
+    marks = select_lines(sync, LogEvent.PMXCFS_MEMBERS, *_RING_TROUBLE)
+    for attempt in starmap(_Round, pairwise([*marks, *sync[-1:]])):
+        if attempt.change.event is LogEvent.PMXCFS_MEMBERS and attempt.wait_ns >= MIN_STALL_NS:
+            yield attempt

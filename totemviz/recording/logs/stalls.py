@@ -16,7 +16,7 @@ from totemviz.protocols.totem.config import RING_SEQ_STEP
 from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.recording.logs.logged_event import LoggedEvent
 from totemviz.recording.logs.memberships import parse_ring_id
-from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.parser import LogLine, select_lines
 from totemviz.recording.rules import Rule
 from totemviz.units import MS, SECOND
 
@@ -62,10 +62,6 @@ def _report(series: list[LogLine], node: int, status: Status) -> Iterator[Logged
     yield LoggedEvent(last.time_ns, node, Status(status.part, afterward), last, Rule.STALL)
 
 
-def _select(lines: list[LogLine], *events: LogEvent) -> list[LogLine]:
-    return [line for line in lines if line.event in events]
-
-
 def _split(lines: list[LogLine], continues: Callable[[list[LogLine], LogLine], bool]) -> list[list[LogLine]]:
     """Split lines into consecutive series. `continues` returns whether a line belongs to the current series."""
     result: list[list[LogLine]] = []
@@ -88,7 +84,7 @@ def _list_retransmissions(lines: list[LogLine]) -> list[list[LogLine]]:
         is_recent = line.time_ns - series[-1].time_ns <= _MAX_ATTEMPT_NS
         return is_recent and "seq" in line.values and series[0].values.get("seq") in line.text.split()
 
-    return _split(_select(lines, LogEvent.RETRANSMIT, LogEvent.NEW_MEMBERSHIP), continues)
+    return _split(select_lines(lines, LogEvent.RETRANSMIT, LogEvent.NEW_MEMBERSHIP), continues)
 
 
 def _list_attempts(lines: list[LogLine]) -> list[list[LogLine]]:
@@ -98,7 +94,7 @@ def _list_attempts(lines: list[LogLine]) -> list[list[LogLine]]:
         has_failed_again = line.event is series[-1].event is LogEvent.FORMING_FAILED
         return has_failed_again and line.time_ns - series[-1].time_ns <= _MAX_ATTEMPT_NS
 
-    return _split(_select(lines, LogEvent.NEW_MEMBERSHIP, LogEvent.FORMING_FAILED, *_STARTS), continues)
+    return _split(select_lines(lines, LogEvent.NEW_MEMBERSHIP, LogEvent.FORMING_FAILED, *_STARTS), continues)
 
 
 def _iter_unfinished_syncs(lines: list[LogLine]) -> Iterator[list[LogLine]]:
@@ -109,16 +105,16 @@ def _iter_unfinished_syncs(lines: list[LogLine]) -> Iterator[list[LogLine]]:
         return is_open and line.event not in _STARTS and line.time_ns - series[-1].time_ns <= _MAX_SYNC_GAP_NS
 
     events = (LogEvent.NEW_MEMBERSHIP, LogEvent.MEMBERS_SYNCING, LogEvent.SYNC_AWAITED, *_SYNC_ENDS, *_STARTS)
-    for series in _split(_select(lines, *events), continues):
-        if _is_persistent(series) and (_keeps_restarting(series) or _select(series, LogEvent.SYNC_AWAITED)):
+    for series in _split(select_lines(lines, *events), continues):
+        if _is_persistent(series) and (_keeps_restarting(series) or select_lines(series, LogEvent.SYNC_AWAITED)):
             yield series
 
 
 def _keeps_restarting(series: list[LogLine]) -> bool:
     """Return whether several synchronizations start in a row, and there is no sign that lines were left out."""
-    seqs = [parse_ring_id(line).seq for line in _select(series, LogEvent.NEW_MEMBERSHIP)]
+    seqs = [parse_ring_id(line).seq for line in select_lines(series, LogEvent.NEW_MEMBERSHIP)]
     has_every_ring = all(second - first == RING_SEQ_STEP for first, second in pairwise(seqs))
-    restarts = len(_select(series, LogEvent.MEMBERS_SYNCING))
+    restarts = len(select_lines(series, LogEvent.MEMBERS_SYNCING))
     return has_every_ring and restarts >= len(seqs) - 1 > _MIN_REPEATS
 
 

@@ -24,7 +24,6 @@ from totemviz.recording.observers.ring_facts import ObservedRing
 from totemviz.recording.observers.traffic import Inference, Traffic
 from totemviz.recording.rules import Rule
 from totemviz.recording.sync_rounds import MIN_STALL_NS, infer_statuses
-from totemviz.units import SECOND
 
 _ANY_BYTES = re.compile(b"")
 _DCDB_GROUP = DCDB_GROUP.encode()
@@ -42,7 +41,7 @@ class _Round(msgspec.Struct):
         members: The IDs of the members of the ring, except for those whose pmxcfs has left the group.
         senders: The members that are known to be in the group, because they have sent something to it.
         answered: The members that have taken part in the round in time.
-        is_complete: Whether the synchronization ends with this round.
+        afterward: `OK` if the synchronization ends with this round, or else `UNKNOWN`.
     """
 
     start_ns: int
@@ -50,7 +49,7 @@ class _Round(msgspec.Struct):
     members: set[int]
     senders: set[int]
     answered: set[int] = set()
-    is_complete: bool = False
+    afterward: State = State.UNKNOWN
 
 
 def find_stalled_syncs(traffic: Traffic, coverage: Coverage) -> Iterator[Inference]:
@@ -59,49 +58,56 @@ def find_stalled_syncs(traffic: Traffic, coverage: Coverage) -> Iterator[Inferen
     for time_ns, message in traffic.iter_multicasts(_ANY_BYTES):
         packets[message.ring_id].setdefault(message.seq, (time_ns, message))
     for ring_id, ring in traffic.rings.by_id.items():
-        if traffic.rings.is_truncated or not ring.members or _has_stuck_message(ring, packets[ring_id]):
+        if traffic.rings.is_truncated or not ring.members:
             continue
         for attempt in _read_rounds(ring, packets[ring_id]):
-            if _has_stalled(attempt, coverage):
+            if _has_stalled(attempt, ring, coverage):
                 yield from _report(attempt)
 
 
-def _has_stalled(attempt: _Round, coverage: Coverage) -> bool:
-    is_due = len(attempt.senders) > 1 or bool(attempt.answered)  # A pmxcfs that is alone doesn't synchronize.
+def _has_stalled(attempt: _Round, ring: ObservedRing, coverage: Coverage) -> bool:
+    # A member that is still requesting a message can't answer, even if its pmxcfs is working.
+    since_ns = max([attempt.start_ns, *ring.requested_ns.values()])
     gaps_ns = [gap.since_ns for gap in coverage.gaps if gap.until_ns > attempt.start_ns]
-    return is_due and min([attempt.end_ns, *gaps_ns]) - attempt.start_ns >= MIN_STALL_NS
+    return min([attempt.end_ns, *gaps_ns]) - since_ns >= MIN_STALL_NS
 
 
 def _report(attempt: _Round) -> Iterator[Inference]:
-    afterward = State.OK if attempt.is_complete else State.UNKNOWN
-    for node, status in infer_statuses(attempt.members, attempt.answered, attempt.senders).items():
+    for node, status in infer_statuses(_find_suspects(attempt), attempt.senders).items():
         yield Inference(attempt.start_ns, node, status, Rule.CAPTURED_SYNC)
-        yield Inference(attempt.end_ns, node, Status(status.part, afterward), Rule.CAPTURED_SYNC)
+        yield Inference(attempt.end_ns, node, Status(status.part, attempt.afterward), Rule.CAPTURED_SYNC)
 
 
-def _has_stuck_message(ring: ObservedRing, packets: _Packets) -> bool:
-    """Return whether a member keeps requesting a message. It then can't answer, even if its pmxcfs is working."""
-    return any(seq not in packets or at_ns - packets[seq][0] > SECOND for seq, at_ns in ring.requested_ns.items())
+def _find_suspects(attempt: _Round) -> set[int]:
+    """Return the members that might be holding up a round."""
+    if attempt.answered:  # The lowest ID has either sent the request, or isn't in the group.
+        return attempt.members - attempt.answered - {min(attempt.members)}
+    # The request is due from the lowest ID in the group, but pmxcfs might not be running on a node that is silent.
+    lowest_sender = min(attempt.senders, default=0)
+    return {node for node in attempt.members if node <= lowest_sender}
 
 
 def _read_rounds(ring: ObservedRing, packets: _Packets) -> list[_Round]:
     rounds = []
-    current = _Round(0, 0, set(ring.members), set(), is_complete=True)
+    progress_ns = 0
+    current = _Round(0, 0, set(ring.members), set(), afterward=State.OK)
     for time_ns, node, kind in _iter_group_messages(packets):
-        is_new_request = kind is DfsmMessageType.SYNC_START and current.is_complete
+        is_new_request = kind is DfsmMessageType.SYNC_START and current.afterward is State.OK
         if kind in (ProcJoin, ProcLeave) or is_new_request:
             current.end_ns = min(current.end_ns, time_ns)
             current = _Round(time_ns, ring.stopped_ns, {*current.members, node}, set(current.senders))
             rounds.append(current)
+            progress_ns = time_ns
         current.senders.add(node)
         if kind is ProcLeave:
             current.members.remove(node)
             current.senders.remove(node)
         elif kind is DfsmMessageType.UPDATE_COMPLETE:
             current.end_ns = min(current.end_ns, time_ns)
-            current.is_complete = True
-        elif kind in _ANSWERS and time_ns - current.start_ns < MIN_STALL_NS:
+            current.afterward = State.OK
+        elif kind in _ANSWERS and time_ns - progress_ns < MIN_STALL_NS:  # In a slow ring, answers trickle in.
             current.answered.add(node)
+            progress_ns = time_ns
     return rounds
 
 
