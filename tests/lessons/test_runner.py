@@ -12,13 +12,14 @@ from hypothesis import strategies as st
 
 from totemviz.events import events as ev
 from totemviz.events.timeline import Timeline
-from totemviz.lessons.catalog import load_all_lessons
+from totemviz.lessons.catalog import find_lesson, load_all_lessons
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.learner_actions import UndoAction
 from totemviz.lessons.quiz import Question, QuizChoice, parse_typed_duration
-from totemviz.lessons.runner import LessonRun
+from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import AnticipatedMistake, Lesson, LessonStep, TaskCheck, parse_lesson
 from totemviz.lessons.step_explanation import format_verdict
+from totemviz.lessons.task_solver import complete_phase
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.protocols.totem.wire import RingId
@@ -247,3 +248,10 @@ def test_rebuttal_follows_the_wrong_choice_and_not_the_correct_one() -> None:
     question = Question("?", (QuizChoice("left", because="A wall."), QuizChoice("ahead", right=True)))
     verdict = format_verdict(question, 0, 1, is_right=False)
     assert verdict.index("A wall.") < verdict.index("ahead")
+
+
+def test_one_disk_waits_for_the_restart() -> None:
+    run = LessonRun.open(find_lesson("one-disk"))
+    while run.progress_key[:2] != (1, Phase.TASK):
+        complete_phase(run)
+    assert run.is_awaiting_intervention
