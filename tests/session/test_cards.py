@@ -9,10 +9,12 @@ import pytest
 from tests.session.test_endings import start
 from tests.session.tour import Frame, Tour
 from totemviz.events.status import State
-from totemviz.model.steps.layers import Picture
+from totemviz.lessons.recordings import find_recording
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.model.steps.step import StepKind
 from totemviz.session.actions import apply_actions_job, show_actions
 from totemviz.session.jobs import run_job
+from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.tui.faults.suggested_write import suggest_write
 from totemviz.units import SECOND, Duration
@@ -204,3 +206,11 @@ def test_network_fault_without_a_write_hides_the_values_and_moves_no_node() -> N
     assert OLD in tour.frames[0].pictures[0] and OLD not in picture
     for word in "pve1", "corosync":
         assert picture.index(word) == tour.frames[0].pictures[0].index(word)
+
+
+@pytest.mark.slow
+def test_recording_shows_no_value_in_a_blocked_pmxcfs_and_no_page_cache() -> None:
+    tour = Tour(Stepper(find_recording("one-disk-fences-all").open_session(), PICTURE_LAYERS[Picture.CARDS]))
+    frame = step_to(tour, State.PMXCFS_SYNCING)
+    assert [bool(node.values.memory) for node in read_scene(tour).nodes.values()] == [True, True, False]
+    assert all("waits for" in picture and "cache" not in picture for picture in frame.pictures)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import combinations, product
 
 from totemviz.events.events import WORLD
@@ -26,6 +26,8 @@ def fill_wording(
     For several spans, `{left}` refers to the earliest deadline, and `{detail}` has a value only if all spans have the
     same detail. `overrides` replaces the values of placeholders.
     """
+    if "{" not in wording:
+        return wording
     nodes = sorted({span.node for span in spans} - {WORLD})
     peers = sorted({peer for span in spans for peer in span.status.peers})
     next_peers = sorted({peer for span in spans for peer in span.next_peers})
@@ -33,20 +35,21 @@ def fill_wording(
     details = {span.status.detail for span in spans}
     have_same_peers = len({span.status.peers for span in spans}) == 1
     durations_ns = [span.get_duration_ns(now_ns) for span in spans]
-    values = {
-        "who": format_nodes(nodes) if nodes else "",
-        "peers": format_nodes(peers) if peers else "",
-        "next_peers": format_nodes(next_peers) if next_peers else "",
-        "others": format_nodes(peers) if peers and have_same_peers else "other nodes",
-        "links": _format_links(spans, format_nodes),
-        "name": f"{len(names)} guests" if len(names) > MAX_NAMED_GUESTS and not nodes else join_with_and(names),
-        "detail": details.pop() if len(details) == 1 else "",
-        "left": format_time_left(spans, now_ns),
-        "duration": _format_range(durations_ns),
-        "minimum": _format_range([min(durations_ns)]),
-        "margin": _format_range([span.margin_ns for span in spans]),
+    values: dict[str, Callable[[], str]] = {
+        "who": lambda: format_nodes(nodes) if nodes else "",
+        "peers": lambda: format_nodes(peers) if peers else "",
+        "next_peers": lambda: format_nodes(next_peers) if next_peers else "",
+        "others": lambda: format_nodes(peers) if peers and have_same_peers else "other nodes",
+        "links": lambda: _format_links(spans, format_nodes),
+        "name": lambda: f"{len(names)} guests" if len(names) > MAX_NAMED_GUESTS and not nodes else join_with_and(names),
+        "detail": lambda: min(details) if len(details) == 1 else "",
+        "left": lambda: format_time_left(spans, now_ns),
+        "duration": lambda: _format_range(durations_ns),
+        "minimum": lambda: _format_range([min(durations_ns)]),
+        "margin": lambda: _format_range([span.margin_ns for span in spans]),
     }
-    return fill(wording, values | overrides, is_plural=len(nodes or names) > 1)
+    used = {name: read() for name, read in values.items() if name in wording}
+    return fill(wording, used | overrides, is_plural=len(nodes or names) > 1)
 
 
 def list_labels(span: Span, format_nodes: NodeFormatter, now_ns: int) -> list[str]:

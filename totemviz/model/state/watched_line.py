@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from enum import StrEnum, auto
+from functools import lru_cache
 from typing import NamedTuple
 
 from totemviz.events.message_contents import MAX_KEPT_BYTES
@@ -35,6 +36,7 @@ class WatchedLine(NamedTuple):
     occurrence: int = 0
     removed: str = ""
 
+    @lru_cache(maxsize=64)  # noqa: B019 - Each frame reads the same few contents in nine places.
     def select(self, content: bytes) -> WatchedValue:
         """Return what a file with the given content has in this line. The result has no writer."""
         lines = _split_lines(content)
@@ -53,6 +55,7 @@ class WatchedLine(NamedTuple):
         """The name of the file, without its directory."""
         return self.path.rpartition("/")[2]
 
+    @lru_cache(maxsize=256)  # noqa: B019 - A line is a small value.
     def matches(self, path: str) -> bool:
         """Return whether `path` is the watched file. A guest's configuration is the same file on any node."""
         is_guest = parse_guest_path(path) is not None and self.file_name.partition(".")[0].isdecimal()

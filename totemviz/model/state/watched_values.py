@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from totemviz.events.state_table import NEUTRAL_STATES
+from totemviz.events.status import Part
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.file_trees import Replica
 from totemviz.model.state.files import StoredWrite
@@ -71,8 +73,13 @@ def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None
     if watched is None:
         return WatchedValue(Presence.UNKNOWN)
     captured = state.files.captured.get((nodeid, watched.path))
-    has_left = nodeid in state.nodes and state.nodes[nodeid].dcdb_mode == "LEFT"  # Only corosync gets the writes.
-    if captured is None or has_left:
+    if captured is None or not _might_apply_writes(state, nodeid):
         return read_from_tree(state, state.files.replicas.get(nodeid), watched)
     content, writer = captured
     return watched.select(content)._replace(writer=writer)
+
+
+def _might_apply_writes(state: ClusterData, nodeid: int) -> bool:
+    """Return whether a recorded node's pmxcfs can have the writes that its corosync has received."""
+    has_left = nodeid in state.nodes and state.nodes[nodeid].dcdb_mode == "LEFT"
+    return not has_left and state.spans.get_state(nodeid, Part.PMXCFS) in NEUTRAL_STATES

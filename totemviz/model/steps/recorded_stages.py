@@ -140,7 +140,7 @@ class RecordedStages:
             return _create_step(event, StepKind.EVENT) if is_step else None
         stage = find_stage(self.state, self.focus)
         if self._tells_cascade():
-            return stage if stage is not None and stage.kind is StepKind.SYNC else None
+            return stage if stage is not None and stage.kind in (StepKind.SYNC, StepKind.MEMBERSHIP) else None
         is_phase = stage is not None and stage.kind is StepKind.MEMBERSHIP
         if self._is_repair_failing() and not is_phase:
             return None

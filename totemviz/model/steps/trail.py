@@ -70,7 +70,7 @@ def list_trail(state: ClusterState, now_ns: int, focus: Focus, step: Step | None
     if step is not None and step.kind is StepKind.MEMBERSHIP:
         return trail.trace_phase(link)
     is_write_step = step is not None and (step.kind is StepKind.WRITE or bool(list_followed_writes(state)))
-    causes = trail.trace_link(link) if trail.has_trouble and not is_write_step else []
+    causes = [] if is_write_step else trail.trace_trouble(link, is_between_steps=step is None)
     return trail.trace_resync(focus) or causes or trail.trace_write(focus)
 
 
@@ -117,10 +117,6 @@ class _Trail:
         self._now_ns = now_ns
         self._name_nodes = partial(format_nodes, state)
 
-    @property
-    def has_trouble(self) -> bool:
-        return bool(self._spans.list_problems(self._now_ns))
-
     # Faults
 
     def trace_link(self, link: Step | None) -> list[Crumb]:
@@ -128,6 +124,15 @@ class _Trail:
             return []
         spans = [self._spans[span.id] for span in link.spans]
         return self._trace(_Change(spans, link.kind is StepKind.ENDS))
+
+    def trace_trouble(self, link: Step | None, *, is_between_steps: bool) -> list[Crumb]:
+        """Return the chain of the latest change while any problem is open. Its step might still be to come."""
+        problems = self._spans.list_problems(self._now_ns)
+        shown_id = link.moment.event_id if link else -1
+        unshown = [span for span in problems if span.row.card and span.id > shown_id]
+        if unshown and is_between_steps:
+            return self._trace(_Change([max(unshown, key=lambda span: span.id)]))
+        return self.trace_link(link) if problems else []
 
     def trace_phase(self, link: Step | None) -> list[Crumb]:
         """Return the chain that led to a membership change, followed by the phase of the node that has just acted."""
@@ -188,8 +193,10 @@ class _Trail:
         known = {root for span in cause.spans for root in span.roots}
         main = max(effect.spans, key=lambda span: len(span.roots))
         others = [self._spans[root] for root in main.roots if root not in known]
+        if not others:
+            return ""
         texts = [self._describe(_Change([self._spans[root]]), 0).text for root in known]
-        other = self._describe(_Change(others[-1:]), 0).text if others else ""
+        other = self._describe(_Change(others[-1:]), 0).text
         return "" if other in texts else other
 
     def _describe(self, change: _Change, named: int) -> Crumb:

@@ -175,6 +175,7 @@ class _SceneBuilder:
         if self._is_about_fault:
             values = PlaceLabels(*(value._replace(tone=Tone.FAINT) for value in values))
         disk = statuses.label(Part.DISK)
+        has_guests = Layer.GUESTS in self._layers
         disk = disk._replace(wordings=disk.add_prefix("disk ").wordings + disk.wordings)
         call = write.label_fsync_line(statuses, is_unflushed=self._values.is_unflushed(nodeid))
         unplaced_disk = disk if Layer.DISK in self._absent else NO_LABEL
@@ -186,7 +187,7 @@ class _SceneBuilder:
             is_forming=node.state in FORMING_STATES,
             problem=statuses.summarize(),
             status=statuses.label(*TITLE_PARTS) or unplaced_disk or self._label_role(node),
-            guests=ha_labels.label_guests(state, nodeid, self._problems, self._now_ns),
+            guests=ha_labels.label_guests(state, nodeid, self._problems, self._now_ns) if has_guests else NO_LABEL,
             watchdog=statuses.label(Part.WATCHDOG) or self._label_calm_watchdog(node, statuses),
             feed=self._label_feed(statuses),
             lock=statuses.label(Part.LOCK) or statuses.label_lock_timeout() or self._label_held_lock(node, statuses),
@@ -338,6 +339,8 @@ def _label_corosync_wait(statuses: StatusLabels) -> Label:
 def _label_disk_as_cause(statuses: StatusLabels) -> Label:
     """Return a label if the disk has blocked pmxcfs, or has made it fail."""
     wait = statuses.label_wait("▼", [Part.PMXCFS], [Part.DISK])
+    if not wait:
+        return NO_LABEL
     if statuses.label(Part.PMXCFS).kind == State.PMXCFS_BLOCKED:
         return wait._replace(wordings=("▼ blocked by the disk", "▼ blocked by disk", "▼ blocked"))
     return wait._replace(wordings=("▼ failed due to the disk", "▼ due to the disk", "▼ failed"))

@@ -68,11 +68,11 @@ class StatusLabels:
         self._state = state
         self._nodeid = nodeid
         self._now_ns = now_ns
-        self._problems = [span for span in problems if span.node == nodeid]
+        self._problems = {span.status.part: span for span in reversed(problems) if span.node == nodeid}
 
     def find(self, *parts: Part) -> Span | None:
         """Return the notable span of the first of `parts` that has one."""
-        return next((span for part in parts for span in self._problems if span.status.part is part), None)
+        return next(filter(None, map(self._problems.get, parts)), None)
 
     def label(self, *parts: Part) -> Label:
         """Return the label of the first of `parts` that has a notable span, or `NO_LABEL`."""
@@ -88,7 +88,9 @@ class StatusLabels:
 
     def find_wait_for_disk(self) -> Span | None:
         """Return the span of the daemon that is itself blocked in a call to the disk, or None."""
-        blocked = (span for span in self._problems if span.state in (State.PMXCFS_BLOCKED, State.COROSYNC_BLOCKED))
+        blocked = (
+            span for span in self._problems.values() if span.state in (State.PMXCFS_BLOCKED, State.COROSYNC_BLOCKED)
+        )
         return next((span for span in blocked if not span.status.peers), None)
 
     def format_time_left(self, part: Part) -> str:

@@ -74,7 +74,7 @@ def _draw_note(card: Card) -> None:
         wait,
         card.node.version,
         card.node.value_notice,
-        own_state,
+        own_state if own_state.tone is not Tone.FAINT else NO_LABEL,
         activity,
         _name_part(card, "▲ memdb ▼ config.db" if Layer.DISK in card.scene.layers else "memdb"),
     )
