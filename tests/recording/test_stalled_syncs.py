@@ -112,6 +112,15 @@ def test_member_is_not_blamed_while_messages_are_being_resent() -> None:
     assert not find_nodes(State.PMXCFS_BLOCKED, resent, read_real_logs()[1])
 
 
+@pytest.mark.parametrize("host", ["pve1", "pve2"])
+def test_real_log_that_ends_during_an_ordinary_synchronization_shows_no_stall(host: str) -> None:
+    texts = {path.stem: path.read_text() for path in (SHIPPED / "catch-up").glob("*.log")}
+    lines = texts.pop(host).splitlines(keepends=True)
+    assert any("starting data syncronisation" in line for line in lines)
+    for end in range(1, len(lines)):
+        assert not find_nodes(State.PMXCFS_SYNCING, "".join(lines[:end]), *texts.values()), lines[end - 1]
+
+
 class Case(NamedTuple):
     """A run in which pmxcfs on the node `blocked` (or on none, if that is 0) holds up a synchronization."""
 

@@ -8,6 +8,7 @@ import pytest
 
 from tests.session.test_endings import start
 from tests.session.tour import Frame, Tour
+from totemviz.events.state_table import Severity
 from totemviz.events.status import State
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
@@ -145,7 +146,7 @@ def test_resync_compares_versions_chooses_a_leader_and_sends_the_value(count: in
         step_to(tour, StepKind.SYNC)
         scene = read_scene(tour)
         leaders = [nodeid for nodeid, node in scene.nodes.items() if "leader" in node.version.wordings[0]]
-        is_value_sent = any(NEW in packet.label.wordings for packet in scene.packets)
+        is_value_sent = any(NEW in packet.label.wordings[0] for packet in scene.packets)
         stages.append((leaders, is_value_sent, read_values(tour, away)[0]))
         assert all(node.version for node in scene.nodes.values())
     leader = 2 if away == 1 else 1
@@ -214,3 +215,14 @@ def test_recording_shows_no_value_in_a_blocked_pmxcfs_and_no_page_cache() -> Non
     frame = step_to(tour, State.PMXCFS_SYNCING)
     assert [bool(node.values.memory) for node in read_scene(tour).nodes.values()] == [True, True, False]
     assert all("waits for" in picture and "cache" not in picture for picture in frame.pictures)
+    step_to(tour, State.FENCED)
+    assert not read_scene(tour).nodes[3].values.memory
+
+
+def test_trail_of_a_failed_write_ends_with_the_failure() -> None:
+    tour = start(Picture.CARDS)
+    tour.act(do.InjectDiskFault(node=3, fault="full"))
+    write(tour, 3)
+    step_to_ok(tour)
+    *stages, last = read_scene(tour).trail
+    assert last.severity is Severity.FAULT and len(stages) > 1

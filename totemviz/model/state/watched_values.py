@@ -81,5 +81,6 @@ def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None
 
 def _might_apply_writes(state: ClusterData, nodeid: int) -> bool:
     """Return whether a recorded node's pmxcfs can have the writes that its corosync has received."""
-    has_left = nodeid in state.nodes and state.nodes[nodeid].dcdb_mode == "LEFT"
+    node = state.nodes.get(nodeid)
+    has_left = node is not None and (node.is_powered_off or node.dcdb_mode == "LEFT")
     return not has_left and state.spans.get_state(nodeid, Part.PMXCFS) in NEUTRAL_STATES

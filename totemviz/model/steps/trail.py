@@ -240,8 +240,11 @@ class _Trail:
         if any(lost.write == write.write for lost in self._state.files.lost_writes):
             yield from (Crumb("OK"), Crumb("lost", Severity.FAULT))
             return
+        yield from self._iter_progress(write)
         if write.failed:
             yield Crumb("the client gets no OK", Severity.FAULT)
+
+    def _iter_progress(self, write: WriteProgress) -> Iterator[Crumb]:
         if any((change.result or 0) < 0 and change.applied for change in write.changes):  # pmxcfs has rejected it.
             return
         for change in write.changes[-1:]:
@@ -257,9 +260,8 @@ class _Trail:
             if change.durable:
                 yield Crumb(f"on disk on {self._name_nodes(sorted(change.durable))}", Severity.HEALTHY)
             elif any(is_only_cached(change, node) for node in nodes.values()):
-                yield Crumb(
-                    "OK, but not on disk yet" if write.finished_ns >= 0 and not write.failed else "not on disk yet"
-                )
+                has_succeeded = write.finished_ns >= 0 and not write.failed
+                yield Crumb("OK, but not on disk yet" if has_succeeded else "not on disk yet")
 
     def _iter_loss(self, change: FileOperationProgress) -> Iterator[Crumb]:
         message = self._state.multicasts.messages.get((change.ring_id, change.seq)) if change.ring_id else None

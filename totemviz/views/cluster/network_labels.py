@@ -86,7 +86,7 @@ def _label_message(state: ClusterState, progress: MulticastProgress, layers: Col
     if contents:
         contents = *contents[:-1], *list_line_wordings(contents[-1])
     wordings = *(f"{number}: {content}" for content in contents), f"message {number}", number, seq
-    if Layer.PMXCFS in layers and contents:  # The cards follow the content, and the ring follows the numbers.
+    if Layer.PMXCFS in layers and Layer.SEQ not in layers and contents:  # Only the content matters.
         wordings = contents
     has_own_color = Layer.SLOTS in layers or (Layer.FILE in layers and message and message.file_changes)
     tone = choose_message_tone(state, message) if has_own_color else Tone.DATA

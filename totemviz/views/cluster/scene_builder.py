@@ -343,7 +343,7 @@ def _label_disk_as_cause(statuses: StatusLabels) -> Label:
         return NO_LABEL
     if statuses.label(Part.PMXCFS).kind == State.PMXCFS_BLOCKED:
         return wait._replace(wordings=("▼ blocked by the disk", "▼ blocked by disk", "▼ blocked"))
-    return wait._replace(wordings=("▼ failed due to the disk", "▼ due to the disk", "▼ failed"))
+    return wait._replace(wordings=("▼ failed due to the disk", "▼ failed (disk)", "▼ failed"))
 
 
 def _choose_guarantees(state: ClusterState) -> dict[Guarantee, Verdict]:
