@@ -246,7 +246,7 @@ async def test_mouse_selects_nodes_opens_faults_and_switches_views() -> None:
         assert session.world.applied[0].intervention.node == 3
         await user.click_text("3 Sequence")
         assert user.simulator.page is Page.SEQUENCE
-        await user.click_text("w write")
+        await user.click_text("x fault")
         await user.click_text("esc cancel")
         assert user.app.screen is user.simulator
         await user.click_text("4 Details")

@@ -113,7 +113,9 @@ async def test_second_press_skips_a_wait_and_no_press_is_lost(monkeypatch: pytes
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
         await act(user, HANG)
-        await user.press("right", "right")
+        assert await list_states(user, "right", 1) == [State.PMXCFS_BLOCKED]
+        await user.press("right")
+        assert workspace.step.kind is StepKind.UNAFFECTED_TOKEN
         assert await list_states(user, "right", 1) == [State.WATCHDOG_OVERDUE]
         headline = user.simulator.narration.sentences[0]
         monkeypatch.setattr(state, "PRESS_BUDGET_S", 0.0)  # This computer is too slow to skip the wait at once.

@@ -207,6 +207,8 @@ async def test_why_explains_the_current_step_even_if_others_share_its_instant():
     async with drive(TotemvizApp(session)) as user:
         for _ in range(5):
             await user.press("1", "left")
+            while not user.workspace.step.spans:  # The cards also have steps that aren't links of the cascade.
+                await user.press("left")
             span_id = user.workspace.step.spans[0].id
             await user.press("y")
             card = next(card for card in session.history.cards if card.event_id == span_id)

@@ -175,7 +175,6 @@ class _SceneBuilder:
         if self._is_about_fault:
             values = PlaceLabels(*(value._replace(tone=Tone.FAINT) for value in values))
         disk = statuses.label(Part.DISK)
-        has_guests = Layer.GUESTS in self._layers
         disk = disk._replace(wordings=disk.add_prefix("disk ").wordings + disk.wordings)
         call = write.label_fsync_line(statuses, is_unflushed=self._values.is_unflushed(nodeid))
         unplaced_disk = disk if Layer.DISK in self._absent else NO_LABEL
@@ -187,7 +186,7 @@ class _SceneBuilder:
             is_forming=node.state in FORMING_STATES,
             problem=statuses.summarize(),
             status=statuses.label(*TITLE_PARTS) or unplaced_disk or self._label_role(node),
-            guests=ha_labels.label_guests(state, nodeid, self._problems, self._now_ns) if has_guests else NO_LABEL,
+            guests=ha_labels.label_guests(state, nodeid, self._problems, self._now_ns),
             watchdog=statuses.label(Part.WATCHDOG) or self._label_calm_watchdog(node, statuses),
             feed=self._label_feed(statuses),
             lock=statuses.label(Part.LOCK) or statuses.label_lock_timeout() or self._label_held_lock(node, statuses),
