@@ -115,6 +115,7 @@ def test_stall_in_the_article_model_blocks_an_fsync_and_the_token() -> None:
     tour.act(STALL)
     assert all("fsync" in picture for picture in step_to(tour, State.TOKEN_STUCK).pictures)
     assert StepKind.UNAFFECTED_TOKEN not in {step.kind for step in tour.steps}
+    assert not any("keeps moving" in picture for frame in tour.frames for picture in frame.pictures)
     expected = "disk", "fsync", "pmxcfs", "corosync", "token"
     assert all(part in crumb.text for part, crumb in zip(expected, read_scene(tour).trail, strict=True))
 

@@ -189,9 +189,14 @@ class ClusterData:
         syncs = (self.find_file_sync(nodeid, now_ns) for nodeid in self.nodes)
         return next(filter(None, syncs), None)
 
+    @property
+    def is_article_model(self) -> bool:
+        """Whether the run uses the model in which corosync waits for pmxcfs, and pmxcfs for an fsync of each commit."""
+        return self.run is not None and self.run.host_model == "article"
+
     def syncs_every_commit(self, nodeid: int) -> bool:
         """Return whether each commit is durable on a node, as in the article model."""
-        return self.run is not None and self.run.host_model == "article" and not self.nodes[nodeid].ignores_fsync
+        return self.is_article_model and not self.nodes[nodeid].ignores_fsync
 
     def is_phase_complete(self, nodeid: int) -> bool:
         """Return whether no other member of a node's new ring is known to be in an earlier phase than the node.

@@ -222,7 +222,7 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
     if Layer.WINDOW in layers and ring.token is not None:
         yield _label_window(state, ring, ring.token.fcc)
     has_blocked_pmxcfs = any(find_stall(state.spans, nodeid, Part.PMXCFS) for nodeid in ring.nodeids)
-    if has_blocked_pmxcfs and not is_stalled and ring.position is not None:
+    if has_blocked_pmxcfs and ring.position is not None and not (is_stalled or state.is_article_model):
         yield create_label("ring", Tone.TOKEN, "the token keeps moving", "token moves", term="ring")
     elif ring.might_have_more_nodes:
         yield create_label("ring", Tone.TOKEN, "the ring might have more nodes", "members unknown", term="ring")
