@@ -315,7 +315,7 @@ async def test_picture_predicts_a_power_failure_that_the_learner_causes() -> Non
         run = user.workspace.lesson
         while (run.index, run.phase) != (1, Phase.TASK):
             await finish_phase(user)
-        await user.press("right", "space")  # Time stands still, because a flush would save the change.
+        await user.press("right", "space")  # No time passes, because a flush would save the change.
         assert count_values(user, "cores: 4") == {"pmxcfs": 3, "cache": 3, "disk": 0}
         assert "test your prediction" in user.text
         assert "lost" not in user.text
