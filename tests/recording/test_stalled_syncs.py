@@ -235,3 +235,11 @@ def test_logs_name_the_lowest_id_if_the_capture_has_no_message_from_it(tmp_path:
     capture = tmp_path / "pve3.pcapng"
     assert list_waits(read_spans([capture])) == [(3, ())]
     assert list_waits(read_spans([capture, *tmp_path.glob("*.log")])) == [(2, (1,)), (3, (1,))]
+
+
+@pytest.mark.slow
+def test_later_retransmission_does_not_hide_a_stall(tmp_path: Path) -> None:
+    loss = "drop_message target=2 at=58s; write node=1 at=58s"
+    record(Case(f"{hang(3, 2)}; repair_disk node=3 at=48s; {loss}", 3, end_s=62), tmp_path)
+    captures = sorted(tmp_path.glob("*.pcapng"))
+    assert {span.node for span in read_spans(captures, State.PMXCFS_BLOCKED)} == {3}

@@ -61,13 +61,15 @@ def find_stalled_syncs(traffic: Traffic, coverage: Coverage) -> Iterator[Inferen
         if traffic.rings.is_truncated or not ring.members:
             continue
         for attempt in _read_rounds(ring, packets[ring_id]):
-            if _has_stalled(attempt, ring, coverage):
+            if _has_stalled(attempt, ring, packets[ring_id], coverage):
                 yield from _report(attempt)
 
 
-def _has_stalled(attempt: _Round, ring: ObservedRing, coverage: Coverage) -> bool:
+def _has_stalled(attempt: _Round, ring: ObservedRing, packets: _Packets, coverage: Coverage) -> bool:
+    sent_later = {seq for seq, (time_ns, _) in packets.items() if time_ns > attempt.end_ns}
+    requests_ns = [time_ns for seq, time_ns in ring.requested_ns.items() if seq not in sent_later]
     # A member that is still requesting a message can't answer, even if its pmxcfs is working.
-    since_ns = max([attempt.start_ns, *ring.requested_ns.values()])
+    since_ns = max([attempt.start_ns, *requests_ns])
     gaps_ns = [gap.since_ns for gap in coverage.gaps if gap.until_ns > attempt.start_ns]
     return min([attempt.end_ns, *gaps_ns]) - since_ns >= MIN_STALL_NS
 
