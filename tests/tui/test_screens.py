@@ -20,7 +20,7 @@ from totemviz.sim.interventions import WriteFile
 from totemviz.tui import start_screen as start
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.settings import Settings
-from totemviz.tui.widgets.delayed_call import call_after_delay
+from totemviz.tui.terminal.delayed_call import call_after_delay
 
 ALL_SIZES = pytest.mark.parametrize("size", [(45, 30), (80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
 

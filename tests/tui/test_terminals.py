@@ -50,6 +50,35 @@ async def test_next_frame_waits_until_the_terminal_has_displayed_the_last(monkey
         assert user.simulator.render_context is not skipped
 
 
+async def test_frame_is_acknowledged_although_a_menu_closes_before_it_is_painted(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(frame_throttle, "REPLY_TIMEOUT_S", 3600.0)
+    output: list[str] = []
+    async with drive(TotemvizApp(started())) as user:
+        await user.click_text("pve3")
+        monkeypatch.setattr(TotemvizApp, "is_headless", False)
+        monkeypatch.setattr(user.app, "terminal", SimpleNamespace(write=output.append))
+        user.app.throttle.handle_ack()
+        monkeypatch.setattr(user.app.screen, "_invoke_later", lambda *_: None)  # The menu is never painted again.
+        user.simulator.redraw()
+        await user.press("enter")
+        await user.wait_until(lambda: output)
+        assert output == [frame_throttle.CURSOR_POSITION_REQUEST]
+
+
+async def test_last_frame_is_drawn_although_a_reply_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(frame_throttle, "REPLY_TIMEOUT_S", 0.1)
+    frames: list[str] = []
+    async with drive(TotemvizApp(started())) as user:
+        monkeypatch.setattr(TotemvizApp, "is_headless", False)
+        throttle = frame_throttle.FrameThrottle(user.app, lambda _: None)
+        throttle.handle_ack()
+        throttle.draw_when_ready(lambda: frames.append("first"))
+        throttle.draw_when_ready(lambda: frames.append("last"))
+        await user.wait_until(lambda: frames == ["first", "last"])
+
+
 def test_linux_console_can_display_every_glyph() -> None:
     snapshots = [*TESTS.rglob("__snapshots__/*/*.txt")]
     glyphs = "".join({glyph for path in snapshots for glyph in path.read_text(encoding="utf-8")})

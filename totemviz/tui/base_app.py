@@ -131,6 +131,9 @@ class BaseApp(App[None]):
         if self.terminal is not None:
             self.terminal.write(sequence)
 
+    def on_mount(self) -> None:
+        self.screen_change_signal.subscribe(self, lambda _: self.throttle.handle_screen_change())
+
     def on_ready(self) -> None:
         """Show a warning if any settings were ignored."""
         if ignored := self.settings.ignored:

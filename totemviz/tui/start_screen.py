@@ -24,8 +24,8 @@ from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
 from totemviz.tui.commands.table import Command, Keymap
 from totemviz.tui.pages.cluster import ClusterView
+from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.terminal.line_filters import LINUX_CONSOLE_TERM
-from totemviz.tui.widgets.delayed_call import call_after_delay
 from totemviz.tui.widgets.dialogs import JobRunner, MenuItem, build_menu_options
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.messages import CommandRequested

@@ -19,8 +19,8 @@ from totemviz.lessons.dials.disks import parse_pveperf
 from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.lessons.dials.text import choose_note
 from totemviz.tui.commands.table import Keymap
+from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
-from totemviz.tui.widgets.delayed_call import call_after_delay
 from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.views.dial.picture import DialPicture, draw_dial

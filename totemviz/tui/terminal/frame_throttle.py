@@ -13,6 +13,8 @@ from typing import Any
 
 from textual.app import App
 
+from totemviz.tui.terminal.delayed_call import call_after_delay
+
 CURSOR_POSITION_REQUEST = "\x1b[6n"
 REPLY_TIMEOUT_S = 5.0
 """The time after which an unanswered request is considered lost."""
@@ -24,8 +26,9 @@ EXIT_TIMEOUT_S = 1.0
 class FrameThrottle:
     """Delays each redraw of an app until the terminal has acknowledged the previous frame.
 
-    This prevents frames from piling up on a slow connection. The constructor takes the app, which must call
-    `handle_ack` for each cursor position report, and a function that writes to the terminal.
+    This prevents frames from piling up on a slow connection. The constructor takes the app and a function that writes
+    to the terminal. The app must call `handle_ack` for each cursor position report, and `handle_screen_change` whenever
+    a screen opens or closes.
     """
 
     def __init__(self, app: App[Any], write: Callable[[str], None]) -> None:
@@ -33,6 +36,7 @@ class FrameThrottle:
         self._write = write
         self._terminal_replies = False
         self._requested_at_s = 0.0
+        self._is_request_due = False
         self._deferred_redraw: Callable[[], None] | None = None
         self._pending_exit: Callable[[], None] | None = None
 
@@ -47,11 +51,17 @@ class FrameThrottle:
     def draw_when_ready(self, redraw: Callable[[], None]) -> None:
         """Call `redraw` now, or after the terminal has acknowledged the last frame. Only the latest call counts."""
         if self._is_awaiting_reply:
+            if self._deferred_redraw is None:
+                call_after_delay(self.app, REPLY_TIMEOUT_S, self._draw_deferred)  # The reply might never arrive.
             self._deferred_redraw = redraw
         else:
             self._deferred_redraw = None
             redraw()
             self._request_ack()
+
+    def _draw_deferred(self) -> None:
+        if self._deferred_redraw is not None:
+            self.draw_when_ready(self._deferred_redraw)
 
     def _request_ack(self) -> None:
         """Send a cursor position request after the current frame has been written."""
@@ -61,11 +71,18 @@ class FrameThrottle:
             and (self._terminal_replies or not self._requested_at_s)
         ):
             self._requested_at_s = time.monotonic()
+            self._is_request_due = True
             self.app.call_after_refresh(self._send_request)
 
     def _send_request(self) -> None:
-        if self._pending_exit is None:
+        if self._is_request_due and self._pending_exit is None:
+            self._is_request_due = False
             self._write(CURSOR_POSITION_REQUEST)
+
+    def handle_screen_change(self) -> None:
+        """Schedule an unsent request again, because Textual discards the callbacks of a screen that closes."""
+        if self._is_request_due:
+            self.app.call_after_refresh(self._send_request)
 
     def handle_ack(self) -> None:
         """Record that the terminal has acknowledged a frame, and run any exit or redraw that was waiting for that."""
@@ -73,8 +90,8 @@ class FrameThrottle:
         self._requested_at_s = 0.0
         if self._pending_exit is not None:
             self._pending_exit()
-        elif self._deferred_redraw is not None:
-            self.draw_when_ready(self._deferred_redraw)
+        else:
+            self._draw_deferred()
 
     def exit_when_idle(self, exit_app: Callable[[], None]) -> None:
         """Call `exit_app` as soon as the terminal has acknowledged the last frame, or after `EXIT_TIMEOUT_S`.

@@ -27,8 +27,8 @@ from totemviz.session.simulation import WARM_UP_NS, Simulation
 from totemviz.session.stepper import NO_LIMIT_NS, Arrival, Stepper
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.settings import Settings
+from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.widgets import dialogs
-from totemviz.tui.widgets.delayed_call import call_after_delay
 from totemviz.tui.widgets.dialogs import JobRunner, ProgressDialog, TextDialog
 from totemviz.tui.workspace.partial_capture import describe_partial_capture
 from totemviz.tui.workspace.playback_clock import (
