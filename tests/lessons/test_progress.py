@@ -131,7 +131,9 @@ def test_revised_lesson_continues_at_the_same_step_on_its_new_scenario(tmp_path:
     old = play_until(1)
     ProgressStore(tmp_path).save(old)
     scenario = replace(old.lesson.scenario, seed=old.lesson.scenario.seed + 1)
-    new = ProgressStore(tmp_path).resume(replace(old.lesson, revision=old.lesson.revision + 1, scenario=scenario))
+    revised = replace(old.lesson, revision=old.lesson.revision + 1, scenario=scenario)
+    assert list(ProgressStore(tmp_path).resume_job(revised)), "replaying the earlier steps reports progress"
+    new = ProgressStore(tmp_path).resume(revised)
     assert (new.index, new.session.scenario.seed) == (1, scenario.seed)
 
 

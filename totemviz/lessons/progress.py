@@ -22,6 +22,7 @@ from totemviz.lessons.runner import LessonRun, LessonRunSnapshot
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.task_solver import complete_phase
 from totemviz.protocols.corosync.conf import ConfError
+from totemviz.session.jobs import Job, run_job
 from totemviz.session.storage_paths import PROGRESS_SUBDIR, get_state_dir, write_private_file
 from totemviz.sim.scenario import Scenario, ScenarioError, dump_scenario, parse_scenario, validate_scenario
 
@@ -175,7 +176,11 @@ class ProgressStore:
             )
 
     def resume(self, lesson: Lesson) -> LessonRun:
-        """Open a lesson where the learner left off.
+        """Open a lesson where the learner left off, as `resume_job` does."""
+        return run_job(self.resume_job(lesson))
+
+    def resume_job(self, lesson: Lesson) -> Job[LessonRun]:
+        """Return a job that opens a lesson where the learner left off.
 
         The lesson starts from the beginning if it is new or finished, or if the saved progress no longer fits the
         lesson file. If only its `revision` has changed, it continues at the start of the same step, on a new run.
@@ -185,8 +190,10 @@ class ProgressStore:
         lesson = lesson.for_attempt(record.times_finished if record is not None else 0)
         run = None
         if record is not None and not record.finished and record.step_titles == _list_step_titles(lesson):
-            is_revised = record.revision != lesson.revision
-            run = _play_until(lesson, record.completed_steps) if is_revised else _restore_run(lesson, record)
+            if record.revision == lesson.revision:
+                run = _restore_run(lesson, record)
+            else:
+                run = yield from _play_until(lesson, record.completed_steps)
         return run if run is not None else LessonRun.open(lesson)
 
     def _read_json(self, path: Path, data_type: type[T]) -> T | None:
@@ -240,10 +247,11 @@ def _make_record(run: LessonRun, previous: ProgressRecord | None) -> ProgressRec
     )
 
 
-def _play_until(lesson: Lesson, index: int) -> LessonRun | None:
-    """Return a run in which the steps before `index` are solved, or None if a solution doesn't work."""
+def _play_until(lesson: Lesson, index: int) -> Job[LessonRun | None]:
+    """Return a job that solves the steps before `index`. Its result is None if a solution doesn't work."""
     run = LessonRun.open(lesson)
     while run.index < index:
+        yield run.index / index
         before = run.progress_key
         with suppress(ValueError):
             complete_phase(run)

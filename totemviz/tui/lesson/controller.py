@@ -65,12 +65,12 @@ class LessonController:
         workspace = self.workspace
         validate_ui_references(lesson)
         workspace.save_progress()
-        if not is_challenge(lesson):
-            self._open(workspace.progress.resume(lesson))
-        elif workspace.settings.page:  # In a browser, redrawing a progress bar would slow this down to minutes.
-            self._open(LessonRun.open(lesson))
-        else:
+        if workspace.settings.page:  # In a browser, redrawing a progress bar would slow this down to minutes.
+            self._open(LessonRun.open(lesson) if is_challenge(lesson) else workspace.progress.resume(lesson))
+        elif is_challenge(lesson):
             workspace.run_job(LessonRun.open_job(lesson), self._open, "Simulating the outage")
+        else:
+            workspace.run_job(workspace.progress.resume_job(lesson), self._open, "Resuming the lesson")
 
     def _open(self, run: LessonRun) -> None:
         if self.workspace.lesson is None and isinstance(self.workspace.session, Simulation):
