@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from itertools import pairwise
 
 import pytest
@@ -11,6 +12,7 @@ from tests.session.tour import Frame, Tour
 from totemviz.events.state_table import Severity
 from totemviz.events.status import State
 from totemviz.lessons.recordings import find_recording
+from totemviz.model.state.writes import WriteStage
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.model.steps.step import StepKind
 from totemviz.session.actions import apply_actions_job, show_actions
@@ -21,6 +23,7 @@ from totemviz.tui.faults.suggested_write import suggest_write
 from totemviz.units import SECOND, Duration
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.cluster.scene_renderer import draw_scene
 from totemviz.views.drawing.context import RenderContext
 
 OLD = "cores: 2"
@@ -48,6 +51,15 @@ def step_to(tour: Tour, goal: StepKind | State) -> Frame:
         if goal in (step.kind, *(span.state for span in step.spans)):
             return tour.frames[-1]
     raise AssertionError(f"no step for {goal}")
+
+
+def step_to_stage(tour: Tour, stage: WriteStage, nodeid: int) -> None:
+    for _ in range(30):
+        tour.forward()
+        record = tour.session.cursor.state.write_step
+        if record is not None and (record.stage, record.node) == (stage, nodeid):
+            return
+    raise AssertionError(f"no step for {stage} on node {nodeid}")
 
 
 def step_to_ok(tour: Tour) -> None:
@@ -99,7 +111,7 @@ def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queu
     tour.act(STALL)
     blocked = step_to(tour, State.PMXCFS_BLOCKED)
     assert "config.db-wal" in blocked.headline[0]
-    assert all("hangs" in picture and "fsync" not in picture for picture in blocked.pictures)
+    assert all(re.search("━ .*writ.* ━", picture) and "fsync" not in picture for picture in blocked.pictures)
     step_to(tour, StepKind.UNAFFECTED_TOKEN)
     assert read_scene(tour).nodes[3].has_turn
     step_to(tour, State.WATCHDOG_OVERDUE)
@@ -153,6 +165,10 @@ def test_resync_compares_versions_chooses_a_leader_and_sends_the_value(count: in
     leader = 2 if away == 1 else 1
     assert stages == [([], False, OLD), ([leader], False, OLD), ([leader], True, OLD), ([leader], False, NEW)]
 
+    write(tour, 3)
+    assert not any(node.version for node in read_scene(tour).nodes.values()), "the announced versions are outdated"
+    assert read_scene(tour).trail[0].text.endswith("on C")
+
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("process", "state"), [("pmxcfs", State.PMXCFS_SYNCING), ("corosync", State.COROSYNC_BLOCKED)])
@@ -181,6 +197,8 @@ def test_trail_follows_the_write_that_the_step_is_about() -> None:
             writer = "AB"[state.writes[state.write_step.write].node - 1]
             assert read_scene(tour).trail[0].text.endswith(writer)
             writers.add(writer)
+        elif state.nodes[state.token.node].queue:
+            assert read_scene(tour).trail[0].text.endswith("AB"[state.token.node - 1])
     assert writers == {"A", "B"}
 
 
@@ -216,6 +234,9 @@ def test_recording_shows_no_value_in_a_blocked_pmxcfs_and_no_page_cache() -> Non
     frame = step_to(tour, State.PMXCFS_SYNCING)
     assert [bool(node.values.memory) for node in read_scene(tour).nodes.values()] == [True, True, False]
     assert all("waits for" in picture and "cache" not in picture for picture in frame.pictures)
+    for picture in step_to(tour, State.WATCHDOG_OVERDUE).pictures + step_to(tour, State.WATCHDOG_OVERDUE).pictures:
+        trail = picture.rstrip().splitlines()[-1]
+        assert "pve" in trail.rpartition("…")[2], "an omission must not hide whose watchdog it is"
     step_to(tour, State.FENCED)
     assert not read_scene(tour).nodes[3].values.memory
 
@@ -227,3 +248,107 @@ def test_trail_of_a_failed_write_ends_with_the_failure() -> None:
     step_to_ok(tour)
     *stages, last = read_scene(tour).trail
     assert last.severity is Severity.FAULT and len(stages) > 1
+
+
+def test_trail_of_a_flush_does_not_end_with_the_earlier_failure_of_the_client() -> None:
+    tour = start(Picture.CARDS, ha=False)
+    write(tour, 1)
+    step_to_stage(tour, WriteStage.CACHED, 1)
+    tour.act(do.CutPower(node=1))
+    step_to_stage(tour, WriteStage.DURABLE, 3)
+    assert read_scene(tour).trail[-1].severity is Severity.HEALTHY
+
+
+def test_lost_token_is_not_said_to_move_during_a_stall() -> None:
+    tour = start(Picture.CARDS)
+    tour.act(STALL)
+    step_to(tour, StepKind.UNAFFECTED_TOKEN)
+    tour.act(do.DropToken())
+    assert not any("keeps moving" in picture for picture in step_to(tour, State.TOKEN_LOST).pictures)
+
+
+@pytest.mark.slow
+def test_different_versions_do_not_hide_a_stalled_synchronization() -> None:
+    tour = start(Picture.CARDS)
+    tour.act(do.InjectDiskFault(node=3, fault="stuck"))
+    step_to(tour, State.WATCHDOG_OVERDUE)
+    write(tour, 1)
+    tour.forward()
+    tour.act(do.KillProcess(node=2, process="pmxcfs"))
+    step_to(tour, State.PMXCFS_SYNCING)
+    tour.forward()
+    assert all(picture.count("pmxcfs on C") == 2 for picture in tour.frames[-1].pictures)
+    tour.session.advance(SECOND)
+    assert "disk" in read_scene(tour).trail[0].text
+
+    write(tour, 2)
+    step_to_stage(tour, WriteStage.DELIVERED, 3)
+    assert "other nodes" not in " ".join(tour.frames[-1].headline), "they do wait for C now"
+
+
+@pytest.mark.slow
+def test_values_stay_visible_while_a_node_recovers_from_a_stall() -> None:
+    tour = start(Picture.CARDS, host_model="article")
+    tour.act(do.StallDisk(node=3, duration=Duration(2 * SECOND)))
+    tour.finish(15)
+    assert all(OLD in picture for frame in tour.frames for picture in frame.pictures)
+
+
+@pytest.mark.slow
+def test_trail_of_a_rejoin_follows_the_return_of_the_node() -> None:
+    tour = Tour(Stepper(find_recording("lost-write").open_session(), PICTURE_LAYERS[Picture.CARDS]))
+    step_to(tour, State.REMOVED)
+    assert step_to(tour, State.REMOVED).step.kind is StepKind.ENDS
+    assert [crumb.severity for crumb in read_scene(tour).trail[-2:]] == [Severity.HEALTHY] * 2
+
+
+def test_pmxcfs_that_is_stopping_has_no_value() -> None:
+    tour = start(Picture.CARDS)
+    write(tour, 1)
+    step_to_ok(tour)
+    tour.forward()
+    tour.act(do.RestartService(node=3, process="pmxcfs"))
+    step_to(tour, State.PMXCFS_DOWN)
+    assert not read_scene(tour).nodes[3].values.memory
+
+
+@pytest.mark.slow
+def test_late_fsync_is_shown_only_on_its_own_node() -> None:
+    tour = start(Picture.CARDS, host_model="article", ha=False)
+    tour.act(STALL)
+    write(tour, 1)
+    step_to_stage(tour, WriteStage.DURABLE, 3)
+    assert [node.disk.detail.kind == "durable" for node in read_scene(tour).nodes.values()] == [False, False, True]
+
+
+@pytest.mark.slow
+def test_write_counts_as_durable_as_soon_as_the_disk_row_has_it() -> None:
+    tour = start(Picture.CARDS, ha=False, fault=("restart_service node=3 at=17s",))
+    write(tour, 1)
+    step_to_ok(tour)
+    tour.forward()
+    tour.act(do.StallDisk(node=3, duration=Duration(90 * SECOND)))
+    for _ in range(14):
+        tour.session.advance(10 * SECOND)
+        (change,) = tour.session.cursor.state.writes[1].changes
+        assert (3 in change.durable) == (read_values(tour, 3)[-1] == NEW)
+
+
+@pytest.mark.slow
+def test_failed_pmxcfs_does_not_remove_the_steps_of_the_other_nodes() -> None:
+    tour = start(Picture.CARDS)
+    tour.act(do.InjectDiskFault(node=3, fault="full"))
+    step_to(tour, State.PMXCFS_FAILED)
+    write(tour, 1)
+    step_to_stage(tour, WriteStage.CACHED, 2)
+
+
+@pytest.mark.slow
+def test_phone_shows_the_values_while_they_differ() -> None:
+    tour = start(Picture.CARDS)
+    tour.act(do.CutLinks(nodes=(3,)))
+    step_to(tour, State.WATCHDOG_OVERDUE)
+    write(tour, 1)
+    step_to_ok(tour)
+    lines = map("".join, draw_scene(read_scene(tour), 45, 25)._characters)
+    assert any(" C " in line and OLD in line for line in lines)

@@ -66,6 +66,7 @@ def iter_moments(story: str, model: HostModel) -> Iterator[Simulation]:
     events = (event for event in start(story, model, last_s).timeline if event.time_ns >= at(first_s))
     times_ns = sorted({event.time_ns for event in events if event.node == NODE and isinstance(event.body, kinds)})
     assert times_ns
+    assert story != "write" or len(times_ns) <= MAX_MOMENTS, "a plain write is interrupted at every event"
     for time_ns in (times_ns[0] - 1, *times_ns[:MAX_MOMENTS]):
         session = start(story, model, 0)
         session.advance(time_ns)

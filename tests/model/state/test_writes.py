@@ -64,7 +64,7 @@ def test_syncing_wal_header_makes_no_change_durable():
         assert [sorted(change.durable) for change in cursor.state.writes[1].changes] == [durable] * 3
 
 
-def test_node_that_was_offline_during_a_write_has_not_lost_it():
+def test_write_that_an_offline_node_missed_is_not_lost():
     cursor = Cursor(timeline := simulate_demo("6-left-behind"))
     cursor.move_to(len(timeline) - 1)
     change = cursor.state.writes[1].changes[-1]

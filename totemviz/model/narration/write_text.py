@@ -103,7 +103,7 @@ def _describe_delivery(step: _Step) -> list[str]:
     delivered = f"corosync on {step.place} delivers message {step.change.seq} to pmxcfs."
     if find_stall(step.state.spans, step.node.info.nodeid, Part.PMXCFS):
         queued = f"Message {step.change.seq} reaches {step.place}, but pmxcfs there isn't responding."
-        return [queued, "The message waits in a queue. The other nodes don't wait for it."]
+        return [queued, "The message waits in a queue until pmxcfs reads it."]
     if ProtocolRule.TOTAL_ORDER in step.state.missing_rules:
         return [delivered, "The rule of total order is off, so each node delivers messages as they arrive."]
     if step.is_at_origin:

@@ -174,11 +174,13 @@ class ClusterData:
     def find_file_sync(self, nodeid: int, now_ns: int) -> FileSync | None:
         """Return the synchronization of /etc/pve in which a node takes part, or None if there is nothing to catch up.
 
-        A synchronization also counts for a moment after its end, because it is often over within a millisecond.
+        A synchronization is often over within a millisecond, so it also counts for a moment after its end, unless
+        another action follows.
         """
         node = self.nodes[nodeid]
         sync = self.file_syncs.get(node.ring_id) if node.ring_id and node.state == OPERATIONAL else None
-        if sync is None or nodeid not in sync.participants or 0 <= sync.finished_ns < now_ns - RECENT_SYNC_NS:
+        since_ns = max(now_ns - RECENT_SYNC_NS, self.last_intervention_ns)
+        if sync is None or nodeid not in sync.participants or 0 <= sync.finished_ns < since_ns:
             return None
         if self.is_simulated and not all(self.nodes[each].pmxcfs_alive for each in sync.participants):
             return None

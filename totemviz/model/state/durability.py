@@ -44,7 +44,11 @@ def find_current_write(state: ClusterData) -> WriteProgress | None:
     if state.write_step is not None:
         return state.writes[state.write_step.write]
     latest = islice(reversed(state.writes.values()), _MAX_FOLLOWED_WRITES)
-    return max(latest, key=lambda write: (write.finished_ns < 0, write.finished_ns), default=None)
+
+    def rank(write: WriteProgress) -> tuple[int, ...]:
+        return write.finished_ns < 0, write.finished_ns, write.node == state.token.node
+
+    return max(latest, key=rank, default=None)
 
 
 def list_followed_writes(state: ClusterData, *, awaits_flush: bool = False) -> list[WriteProgress]:

@@ -69,7 +69,7 @@ class FileSync(NamedTuple):
 
     @property
     def is_retry(self) -> bool:
-        """Whether all outdated nodes have failed to adopt the leader's tree before, as with a full disk."""
+        """Whether every outdated node has already failed a resync, for example because its disk is full."""
         return bool(self.outdated_versions) and self.outdated_versions <= self.earlier_outdated
 
     @property

@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import islice
 from typing import NamedTuple
 
+from totemviz.events.status import Part, State
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue
 from totemviz.model.state.watched_values import read_from_tree, read_watched_value
@@ -43,6 +44,8 @@ def read_places(state: ClusterData, nodeid: int, line: WatchedLine) -> Places:
     disk = read_from_tree(state, state.databases.on_disk.get(nodeid), line)
     if not state.is_simulated:
         return Places(memory, cache, disk)
+    if state.spans.get_state(nodeid, Part.PMXCFS) is State.PMXCFS_DOWN:  # The process might still be exiting.
+        memory = WatchedValue(Presence.UNKNOWN)
     node = state.nodes[nodeid]
     is_committing = node.fsync_since_ns >= 0 and not node.only_wal_header_written
     if node.dcdb_mode == "UPDATE" and is_committing:  # pmxcfs reports the leader's tree only after the fsync.

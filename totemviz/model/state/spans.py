@@ -152,7 +152,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
         return self.get_duration_ns(now_ns) >= self.row.after
 
     def is_triggered_by(self, cause: Span) -> bool:
-        """Return whether a cause has only set off this span, so that its end doesn't help this span to end."""
+        """Return whether `cause` only triggered this span. The end of a trigger doesn't end the span."""
         is_trigger = any(state is cause.state for _, state in self.row.trigger_changes)
         return is_trigger and cause.node not in self.status.peers
 
@@ -322,7 +322,7 @@ class SpanLog:
         return replace(span, causes=_list_ids([*causes, *steps]))
 
     def _find_triggers(self, span: Span) -> list[Span]:
-        """Return the spans without which the causes of `span` would have had no effect yet."""
+        """Return the spans that triggered `span`, such as a restart while a disk hangs."""
         earliest_ns = span.start_ns - span.row.lookback
         matches = self.find_matches(span, span.row.trigger_changes, earliest_ns)
         changes = [match for match in matches if _locate_last_change(match)[0] >= earliest_ns]

@@ -80,16 +80,13 @@ def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWritt
     if not any(name.endswith("-wal") for name in body.files):
         return
     node = state.get_or_add_node(event)
-    is_still_writing = node.version > node.committed_version and node.dcdb_mode != "ERROR"
-    if is_still_writing:
-        node.durable_version = node.committed_version
-    else:
-        _mark_durable(state, event, node)
+    node.durable_version = node.committed_version  # SQLite might still be writing a later change.
+    state.write_tracker.record_synced(event, node.durable_version)
 
 
 def _mark_durable(state: ClusterData, event: ev.Event, node: NodeSnapshot) -> None:
     node.durable_version = node.committed_version if node.dcdb_mode == "ERROR" else node.version
-    state.write_tracker.record_synced(event)
+    state.write_tracker.record_synced(event, node.durable_version)
 
 
 # The disk

@@ -365,13 +365,19 @@ class WriteTracker:
 
     def record_commit_failed(self, event: ev.Event, committed_version: int) -> None:
         """Record that no flush can make the operations after `committed_version` durable on the event's node."""
-        unsynced = self._refs.get(("unsynced", event.node), ())
-        committed = (
-            (number, index)
-            for number, index in unsynced
-            if self.writes[number].changes[index].get_version(event.node) <= committed_version
-        )
+        committed, _ = self._split_unsynced(event.node, committed_version)
         self._set_refs(tuple(committed), "unsynced", event.node)
+
+    def _split_unsynced(self, nodeid: int, version: int) -> tuple[list[ChangeRef], list[ChangeRef]]:
+        """Return the operations that aren't on a node's disk yet: those up to `version`, and the later ones."""
+        covered = []
+        later = []
+        for number, index in self._refs.get(("unsynced", nodeid), ()):
+            if self.writes[number].changes[index].get_version(nodeid) <= version:
+                covered.append((number, index))
+            else:
+                later.append((number, index))
+        return covered, later
 
     def record_sync_started(self, event: ev.Event) -> None:
         """Record that an fsync has begun on the event's node, by setting `last_step` to the stage `SYNCING`.
@@ -430,11 +436,13 @@ class WriteTracker:
         unsynced = self._refs.get(("unsynced", node), ())
         self._set_refs(tuple(ref for ref in unsynced if ref[0] != number), "unsynced", node)
 
-    def record_synced(self, event: ev.Event) -> None:
-        """Record that all operations that the event's node has applied are now durable on its disk."""
-        for change in self._iter_mutable_changes("unsynced", event.node):
-            change.durable[event.node] = event.time_ns
-        self._record_stage(event, WriteStage.DURABLE, self._refs.pop(("unsynced", event.node), None))
+    def record_synced(self, event: ev.Event, version: int) -> None:
+        """Record that the operations up to a version of /etc/pve are now durable on the disk of the event's node."""
+        durable, later = self._split_unsynced(event.node, version)
+        for number, index in durable:
+            self._get_mutable_write(number).changes[index].durable[event.node] = event.time_ns
+        self._set_refs(tuple(later), "unsynced", event.node)
+        self._record_stage(event, WriteStage.DURABLE, durable)
 
     def on_fuse_reply(self, event: ev.Event, body: pmxcfs.FuseReply) -> None:
         """Record the result that pmxcfs returned to the client, unless the operation already has a result."""

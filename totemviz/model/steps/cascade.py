@@ -126,7 +126,7 @@ class Cascade:
         self._append(Step(moment, StepKind.ACTION, (action,)))
 
     def _postpone_effects(self, now_ns: int) -> None:
-        """Take back the cascade links since the last action, so that an action on several nodes is one step."""
+        """Postpone the effects of the previous action, so that an action on several nodes is one step."""
         while self.links and self.links[-1].moment.time_ns == now_ns and self.links[-1].kind is not StepKind.ACTION:
             link = self.links.pop()
             self._waves.insert(0, Wave(link.kind, list(link.spans), is_closed=True))

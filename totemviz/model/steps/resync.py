@@ -118,4 +118,5 @@ def _describe_updates(state: ClusterState, sync: FileSync) -> list[str]:
     if line is not None and line.file_name in sync.updates:
         value = format_value(read_watched_value(state, sync.leader))
         return [f"They include {line.file_name}, with {value}." if value else f"They include {line.file_name}."]
-    return [f"They include {join_with_and(sync.updates[:2])}."]
+    names = list(dict.fromkeys(sync.updates))  # Files in different directories can have the same name.
+    return [f"They include {join_with_and(names[:2])}."]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
-from itertools import islice, pairwise
+from itertools import groupby, islice, pairwise
 from typing import NamedTuple
 
 from totemviz.events.actions import apply_to_nodes, describe_action_card, get_action_row
@@ -22,7 +22,7 @@ from totemviz.model.state.file_sync import FileSync
 from totemviz.model.state.node import FORMING_STATES
 from totemviz.model.state.periods import list_periods
 from totemviz.model.state.spans import Span
-from totemviz.model.state.writes import FileOperationProgress, WriteProgress
+from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.step import Step, StepKind
@@ -61,17 +61,22 @@ def list_trail(state: ClusterState, now_ns: int, focus: Focus, step: Step | None
         return []
     trail = _Trail(state, now_ns)
     link = next((each for each in islice(links, _MAX_SEARCHED_LINKS) if _has_entry(each)), None)
-    if step is not None and step.spans:
+    if step is None:
+        return trail.trace_trouble(link, is_between_steps=True) or trail.trace_resync(focus) or trail.trace_write(focus)
+    if step.spans:
         return trail.trace_link(step)
-    if step is not None and step.kind is StepKind.OUTCOME:
-        return trail.trace_outcome(step) or trail.trace_write(focus)
-    if step is not None and step.kind is StepKind.UNAFFECTED_TOKEN:
-        return [*trail.trace_link(link), Crumb("the token keeps moving")]
-    if step is not None and step.kind is StepKind.MEMBERSHIP:
-        return trail.trace_phase(link)
-    is_write_step = step is not None and (step.kind is StepKind.WRITE or bool(list_followed_writes(state)))
-    causes = [] if is_write_step else trail.trace_trouble(link, is_between_steps=step is None)
-    return trail.trace_resync(focus) or causes or trail.trace_write(focus)
+    match step.kind:
+        case StepKind.OUTCOME:
+            return trail.trace_outcome(step) or trail.trace_write(focus)
+        case StepKind.UNAFFECTED_TOKEN:
+            return [*trail.trace_link(link), Crumb("the token keeps moving")]
+        case StepKind.MEMBERSHIP:
+            return trail.trace_phase(link)
+        case StepKind.SYNC:
+            return trail.trace_resync(focus)
+    if step.kind is StepKind.WRITE or list_followed_writes(state):
+        return trail.trace_write(focus)
+    return trail.trace_trouble(link, is_between_steps=False) or trail.trace_write(focus)
 
 
 def _has_entry(link: Step) -> bool:
@@ -163,7 +168,8 @@ class _Trail:
             if other := self._describe_other_root(cause, effect):
                 crumbs[-1] = crumbs[-1]._replace(other_root=other)
             crumbs.append(self._describe(effect, 0 if other else cause.spans[0].node))
-        return [crumb for crumb in crumbs if crumb.text]
+        # A state can follow from an earlier period of the same state.
+        return [next(repeats) for text, repeats in groupby(crumbs, lambda crumb: crumb.text) if text]
 
     def _find_cause(self, change: _Change) -> _Change | None:
         """Return the most direct cause of a change. A recovery without a cause follows its own start."""
@@ -174,9 +180,14 @@ class _Trail:
             return None if main is None else _Change([cause for cause in direct if _is_alike(cause, main)])
         if span.ended_by:
             return _Change([self._spans[span.ended_by[-1]]])
-        causes = (cause for cause in self._list_causes(span) if not span.is_triggered_by(cause))
-        recovered = [cause for cause in causes if cause.has_recovered and (cause.end_id or 0) < (span.end_id or 0)]
+        recovered = self._list_recovered_causes(span)
         return _Change(recovered[-1:], is_end=True) if recovered else _Change(change.spans)
+
+    def _list_recovered_causes(self, span: Span) -> list[Span]:
+        """Return the causes that recovered before a span ended, if the trail can show that recovery or its reason."""
+        causes = (cause for cause in self._list_causes(span) if not span.is_triggered_by(cause))
+        recovered = (cause for cause in causes if cause.has_recovered and (cause.end_id or 0) < (span.end_id or 0))
+        return [each for each in recovered if each.row.end_card or each.ended_by or self._list_recovered_causes(each)]
 
     def _list_causes(self, span: Span) -> list[Span]:
         """Return the causes of a span, ending with the most direct one, which is usually the latest."""
@@ -240,19 +251,26 @@ class _Trail:
         if any(lost.write == write.write for lost in self._state.files.lost_writes):
             yield from (Crumb("OK"), Crumb("lost", Severity.FAULT))
             return
-        yield from self._iter_progress(write)
-        if write.failed:
+        yield from self._iter_sending(write)
+        # A change can still reach the other nodes and their disks after its client has failed.
+        record = self._state.write_step
+        is_advancing = record is not None and record.stage is not WriteStage.FINISHED
+        if write.failed and not is_advancing:
             yield Crumb("the client gets no OK", Severity.FAULT)
+        else:
+            yield from self._iter_storing(write)
 
-    def _iter_progress(self, write: WriteProgress) -> Iterator[Crumb]:
-        if any((change.result or 0) < 0 and change.applied for change in write.changes):  # pmxcfs has rejected it.
-            return
+    def _iter_sending(self, write: WriteProgress) -> Iterator[Crumb]:
         for change in write.changes[-1:]:
             if change.seq >= 0:
                 yield Crumb("multicast")
                 yield from self._iter_loss(change)
             elif change.is_queued and not write.failed:
                 yield Crumb("send queue")
+
+    def _iter_storing(self, write: WriteProgress) -> Iterator[Crumb]:
+        if any((change.result or 0) < 0 and change.applied for change in write.changes):  # pmxcfs has rejected it.
+            return
         for change in write.list_effective_changes()[-1:]:
             nodes = self._state.nodes
             if in_ram := sorted(nodeid for nodeid in change.applied if not nodes[nodeid].is_powered_off):

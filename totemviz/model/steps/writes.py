@@ -90,5 +90,5 @@ def _is_stored_by_others(state: ClusterState, write: WriteProgress, change: File
 
 def _has_all_members(state: ClusterState, nodeid: int, done: Collection[int]) -> bool:
     """Return whether `done` contains every member of the node's ring whose pmxcfs can make progress."""
-    running = (member for member in state.nodes[nodeid].members if state.nodes[member].pmxcfs_alive)
+    running = (member for member in state.nodes[nodeid].members if state.nodes[member].replicates_files)
     return all(member in done or find_stall(state.spans, member, Part.PMXCFS) for member in running)

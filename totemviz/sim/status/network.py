@@ -18,7 +18,7 @@ SLOW_LINK_NS = MS
 """The minimum one-way delay at which a link is reported as slow."""
 
 LONG_TOKEN_TIMEOUT_MS = 5000
-"""From this token timeout on, knet needs about 3 s or more to use a repaired link, which is always reported."""
+"""With a token timeout at least this long, knet takes about 3 s or more to reuse a link, so the delay is reported."""
 
 
 class NetworkReporter(Reporter):

@@ -115,11 +115,15 @@ def _draw_focus_card(
 
 
 def _choose_columns(labels: dict[Column, dict[int, Label]], width: int) -> list[Column]:
-    """Return the columns that fit in `width` cells. The first column has priority, followed by those with problems."""
+    """Return the columns that fit in `width` cells.
+
+    The first column has priority. Next are the columns with a problem, or with a change that only some nodes have.
+    """
 
     def rank(column: Column) -> tuple[bool, bool, int]:
         is_calm = all(label.tone is not Tone.PROBLEM for label in labels[column].values())
-        return column.rank > 0, is_calm, column.rank
+        is_uniform = len({label.solid for label in labels[column].values()}) == 1
+        return column.rank > 0, is_calm and is_uniform, column.rank
 
     kept = []
     for column in sorted(labels, key=rank):

@@ -11,7 +11,6 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import NO_ARU
 from totemviz.model.state.node import FORMING_STATES, DaemonState, NodeSnapshot
 from totemviz.model.state.rings import RingGroup, RingStatus
-from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.timers import find_timeout
 from totemviz.model.state.token import TokenPosition
 from totemviz.model.steps.layers import Layer
@@ -221,10 +220,7 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
         yield votes
     if Layer.WINDOW in layers and ring.token is not None:
         yield _label_window(state, ring, ring.token.fcc)
-    has_blocked_pmxcfs = any(find_stall(state.spans, nodeid, Part.PMXCFS) for nodeid in ring.nodeids)
-    if has_blocked_pmxcfs and ring.position is not None and not (is_stalled or state.is_article_model):
-        yield create_label("ring", Tone.TOKEN, "the token keeps moving", "token moves", term="ring")
-    elif ring.might_have_more_nodes:
+    if ring.might_have_more_nodes:
         yield create_label("ring", Tone.TOKEN, "the ring might have more nodes", "members unknown", term="ring")
     elif not (is_split and votes):
         yield create_label("ring", Tone.TOKEN, "logical ring", "ring", term="ring")

@@ -117,7 +117,7 @@ class CardLayout:
 
     @property
     def network_y(self) -> int:
-        """The screen row of the network. If it has no room, it shares the row in which the ring returns."""
+        """The screen row of the network. If space is short, the network shares the ring's bottom row."""
         return self.plan.rows.get(LayoutRow.NETWORK, self.plan.rows[LayoutRow.RETURN])
 
 

@@ -30,6 +30,8 @@ def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
         if node.link and not is_drawn_as_split:
             text = node.link.fit(layout.plan.width - 2)
             x = layout.find_middle(node.nodeid) - cell_len(text) // 2
+            if y < layout.plan.bottom:  # Otherwise, a part of the token's label would remain.
+                canvas.fill(Region(layout.columns[node.nodeid], y, layout.plan.width, 1), Tone.CARD)
             canvas.put(x - 1, y, f" {text} ", node.link.tone, bold=True)
             canvas.hotspots.append(node.link.create_hotspot(Region(x, y, cell_len(text), 1)))
 

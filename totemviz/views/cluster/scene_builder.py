@@ -13,6 +13,7 @@ from totemviz.model.state.durability import find_current_write
 from totemviz.model.state.guarantees import Guarantee, Verdict, check_guarantees
 from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
 from totemviz.model.state.rings import RingGroup, RingStatus, group_rings
+from totemviz.model.state.spans import Span
 from totemviz.model.state.watched_line import WatchedLine
 from totemviz.model.state.watched_values import choose_lost_line, find_watched_line
 from totemviz.model.state.writes import WriteProgress
@@ -23,6 +24,7 @@ from totemviz.model.steps.trail import Crumb, list_trail
 from totemviz.protocols.totem.states import COMMIT, RECOVERY
 from totemviz.session.pictures import choose_opening_picture
 from totemviz.session.session import Session
+from totemviz.session.simulation import DISK_FAULT_ACTIONS
 from totemviz.units import MS
 from totemviz.views.cluster import ha_labels, network_labels, version_labels
 from totemviz.views.cluster.corosync_labels import (
@@ -123,9 +125,14 @@ class _SceneBuilder:
         self._has_ha_trouble = not troubled.isdisjoint(_HA_PARTS)
         # Without a write, the values don't explain a fault. Only a fault of a disk or of pmxcfs needs their places.
         self._is_about_fault = bool(troubled) and state.files.watched is None and not self._is_lesson
-        self._shows_storage = not self._is_about_fault or not troubled.isdisjoint(_STORAGE_PARTS)
+        self._shows_storage = not self._is_about_fault or any(map(self._concerns_storage, self._problems))
         displayed_line = self._watched if Layer.FILE in layers and self._shows_storage else None
         self._values = ValueLabels(state, displayed_line, self._guarantees[Guarantee.SAME_FILES])
+
+    def _concerns_storage(self, problem: Span) -> bool:
+        """Return whether a problem is in pmxcfs or a disk, or began with a disk fault."""
+        actions = {self._state.spans[root].status.name for root in problem.roots}
+        return problem.status.part in _STORAGE_PARTS or not actions.isdisjoint(DISK_FAULT_ACTIONS)
 
     def build(self) -> ClusterScene:
         state = self._state
@@ -246,7 +253,7 @@ class _SceneBuilder:
         return ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.FAINT) if is_wanted else NO_LABEL
 
     def _label_fuse(self, write: WriteLabels, statuses: StatusLabels) -> Label:
-        """Return the call of a visible client, or what the visible rows above pmxcfs are waiting for."""
+        """Return the label for the FUSE row, which shows the client's call or the reason that a write waits."""
         waiting = [Part.LOCK, Part.WATCHDOG] if Layer.LOCK in self._layers else []
         call = write.label_fuse() if Layer.CLIENT in self._layers else NO_LABEL
         wait = statuses.label_wait("▼", [Part.CLIENT, *waiting], _WRITE_PATH)

@@ -80,7 +80,7 @@ class StatusLabels:
         return NO_LABEL if span is None else label_span(self._state, span, self._now_ns)
 
     def label_wait_for_peers(self) -> Label:
-        """Return a label if the node can't finish forming a membership because of particular nodes."""
+        """Return a label that names the nodes that are blocking a new membership, or `NO_LABEL`."""
         span = self._state.spans.get_current(self._nodeid, Part.TOKEN)
         if span is None or span.state is not State.FORMING or not span.status.peers:
             return NO_LABEL

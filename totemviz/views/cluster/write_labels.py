@@ -76,8 +76,10 @@ class WriteLabels:
             return None
         if step.node == self._nodeid:
             return step.stage
-        is_durable = step.stage is WriteStage.DURABLE and self._nodeid in self._write.changes[step.change].durable
-        return step.stage if is_durable else None
+        if step.stage is not WriteStage.DURABLE:
+            return None
+        durable_ns = self._write.changes[step.change].durable.get(self._nodeid)
+        return step.stage if durable_ns is not None and self._is_recent(durable_ns) else None
 
     def _find_own_write(self) -> WriteProgress | None:
         """Return this node's latest write if it is pending, recent, or lost, or if nothing has happened since."""
@@ -153,8 +155,8 @@ class WriteLabels:
         calls = _SQLITE_CALLS[is_syncing, node.last_wrote_wal]
         if span := statuses.find_wait_for_disk():
             calls = calls if span.status.part is Part.PMXCFS else ("ring ID write", "write")
-            wordings = (f"{call} hangs" for call in (span.status.detail, *calls))
-            return create_label("call_hangs", Tone.PROBLEM, *wordings, "hangs")
+            wordings = (f"{call} waits" for call in (span.status.detail, *calls))
+            return create_label("call_waits", Tone.PROBLEM, *wordings, "waits")
         if is_syncing:
             calls = ("log header fsync", "fsync") if node.only_wal_header_written else calls
             return create_label("fsync", Tone.DATA, *calls, solid=self._stage is WriteStage.SYNCING).add_prefix("▼ ")

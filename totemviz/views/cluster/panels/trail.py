@@ -21,12 +21,14 @@ _TONES = {Severity.FAULT: Tone.PROBLEM, Severity.WARNING: Tone.PROBLEM, Severity
 
 def _iter_shortenings(trail: Sequence[Crumb]) -> Iterator[list[str]]:
     """Yield the texts of a trail, and then ever shorter forms. The roots and the latest entry are kept the longest."""
-    yield [_join(crumb.text, crumb.other_root) for crumb in trail]
+    full_texts = [_join(crumb.text, crumb.other_root) for crumb in trail]
+    yield full_texts
     texts = [_join(crumb.short_text or crumb.text, crumb.other_root) for crumb in trail]
     yield texts
     for start in range(2, len(trail)):
-        yield [_join(trail[0].text, *(crumb.other_root for crumb in trail[:start])), "…", *texts[start:]]
-    yield [trail[0].text, "…", texts[-1]]
+        roots = _join(trail[0].text, *(crumb.other_root for crumb in trail[:start]))
+        yield [roots, "…", full_texts[start], *texts[start + 1 :]]  # The omitted entries might have named the node.
+    yield [trail[0].text, "…", full_texts[-1]]
 
 
 def _join(*causes: str) -> str:

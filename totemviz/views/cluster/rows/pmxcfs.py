@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from rich.cells import cell_len
 
+from totemviz.events.status import State
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.parts import BRANCH_INDENT, Card, CardRow, Column, Space
 from totemviz.views.cluster.rows.high_availability import draw_lock, is_client_active
@@ -70,7 +71,7 @@ def _draw_note(card: Card) -> None:
     state, activity, wait = card.node.pmxcfs
     own_state = NO_LABEL if _is_state_in_header(card) else state
     labels = (
-        own_state if own_state.is_highlight else NO_LABEL,
+        own_state if own_state.is_highlight or own_state.kind == State.PMXCFS_SYNCING else NO_LABEL,
         wait,
         card.node.version,
         card.node.value_notice,
