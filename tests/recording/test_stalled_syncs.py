@@ -19,7 +19,9 @@ from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.status import State
 from totemviz.model.state.spans import Span
 from totemviz.recording.input_files import InputOpener
+from totemviz.recording.inputs import Inputs
 from totemviz.report.renderers import render_json
+from totemviz.session.explain.incidents import RecordedIncidents
 from totemviz.session.explain.report import build_explain_report
 from totemviz.session.export.logfiles import format_log_line, iter_log_lines
 from totemviz.sim.world import World
@@ -43,6 +45,12 @@ def read_real_logs() -> list[str]:
 def find_nodes(state: State, *logs: str) -> set[int]:
     """Return the nodes that have been in a state according to some logs."""
     return {span.node for span in collect_spans(open_logs(*logs).merged.notable_events) if span.state is state}
+
+
+def name_nodes(state: State, inputs: Inputs) -> set[str]:
+    """Return the names of the nodes that have been in a state."""
+    cluster = RecordedIncidents(inputs.merged).state
+    return {cluster.nodes[span.node].info.name for span in cluster.spans if span.state is state}
 
 
 def list_waits(spans: list[Span]) -> list[tuple[int, tuple[int, ...]]]:
@@ -172,6 +180,12 @@ def record(case: Case, directory: Path) -> list[Span]:
     return [span for span in collect_spans(world.timeline) if span.state is State.PMXCFS_SYNCING]
 
 
+def record_logs(case: Case, directory: Path, pattern: str) -> Inputs:
+    """Simulate a case, and open the logs whose names match a pattern."""
+    record(case, directory)
+    return open_logs(*map(Path.read_text, sorted(directory.glob(pattern))))
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
 def test_simulated_files_show_who_waits_for_whom(case: Case, tmp_path: Path) -> None:
@@ -243,3 +257,12 @@ def test_later_retransmission_does_not_hide_a_stall(tmp_path: Path) -> None:
     record(Case(f"{hang(3, 2)}; repair_disk node=3 at=48s; {loss}", 3, end_s=62), tmp_path)
     captures = sorted(tmp_path.glob("*.pcapng"))
     assert {span.node for span in read_spans(captures, State.PMXCFS_BLOCKED)} == {3}
+
+
+DEAD_NODE = Case("pause node=3 process=pmxcfs duration=100s at=10s; power_loss node=2 at=15s", 3, end_s=100)
+
+
+@pytest.mark.slow
+def test_dead_node_is_not_taken_for_the_blocked_member(tmp_path: Path) -> None:
+    inputs = record_logs(DEAD_NODE, tmp_path, "pve[12].log")
+    assert name_nodes(State.PMXCFS_BLOCKED, inputs) == {"node 3"}

@@ -21,8 +21,8 @@ class Rule(Enum):
     HOST_ID = (
         "L1",
         "A host's node ID follows from the configuration, from the process ID of its pmxcfs, from a stop of its "
-        "corosync, or by elimination. If the number of nodes with logs equals the number of pmxcfs members, those "
-        "nodes are assumed to be the members.",
+        "corosync, or by elimination. If the number of nodes with logs equals the number of pmxcfs members, and no "
+        "other node has left, those nodes are assumed to be the members.",
         "`dfsm.c`, `totemsrp.c`",
     )
     MEMBERSHIP_LINES = (

@@ -97,7 +97,8 @@ def _find_logged_replicas(logs: Logs) -> dict[str, set[int]]:
     """
     hosts = {line.host for line in logs.iter_lines() if line.program in (COROSYNC, *PMXCFS_AND_HA)}
     replicas = set().union(*map(parse_process_nodes, logs.iter_lines()))
-    return dict.fromkeys(hosts, replicas) if len(replicas) == len(hosts) else {}
+    nodes = replicas.union(*map(_list_other_nodes, logs.iter_lines()))  # A log might be from a node that has left.
+    return dict.fromkeys(hosts, replicas) if len(hosts) == len(replicas) == len(nodes) else {}
 
 
 def _find_own_ids(line: LogLine) -> set[int]:
