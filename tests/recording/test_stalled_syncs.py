@@ -266,3 +266,10 @@ DEAD_NODE = Case("pause node=3 process=pmxcfs duration=100s at=10s; power_loss n
 def test_dead_node_is_not_taken_for_the_blocked_member(tmp_path: Path) -> None:
     inputs = record_logs(DEAD_NODE, tmp_path, "pve[12].log")
     assert name_nodes(State.PMXCFS_BLOCKED, inputs) == {"node 3"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("pattern", "removed"), [("pve1.log", "node 3"), ("pve[12].log", "pve3")])
+def test_healthy_node_that_ha_misses_is_not_reported_as_removed(pattern: str, removed: str, tmp_path: Path) -> None:
+    case = Case(f"{hang(3, 2)}; power_loss node=3 at=37s", 3, end_s=60)
+    assert name_nodes(State.REMOVED, record_logs(case, tmp_path, pattern)) == {removed}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from itertools import count
+from itertools import chain, count
 
 from totemviz.events.events import NodeInfo
 from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS_AND_HA
@@ -84,10 +84,20 @@ def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
         # A node lists itself as joined only in its first membership, in which it is alone.
         newcomers = (joined for joined, _ in map(parse_changes, lines) if len(joined) > 1)
         candidates[host] = set.intersection(*constraints).difference(*map(_list_other_nodes, lines), *newcomers)
-    for lines in logs.by_host.values():
-        for host, departed in _match_departures(lines):
-            candidates[host] = candidates.get(host) or departed
-    return candidates
+    return candidates | _identify_missed_hosts(logs, candidates)
+
+
+def _identify_missed_hosts(logs: Logs, known: dict[str, set[int]]) -> dict[str, set[int]]:
+    """Return the possible IDs of the hosts that HA mentions, except for those that have some in `known`.
+
+    HA can also miss a healthy node, so a departure identifies no host if too many hosts match it.
+    """
+    missed: dict[str, set[int]] = {}
+    for host, departed in chain.from_iterable(map(_match_departures, logs.by_host.values())):
+        if not known.get(host):
+            missed[host] = missed.get(host) or departed
+    matches = list(missed.values())
+    return {host: ids if matches.count(ids) <= len(ids) else set() for host, ids in missed.items()}
 
 
 def _find_logged_replicas(logs: Logs) -> dict[str, set[int]]:
