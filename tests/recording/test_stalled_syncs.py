@@ -115,6 +115,18 @@ def test_blocked_task_shows_that_the_end_is_overdue() -> None:
     assert find_nodes(State.PMXCFS_SYNCING, start + task) == {1}
 
 
+@pytest.mark.parametrize(
+    "later", ["pve-ha-lrm[5]: starting service vm:100", "pmxcfs[3880]: [dcdb] notice: all data is up to date"]
+)
+def test_excerpt_from_the_next_day_neither_shows_nor_hides_a_stall(later: str) -> None:
+    start = "".join(line for line in read_real_logs()[0].splitlines(keepends=True) if "pmxcfs[" in line)
+    task = "2027-01-01T23:48:00.0+00:00 pve1 kernel: INFO: task pvesh:77 blocked for more than 122 seconds.\n"
+    excerpt = f"2027-01-02T09:00:00.0+00:00 pve1 {later}\n"
+    assert not find_nodes(State.PMXCFS_SYNCING, start + excerpt)
+    spans = collect_spans(open_logs(start + task + excerpt).merged.notable_events)
+    assert [span.next_state for span in spans if span.state is State.PMXCFS_SYNCING] == [State.UNKNOWN]
+
+
 def test_member_is_not_blamed_while_messages_are_being_resent() -> None:
     resent = "2027-01-01T23:45:08.5+00:00 pve1 corosync[7]:   [TOTEM ] Retransmit List: 2a\n" * 5
     assert not find_nodes(State.PMXCFS_BLOCKED, resent, read_real_logs()[1])

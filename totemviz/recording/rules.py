@@ -79,7 +79,8 @@ class Rule(Enum):
         "If a related line shows that a pmxcfs synchronization hasn't ended within 5 s, and the ring has had no "
         "trouble, the synchronization has stalled. After 20 s, pmxcfs is blocked on the only member that isn't known "
         "to have received the request. If no request was logged, it is blocked on the member with the lowest ID, "
-        "provided that only this member didn't log the member list.",
+        "provided that only this member didn't log the member list. Lines after a gap of more than 10 minutes don't "
+        "count.",
         "`dfsm.c`, and the `one-disk-fences-all` recording",
     )
     PACKET_HEADERS = (

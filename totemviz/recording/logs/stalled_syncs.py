@@ -41,6 +41,8 @@ _STEPS = (LogEvent.PMXCFS_MEMBERS, LogEvent.PMXCFS_STATE_REQUESTED)
 """Each member logs these lines in the same words."""
 _MIN_HANG_NS = 20 * SECOND
 """A shorter round might be waiting for a slow ring, or for a token whose loss corosync hasn't logged yet."""
+_MAX_SILENCE_NS = 600 * SECOND
+"""After a longer time without a related line, the next line might belong to another excerpt."""
 _PROMPT_NS = MIN_STALL_NS - SECOND
 """How soon after a change a member must log the request. A blocked member logs it when it resumes."""
 
@@ -84,7 +86,13 @@ def _iter_syncs(lines: Iterable[LogLine]) -> Iterator[list[LogLine]]:
     """
     members: list[LogLine] = []
     sync: list[LogLine] = []
+    previous_ns = 0
     for line in lines:
+        if line.time_ns - previous_ns > _MAX_SILENCE_NS:
+            yield sync
+            members = []
+            sync = []
+        previous_ns = line.time_ns
         if line.event is LogEvent.PMXCFS_MEMBERS:
             members = [line]
         if line.text == DfsmMode.START_SYNC.text:
