@@ -285,3 +285,14 @@ def test_dead_node_is_not_taken_for_the_blocked_member(tmp_path: Path) -> None:
 def test_healthy_node_that_ha_misses_is_not_reported_as_removed(pattern: str, removed: str, tmp_path: Path) -> None:
     case = Case(f"{hang(3, 2)}; power_loss node=3 at=37s", 3, end_s=60)
     assert name_nodes(State.REMOVED, record_logs(case, tmp_path, pattern)) == {removed}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("delay_s", "blocked", "pattern"), [(3, 2, "pve[12].log"), (7, 1, "pve1.pcapng")])
+def test_member_that_has_answered_is_not_blamed(delay_s: int, blocked: int, pattern: str, tmp_path: Path) -> None:
+    late_answer = f"pause node=3 process=pmxcfs duration={delay_s}s at=19s"
+    block = f"pause node={blocked} process=pmxcfs duration=40s at=21s"
+    record(Case(f"{late_answer}; {RESTART}; {block}", blocked, end_s=70), tmp_path)
+    paths = sorted(tmp_path.glob(pattern))
+    assert {span.status.peers for span in read_spans(paths)} == {()}
+    assert {span.node for span in read_spans(paths, State.PMXCFS_BLOCKED)} <= {blocked}

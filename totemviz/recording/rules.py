@@ -80,7 +80,7 @@ class Rule(Enum):
         "trouble, the synchronization has stalled. After 20 s, pmxcfs is blocked on the only member that isn't known "
         "to have received the request. If no request was logged, it is blocked on the member with the lowest ID, "
         "provided that only this member didn't log the member list. Lines after a gap of more than 10 minutes don't "
-        "count.",
+        "count. No member is named if another node received all states more than 5 s earlier.",
         "`dfsm.c`, and the `one-disk-fences-all` recording",
     )
     PACKET_HEADERS = (
@@ -127,7 +127,8 @@ class Rule(Enum):
         "C8",
         "If a pmxcfs synchronization doesn't end within 5 s while the ring works, it has stalled. If only one "
         "member hasn't sent its state, pmxcfs on that node is blocked. If the request is missing, pmxcfs is blocked on "
-        "the member with the lowest ID, provided that the capture shows an earlier message from it.",
+        "the member with the lowest ID, provided that the capture shows an earlier message from it. No member is "
+        "named if the wait continues for 5 s after a late answer.",
         "`dfsm.c`, and the `one-disk-fences-all` recording",
     )
 

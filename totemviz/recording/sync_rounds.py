@@ -21,7 +21,7 @@ def infer_statuses(suspects: set[int], waiting: set[int], *, is_hang: bool = Tru
     Args:
         suspects: The IDs of the members that might be holding up the round.
         waiting: The members that are known to be waiting, unless they are suspects.
-        is_hang: Whether a slow ring is ruled out as the cause.
+        is_hang: Whether other causes, such as a slow ring, are ruled out.
 
     Returns:
         The statuses. They name a member only if nothing else might be the cause. There are none if no node is known to

@@ -125,7 +125,14 @@ def _read_round(attempt: _Round, logs: Logs, ids: Mapping[str, int]) -> dict[int
         suspects -= requester
     elif not requester <= suspects:
         return {}  # The request follows the member list immediately, so the input only lacks its line.
-    return infer_statuses(suspects, {ids[change.host]}, is_hang=attempt.is_hang)
+    is_hang = attempt.is_hang and not _has_finished_elsewhere(attempt, logs)
+    return infer_statuses(suspects, {ids[change.host]}, is_hang=is_hang)
+
+
+def _has_finished_elsewhere(attempt: _Round, logs: Logs) -> bool:
+    """Return whether another host received all states well before a round ended, so every member had answered."""
+    finishes = select_lines(filter(_is_related, logs.iter_lines()), LogEvent.PMXCFS_STATES_RECEIVED)
+    return any(attempt.change.time_ns < line.time_ns < attempt.end.time_ns - MIN_STALL_NS for line in finishes)
 
 
 def _report(sync: list[LogLine], statuses: dict[int, Status]) -> Iterator[LoggedEvent]:

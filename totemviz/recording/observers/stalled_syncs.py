@@ -41,6 +41,7 @@ class _Round(msgspec.Struct):
         members: The IDs of the members of the ring, except for those whose pmxcfs has left the group.
         senders: The members that are known to be in the group, because they have sent something to it.
         answered: The members that have taken part in the round in time.
+        late_answers_ns: The times of the answers that came too late.
         afterward: `OK` if the synchronization ends with this round, or else `UNKNOWN`.
     """
 
@@ -49,6 +50,7 @@ class _Round(msgspec.Struct):
     members: set[int]
     senders: set[int]
     answered: set[int] = set()
+    late_answers_ns: list[int] = []
     afterward: State = State.UNKNOWN
 
 
@@ -75,7 +77,9 @@ def _has_stalled(attempt: _Round, ring: ObservedRing, packets: _Packets, coverag
 
 
 def _report(attempt: _Round) -> Iterator[Inference]:
-    for node, status in infer_statuses(_find_suspects(attempt), attempt.senders).items():
+    resumed_ns = min(attempt.late_answers_ns, default=attempt.end_ns)
+    is_hang = attempt.end_ns - resumed_ns < MIN_STALL_NS  # Otherwise, the round also waited for something else.
+    for node, status in infer_statuses(_find_suspects(attempt), attempt.senders, is_hang=is_hang).items():
         yield Inference(attempt.start_ns, node, status, Rule.CAPTURED_SYNC)
         yield Inference(attempt.end_ns, node, Status(status.part, attempt.afterward), Rule.CAPTURED_SYNC)
 
@@ -110,6 +114,8 @@ def _read_rounds(ring: ObservedRing, packets: _Packets) -> list[_Round]:
         elif kind in _ANSWERS and time_ns - progress_ns < MIN_STALL_NS:  # In a slow ring, answers trickle in.
             current.answered.add(node)
             progress_ns = time_ns
+        elif kind in _ANSWERS:
+            current.late_answers_ns.append(time_ns)
     return rounds
 
 
