@@ -296,3 +296,17 @@ def test_member_that_has_answered_is_not_blamed(delay_s: int, blocked: int, patt
     paths = sorted(tmp_path.glob(pattern))
     assert {span.status.peers for span in read_spans(paths)} == {()}
     assert {span.node for span in read_spans(paths, State.PMXCFS_BLOCKED)} <= {blocked}
+
+
+SHORT_STALL = Case(f"{hang(3, 2)}; repair_disk node=3 at=35s", 3)
+COROSYNC_RESTART = Case(
+    "pause node=3 process=pmxcfs duration=40s at=10s; restart_service node=2 process=corosync at=15s", 3
+)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("case", "name"), [(SHORT_STALL, "pve2.log"), (COROSYNC_RESTART, "pve1.log")])
+def test_opening_does_not_repeat_its_first_clause(case: Case, name: str, tmp_path: Path) -> None:
+    incidents = RecordedIncidents(record_logs(case, tmp_path, name).merged)
+    first, rest = incidents.summarize(incidents.ranked[0]).lower().split(". ", 1)
+    assert first not in rest

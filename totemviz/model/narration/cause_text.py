@@ -18,8 +18,10 @@ SYMPTOMS = frozenset({State.TOKEN_TIMEOUT, State.HA_MISSING, State.AWAITING_LOCK
 """The states that are only symptoms of a failure. They aren't reported as causes, even at the start of a recording."""
 
 
-def list_causes(log: SpanLog, effects: Sequence[Span], phraser: Phraser, periods: Sequence[Span] = ()) -> list[str]:
-    """Return clauses for all root causes of `effects`, oldest first.
+def list_causes(
+    log: SpanLog, effects: Sequence[Span], phraser: Phraser, periods: Sequence[Span] = (), named: Sequence[Span] = ()
+) -> list[str]:
+    """Return clauses for all root causes of `effects`, oldest first, except for those that only repeat `named`.
 
     The list is empty if there are too many root causes, or if an effect has no meaningful cause. To include the
     duration of each fault, pass the result of `list_periods` as `periods`.
@@ -30,7 +32,13 @@ def list_causes(log: SpanLog, effects: Sequence[Span], phraser: Phraser, periods
     is_unexplained = not SYMPTOMS.isdisjoint(groups) or any(map(log.is_origin, effects))
     if is_unexplained or _is_failed_request(log, effects) or len(groups) > MAX_CAUSES:
         return []
-    return list(dict.fromkeys(_describe_roots(roots, phraser, periods) for roots in groups.values()))
+    news = (roots for roots in groups.values() if _collect_faults(roots) - _collect_faults(named))
+    return list(dict.fromkeys(_describe_roots(roots, phraser, periods) for roots in news))
+
+
+def _collect_faults(spans: Sequence[Span]) -> set[tuple[object, int]]:
+    """Return the (kind, node ID) of each span."""
+    return {(_classify(span), span.node) for span in spans}
 
 
 def _is_failed_request(log: SpanLog, effects: Sequence[Span]) -> bool:

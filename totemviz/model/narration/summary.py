@@ -51,7 +51,8 @@ def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[s
     hidden = _find_worst(periods, lambda period: period.row.is_hidden_cause, named)
     addition = _choose_addition(periods, worst, others, related)
     if hidden and _is_more_important(hidden, addition, worst):
-        news = [cause for cause in list_causes(log, hidden, phraser, periods) if cause not in causes]
+        named_roots = [log[root] for root in collect_roots(worst)] if causes else []
+        news = list_causes(log, hidden, phraser, periods, [*worst, *second, *named_roots])
         hidden_ids = {period.id for period in hidden}
         effects = _find_worst(periods, lambda period: not hidden_ids.isdisjoint(period.causes), named)
         clause = _describe_groups(phraser, hidden, effects)
@@ -106,7 +107,7 @@ def _select_related(periods: Sequence[Span], worst: Sequence[Span]) -> list[Span
 
 
 def _find_worst(periods: Sequence[Span], is_wanted: Callable[[Span], bool], named: Sequence[Span]) -> list[Span]:
-    """Return the wanted periods of the worst state that isn't among those of `named`, or else an empty list."""
+    """Return the matching periods with the worst state, ignoring the states in `named`."""
     named_states = {period.state for period in named}
     wanted = (period for period in periods if is_wanted(period) and period.state not in named_states)
     return next(iter(group_by_state(wanted)), [])
