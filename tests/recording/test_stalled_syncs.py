@@ -310,3 +310,9 @@ def test_opening_does_not_repeat_its_first_clause(case: Case, name: str, tmp_pat
     incidents = RecordedIncidents(record_logs(case, tmp_path, name).merged)
     first, rest = incidents.summarize(incidents.ranked[0]).lower().split(". ", 1)
     assert first not in rest
+
+
+@pytest.mark.slow
+def test_stall_has_a_hint_if_no_member_is_named(tmp_path: Path) -> None:
+    report = render_json(build_explain_report(record_logs(SHORT_STALL, tmp_path, "*.log")))
+    assert any("disk" in hint for hint in report["hints"])

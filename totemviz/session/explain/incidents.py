@@ -148,7 +148,7 @@ class RecordedIncidents:
         return [line for card in cards for line in self._find_lines(card)]
 
     def build_hints_section(self, incident: Incident) -> ReportSection:
-        """Return the "What to check next" section, with hints about the likely root causes of the worst step."""
+        """Return the "What to check next" section, with hints about the worst step's root causes and any stall."""
         worst = _find_worst_card(incident)
         firsts = [*_list_earlier_host_problems(incident), *(_list_roots(incident) or [worst])]
         if firsts[-1].span.state is State.TOKEN_TIMEOUT:  # The next step might show which node was missing.
@@ -159,7 +159,8 @@ class RecordedIncidents:
         hints: dict[str, str] = {}
         for card in _select_steps(incident):
             hint = card.span.row.hint
-            if hint and card in firsts:
+            is_stall = card.span.state is State.PMXCFS_SYNCING  # Its known cause might be only a harmless restart.
+            if hint and (card in firsts or is_stall):
                 hints.setdefault(hint, f"Step {card.number}: {self._phraser.fill(hint, card.spans)}")
         return make_bullet_section("What to check next", list(hints.values())[:_MAX_HINTS], "hints")
 
