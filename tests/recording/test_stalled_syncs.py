@@ -17,6 +17,7 @@ from tests.recording.wire_tap import WireTap, write_packets
 from tests.session.explain.reading import open_logs
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.status import State
+from totemviz.formatting import format_duration
 from totemviz.model.state.spans import Span
 from totemviz.recording.input_files import InputOpener
 from totemviz.recording.inputs import Inputs
@@ -316,3 +317,10 @@ def test_opening_does_not_repeat_its_first_clause(case: Case, name: str, tmp_pat
 def test_stall_has_a_hint_if_no_member_is_named(tmp_path: Path) -> None:
     report = render_json(build_explain_report(record_logs(SHORT_STALL, tmp_path, "*.log")))
     assert any("disk" in hint for hint in report["hints"])
+
+
+@pytest.mark.slow
+def test_reset_of_the_observer_does_not_end_a_lost_connection(tmp_path: Path) -> None:
+    inputs = record_logs(DEAD_NODE, tmp_path, "pve1.log")
+    (loss,) = (span for span in collect_spans(inputs.merged.notable_events) if span.state is State.KNET_DOWN)
+    assert format_duration(loss.get_duration_ns(loss.end_ns)) not in build_explain_report(inputs).headline

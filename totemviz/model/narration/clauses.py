@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Self
 
-from totemviz.events.status import State
+from totemviz.events.status import Part, State
 from totemviz.model.narration.formatting import add_notes, format_sentence, name_nodes
 from totemviz.model.narration.status_text import fill_wording
 from totemviz.model.state.cluster import ClusterState
@@ -60,7 +60,7 @@ class Phraser:
     def describe_past(self, group: Sequence[Span]) -> str:
         """Return a clause in the past tense. It has a duration only if every span's start and end are known."""
         row = group[0].row
-        if any(span.status.has_unknown_start or not self._has_known_end(span) for span in group):
+        if any(span.status.has_unknown_start or not self.has_known_end(span) for span in group):
             return self._fill_clause(row.past, group, duration="")
         return self._fill_clause(row.near_miss if all(span.is_near_miss for span in group) else row.past, group)
 
@@ -93,7 +93,10 @@ class Phraser:
         """Fill in a wording. Fall back to the state's name if a recording lacks one of the values."""
         return self.fill(wording, group, **overrides) or group[0].state.replace("_", " ")
 
-    def _has_known_end(self, span: Span) -> bool:
+    def has_known_end(self, span: Span) -> bool:
+        """Return whether the condition that a span describes is known to have ended with the span."""
+        if (span.status.part, span.next_state) == (Part.KNET, State.INACTIVE):
+            return False  # The node has only stopped watching its links.
         # A node that was separated and then counts as removed is still apart from the others.
         # Likewise, a link can still be down after a connection has been lost.
         open_ends = (None, State.UNKNOWN, State.REMOVED, State.KNET_DOWN, span.state)
