@@ -96,6 +96,14 @@ def test_hang_is_not_dated_at_the_restart() -> None:
     assert steps and all("already" in step for step in steps)
 
 
+def test_watchdog_is_not_given_as_a_cause_of_the_stall() -> None:
+    lines = sorted("".join(read_real_logs()).splitlines(keepends=True))
+    tail = "".join(line for line in lines if line >= "2027-01-01T23:45:07.928")
+    sentences = build_explain_report(open_logs(tail)).headline.split(". ")
+    (stall,) = (sentence for sentence in sentences if "synchronization" in sentence)
+    assert "watchdog" not in stall.partition("synchronization")[0]
+
+
 def test_lowest_id_is_not_blamed_for_a_request_that_was_filtered_out() -> None:
     lines = "".join(read_real_logs()).splitlines(keepends=True)
     excerpt = "".join(line for line in lines if re.search("members|syncron|watchdog", line))

@@ -44,7 +44,10 @@ def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[s
     related = _select_related(others, worst)
     second = next(iter(group_by_state(related)), [])
     sentences = [_describe_groups(phraser, worst, second)]
-    if causes := list_causes(log, worst, phraser, periods):
+    causes = list_causes(log, worst, phraser, periods)
+    if len(causes) > 1:
+        steps = _drop_partial_causes(steps, worst)
+    if causes:
         verb = "happened" if has_single_fault(log, periods) else "probably happened"
         sentences.append(f"this {verb} because {_explain(log, causes, steps, phraser)}")
     named = [*worst, *second, *(steps if causes else ())]
@@ -83,6 +86,16 @@ def _is_same_step(span: Span, period: Span) -> bool:
     """
     is_twin = (span.state, span.roots) == (period.state, period.roots) and abs(span.start_ns - period.start_ns) < SECOND
     return is_twin or is_part_of(span, period)
+
+
+def _drop_partial_causes(steps: Sequence[Span], worst: Sequence[Span]) -> list[Span]:
+    """Omit the hidden causes that follow from only some of the root causes of `worst`."""
+    kept = []
+    for group in group_by_state(steps):
+        has_all_roots = collect_roots(worst) <= collect_roots(group)
+        if has_all_roots or not group[0].row.is_hidden_cause:
+            kept += group
+    return kept
 
 
 def _list_other_effects(periods: Sequence[Span], worst: Sequence[Span], causes: Sequence[Span]) -> list[Span]:
