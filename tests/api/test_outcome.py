@@ -39,6 +39,14 @@ def test_a_removed_node_is_not_counted_as_quorate(fault: str, field: str) -> Non
 
 
 @pytest.mark.slow
+def test_a_node_whose_corosync_is_blocked_has_not_kept_quorum() -> None:
+    faults = ["disk_fault node=3 fault=stuck at=3s", "power_loss node=1 at=4s", "power_loss node=2 at=4s"]
+    outcome = totemviz.simulate(faults=faults, ha=False).advance("20s").outcome()
+    assert outcome.hanging == ("pve3",)
+    assert not outcome.kept_quorum
+
+
+@pytest.mark.slow
 def test_a_near_miss_is_reported_even_if_another_node_was_fenced() -> None:
     faults = ["partition nodes=3 at=5s", "pause node=2 process=pmxcfs duration=45s at=21s"]
     outcome = totemviz.simulate(faults=faults).advance("80s").outcome()

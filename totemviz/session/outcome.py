@@ -55,12 +55,13 @@ def _add_memberships(outcome: Outcome, state: ClusterState, started_ns: int) -> 
     partitions: dict[tuple[int, ...], list[str]] = {}
     kept_quorum = []
     supported = []
+    quorate = set(outcome.quorate) - set(outcome.hanging)  # A hung corosync can't notice that it has lost quorum.
     for nodeid, node in sorted(state.nodes.items()):
         name = node.info.name
         if name in outcome.quorate + outcome.inquorate and node.members:
             partitions.setdefault(node.members, []).append(name)
         quorum = state.spans.get_current(nodeid, Part.QUORUM)
-        if name in outcome.quorate and quorum is not None and quorum.start_ns <= started_ns:
+        if name in quorate and quorum is not None and quorum.start_ns <= started_ns:
             kept_quorum.append(name)
         if state.spans.get_state(nodeid, Part.QDEVICE) is State.OK:
             supported.append(name)
