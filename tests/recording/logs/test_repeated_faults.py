@@ -12,8 +12,11 @@ from hypothesis import strategies as st
 from tests.recording.timelines import collect_spans
 from tests.session.explain.reading import open_logs
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.events.status import State
+from totemviz.events.status import Part, State, Status
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.state.periods import list_periods
 from totemviz.model.state.spans import Span
+from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.inputs import Inputs
 from totemviz.session.explain.incidents import RecordedIncidents
 from totemviz.session.explain.report import build_explain_report
@@ -26,9 +29,10 @@ RING_WAITS = {State.TOKEN_LATE, State.TOKEN_TIMEOUT, State.JOIN_STORM, State.FOR
 OTHER_WAITS = {
     State.PMXCFS_SYNCING: {State.PMXCFS_SYNCING},
     State.NO_QUORUM: {State.NO_QUORUM, State.AWAITING_QUORUM},
-    State.REMOVED: {State.REMOVED, State.SEPARATED},
+    State.REMOVED: {State.REMOVED},
 }
 """The simulated states that make up each other wait that a log can show."""
+STOPPED = {State.INACTIVE, State.COROSYNC_DOWN, State.COROSYNC_EXITED}
 TOLERANCE_NS = SECOND
 """Most exported lines have whole seconds."""
 
@@ -60,6 +64,24 @@ RUNS = {
         3,
         ["pause node=3 process=corosync duration=25s at=11s", "restart_service node=2 process=pmxcfs at=30s"],
         50,
+    ),
+    "HA misses two nodes after one has left": (
+        3,
+        ["restart_service node=1 process=pmxcfs at=19s", "fail_switch node=3 duration=25s at=19s"],
+        60,
+    ),
+    "corosync restarts during an outage": (
+        3,
+        [
+            *repeat("restart_service node=3 process=corosync", 10, 39, 68, 97),
+            *repeat("fail_switch duration=7s", 28, 40, 52, 64, 76, 88),
+        ],
+        115,
+    ),
+    "a node loses its last peer without forming a membership": (
+        3,
+        [*repeat("fail_switch duration=4s", 17, 40, 63, 86), *repeat("fail_switch node=2 duration=7s", 21, 49, 77)],
+        100,
     ),
     "two nodes are fenced minutes apart": (
         3,
@@ -107,7 +129,46 @@ def measure_longest_ns(truth: list[Span], states: Collection[State], end_ns: int
             wait_ns = waited_ns[span.id] + (span.end_ns or end_ns) - span.start_ns
             waited_ns[span.end_id] = wait_ns
             longest_ns[span.node] = max(longest_ns[span.node], wait_ns)
+        elif span.state is State.INACTIVE and span.id in waited_ns:  # A hung corosync waits until it stops.
+            wait_ns = waited_ns[span.id] + find_stop_ns(truth, span, end_ns) - span.start_ns
+            longest_ns[span.node] = max(longest_ns[span.node], wait_ns)
     return longest_ns
+
+
+def find_stop_ns(truth: list[Span], span: Span, end_ns: int) -> int:
+    """Return when corosync first stopped on a span's node during the span, or otherwise the end of the span."""
+    stops = (each for each in truth if each.key == (span.node, Part.COROSYNC, "") and each.state in STOPPED)
+    return min([span.end_ns or end_ns, *(stop.start_ns for stop in stops if stop.start_ns >= span.start_ns)])
+
+
+def measure_longest_absence_ns(world: World) -> Counter[int]:
+    """Return the longest time for which each node didn't share its membership with a majority, after the startup.
+
+    The simulator's spans don't show this for a node that restarts alone, or that is still forming a membership.
+    """
+    rings: dict[int, RingId] = {}
+    majority: set[int] = set()
+    left_ns: dict[int, int] = {}
+    longest_ns: Counter[int] = Counter()
+
+    def measure(now_ns: int) -> Counter[int]:
+        return Counter({node: now_ns - since_ns for node, since_ns in left_ns.items()})
+
+    for event in world.timeline:
+        match event.body:
+            case MembershipInstalled(ring_id=ring_id):
+                rings[event.node] = ring_id
+            case Status(part=Part.MEMBERSHIP, state=State.INACTIVE):
+                rings.pop(event.node, None)
+            case _:
+                continue
+        longest_ns |= measure(event.time_ns)
+        left_ns |= dict.fromkeys(majority, event.time_ns)
+        sizes = Counter(rings.values())
+        majority = {node for node, ring in rings.items() if 2 * sizes[ring] > len(world.hosts)}
+        for node in majority:
+            left_ns.pop(node, None)
+    return longest_ns | measure(world.now_ns)
 
 
 def iter_inputs(lines: list[LogLine], epoch_s: int) -> Iterator[Inputs]:
@@ -127,9 +188,10 @@ def iter_reported_waits(inputs: Inputs) -> Iterator[tuple[str, int, Collection[S
     spans = list(incidents.state.spans)
     for wait_ns, node, _ in iter_waits(spans, incidents.end_ns):
         yield names[node], wait_ns, RING_WAITS
-    for span in spans:
+    phraser = Phraser.with_host_names(incidents.state, incidents.end_ns)
+    for span in (*spans, *list_periods(incidents.state.spans, incidents.end_ns)):
         states = RING_WAITS if span.state in RING_WAITS else OTHER_WAITS.get(span.state)
-        if states and span.has_recovered:
+        if states and phraser.has_known_end(span):
             yield names[span.node], span.get_duration_ns(incidents.end_ns), states
 
 
@@ -141,11 +203,13 @@ def check_report(nodes: int, faults: list[str], duration_s: int) -> Inputs:
     # A real host dies before it can log its reset.
     lines = [line for line in iter_log_lines(world.timeline) if line.process != "kernel"]
     complete, *parts = iter_inputs(lines, world.epoch_s)
+    absences_ns = measure_longest_absence_ns(world)
 
     for inputs in (complete, *parts):
         for name, wait_ns, states in iter_reported_waits(inputs):
             node = int(name.removeprefix("pve").removeprefix("node "))
-            assert wait_ns <= measure_longest_ns(truth, states, world.now_ns)[node] + TOLERANCE_NS, (name, states)
+            longest_ns = absences_ns if State.REMOVED in states else measure_longest_ns(truth, states, world.now_ns)
+            assert wait_ns <= longest_ns[node] + TOLERANCE_NS, (name, states)
     sentences = build_explain_report(complete).headline.split(". ")
     for node in {span.node for span in truth if span.state is State.FENCED}:
         assert any(f"pve{node}" in sentence and "fenced" in sentence for sentence in sentences), sentences
