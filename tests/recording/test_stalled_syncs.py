@@ -305,6 +305,8 @@ def test_member_that_has_answered_is_not_blamed(delay_s: int, blocked: int, patt
     paths = sorted(tmp_path.glob(pattern))
     assert {span.status.peers for span in read_spans(paths)} == {()}
     assert {span.node for span in read_spans(paths, State.PMXCFS_BLOCKED)} <= {blocked}
+    with InputOpener() as opener:
+        assert build_explain_report(opener.open_inputs(map(str, paths))).headline.count("synchronization") == 1
 
 
 SHORT_STALL = Case(f"{hang(3, 2)}; repair_disk node=3 at=35s", 3)

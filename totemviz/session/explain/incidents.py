@@ -106,7 +106,8 @@ class RecordedIncidents:
         worst = _find_worst_card(incident)
         periods = self._drop_brief_periods(self._list_periods(incident), worst)
         if worst.span.state is State.PMXCFS_BLOCKED:  # It matters more that the other nodes have to wait.
-            periods = [period for period in periods if period.state is State.PMXCFS_SYNCING] or periods
+            stalls = (period for period in periods if period.state is State.PMXCFS_SYNCING and period.status.peers)
+            periods = list(stalls) or periods
         sentences = summarize(self.state.spans, periods, self._phraser)
         if not sentences or worst.span.state is State.HOST_PROBLEM:
             sentences = [self._phraser.to_sentence(self._describe(worst))]
