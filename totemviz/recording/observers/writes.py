@@ -113,7 +113,8 @@ class _WriteObserver:
                 case StateMessage(type=DfsmMessageType.UPDATE):
                     self._updates[ring_id] += 1
                 case StateMessage(type=DfsmMessageType.UPDATE_COMPLETE) if self._updates[ring_id]:
-                    self._first_syncs[ring_id] = _Sync(time_ns, message.system_from, self._updates[ring_id])
+                    adopted_ns = time_ns + 1  # The other nodes can adopt the files only after this packet.
+                    self._first_syncs[ring_id] = _Sync(adopted_ns, message.system_from, self._updates[ring_id])
 
     def read_recovered(self, time_ns: int, wrapper: wire.Mcast) -> Iterator[Inference]:
         """Read a message of an old ring that a node resends during recovery."""
