@@ -31,7 +31,7 @@ class MulticastProgress(msgspec.Struct):
 
     For a recording, only captured packets are known, and `delivered` stays empty.
 
-    All sets contain node IDs.
+    Each `NodeSet` contains node IDs.
 
     Attributes:
         ring_id: The ring in which the message was first sent.
@@ -44,6 +44,7 @@ class MulticastProgress(msgspec.Struct):
         recipients: The nodes that lacked the message when it was last sent.
         is_user_write: Whether the message carries a write that the user started.
         in_flight: The nodes whose copy is still in flight.
+        delayed: The (ID of the sending event, node ID) of each copy that an action has delayed.
         lost: The nodes whose copy was lost.
         received: The nodes that received a copy.
         delivered: The nodes on which Totem delivered the message.
@@ -64,6 +65,7 @@ class MulticastProgress(msgspec.Struct):
     recipients: NodeSet
     is_user_write: bool = False
     in_flight: NodeSet = NO_NODES
+    delayed: frozenset[tuple[int, int]] = frozenset()
     lost: NodeSet = NO_NODES
     received: NodeSet = NO_NODES
     delivered: NodeSet = NO_NODES
@@ -138,6 +140,11 @@ class MulticastTracker:
     def find_by_event(self, send_event_id: int) -> MulticastProgress | None:
         """Return the message that a `DatagramSent` event sent, or None if it isn't tracked."""
         return self._by_event.get(send_event_id)
+
+    def record_delayed(self, send_event_id: int, target: int) -> None:
+        """Record that an action has delayed the copy of a packet for one node. Only messages are tracked."""
+        if message := self.find_by_event(send_event_id):
+            message.delayed |= {(send_event_id, target)}
 
     def list_lacking_nodes(self) -> list[int]:
         """Return the IDs of the nodes that lost or requested a message of their ring, and haven't received it since."""

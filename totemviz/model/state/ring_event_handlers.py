@@ -87,12 +87,15 @@ def on_retransmit_checked(state: ClusterData, event: ev.Event, body: totem.Retra
 
 
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
-    """Record that a node has a test message to send.
+    """Record that a node has a test message to send, or that a packet is delayed.
 
-    This flag is needed because a message's content is unknown until the message is sent.
+    The test message's flag is needed because a message's content is unknown until the message is sent.
     """
     if body.action == "send" and not body.has_no_effect:
         state.get_or_add_node(event).has_test_message = True
+    match body.action, body.arguments:
+        case "delay_packet", {"sent_event": int(sent_event), "target": int(target)}:
+            state.multicasts.record_delayed(sent_event, target)
 
 
 def on_message_submitted(state: ClusterData, event: ev.Event, body: totem.MessageSubmitted) -> None:

@@ -69,6 +69,8 @@ def _list_multicasts(state: ClusterState, now_ns: int, layers: Collection[Layer]
         targets = tuple(sorted(recipients & state.nodes.keys() - {message.source}))
         is_drawable = targets and message.send_event_ids and message.source in state.nodes
         if is_drawable and (label := _label_message(state, message, layers)):
+            if message.delayed.issuperset(product(message.send_event_ids[-1:], targets)):
+                label = label._replace(wordings=label.add_prefix("delayed ").wordings + label.wordings)
             progress = measure_progress(state, message.source, targets[0], age_ns)
             yield PacketScene(message.source, targets, label, progress, message.send_event_ids[-1])
 
