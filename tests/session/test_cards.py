@@ -20,7 +20,7 @@ from totemviz.session.jobs import run_job
 from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.tui.faults.suggested_write import suggest_write
-from totemviz.units import SECOND, Duration
+from totemviz.units import SECOND, US, Duration
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
@@ -119,6 +119,7 @@ def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queu
     while NEW not in read_scene(tour).nodes[3].cpg.wordings[0]:
         tour.forward()
     assert [read_values(tour, nodeid)[0] for nodeid in (1, 3)] == [NEW, OLD]
+    assert not read_scene(tour).nodes[3].lock, "the HA lock doesn't explain a step of the write"
     assert [step.kind for step in tour.steps].count(StepKind.UNAFFECTED_TOKEN) == 1
 
 
@@ -300,6 +301,8 @@ def test_trail_of_a_rejoin_follows_the_return_of_the_node() -> None:
     step_to(tour, State.REMOVED)
     assert step_to(tour, State.REMOVED).step.kind is StepKind.ENDS
     assert [crumb.severity for crumb in read_scene(tour).trail[-2:]] == [Severity.HEALTHY] * 2
+    step_to(tour, State.TREE_REPLACED)
+    assert "101.conf" in tour.frames[-2].headline[1], "the leader sends its files before they are adopted"
 
 
 def test_pmxcfs_that_is_stopping_has_no_value() -> None:
@@ -352,3 +355,14 @@ def test_phone_shows_the_values_while_they_differ() -> None:
     step_to_ok(tour)
     lines = map("".join, draw_scene(read_scene(tour), 45, 25)._characters)
     assert any(" C " in line and OLD in line for line in lines)
+
+
+def test_delayed_copy_is_marked() -> None:
+    tour = start(Picture.CARDS)
+    write(tour, 1)
+    step_to_stage(tour, WriteStage.SENT, 1)
+    (packet,) = read_scene(tour).packets
+    tour.act(do.DelayPacket(sent_event=packet.event_id, target=2, duration=Duration(SECOND)))
+    tour.session.advance(70 * US)
+    (delayed,) = read_scene(tour).packets
+    assert delayed.targets == (2,) and "delayed" in delayed.label.wordings[0]

@@ -31,7 +31,7 @@ RING = tuple(row for row in LayoutRow if row not in (LayoutRow.QDEVICE, LayoutRo
 """The lines of the ring and the network."""
 
 COROSYNC = (pmxcfs.CPG, corosync.HEADER, corosync.ACTIVITY, corosync.QUEUE, corosync.STAGES, *RING)
-"""Everything that is drawn below pmxcfs, except for the panels and the trail."""
+"""The lines of CPG, corosync, the ring, and the network."""
 
 
 class Drawing(NamedTuple):

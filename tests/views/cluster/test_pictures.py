@@ -174,7 +174,7 @@ def test_lost_write_and_differing_node_are_spelled_out_at_every_size(size):
 @pytest.mark.parametrize("size", [(200, 56), LARGE, (80, 19)], ids=str)
 def test_card_has_the_places_of_a_value_in_order_with_the_fsync_line_between_the_last_two(size):
     picture = render(get_context("write-returned"), size)
-    assert re.search(r"web UI.*pmxcfs.*│ ?(page )?cache.*│─+ no fsync yet ─.*│ ?disk.*corosync", picture, re.DOTALL)
+    assert re.search(r"corosync.*pmxcfs.*│ ?(page )?cache.*│─+ no fsync yet ─.*│ ?disk.*web UI", picture, re.DOTALL)
 
 
 def test_file_contents_cannot_control_the_terminal_or_shift_the_picture():
@@ -274,7 +274,7 @@ def test_failed_write_shows_the_linux_error_message_on_any_host(monkeypatch):
     session = simulate(15, CUT, do.WriteFile(at=at(14), node=3))
     monkeypatch.setattr("os.strerror", lambda number: f"Unknown error: {number}")
     scene = build_scene(RenderContext(session, session.cursor_time_ns), PICTURE_LAYERS[Picture.CARDS])
-    assert scene.nodes[3].fuse.wordings[0] == "▲ Permission denied"
+    assert scene.nodes[3].fuse.wordings[0] == "▼ Permission denied"
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""The rows of a node's card and the panels under the ring, each from top to bottom.
+"""The rows of a node's card and the panels under the cards, each from top to bottom.
 
 To add a row or a panel, define it in a module in `rows` or `panels`, and list it here. The layout, the full cards, and
 the compact lines of a large cluster all follow these tables.
@@ -19,12 +19,14 @@ from totemviz.views.cluster.rows import (
 )
 
 CARD_ROWS: tuple[CardRow, ...] = (
-    high_availability.GUESTS,
-    high_availability.WATCHDOG,
-    high_availability.FEED,
-    high_availability.LOCK,
-    pmxcfs.CLIENT,
-    pmxcfs.FUSE,
+    corosync.PHASES,
+    corosync.STAGES,
+    corosync.HEADER,
+    gather_sets.SETS,
+    corosync.ACTIVITY,
+    window_share.SHARE,
+    corosync.QUEUE,
+    pmxcfs.CPG,
     pmxcfs.HEADER,
     pmxcfs.NOTE,
     storage.CACHE,
@@ -32,16 +34,14 @@ CARD_ROWS: tuple[CardRow, ...] = (
     storage.DISK,
     storage.LOG,
     value.ARRIVALS,
-    pmxcfs.CPG,
-    corosync.HEADER,
-    gather_sets.SETS,
-    corosync.ACTIVITY,
-    corosync.QUEUE,
-    window_share.SHARE,
-    corosync.STAGES,
-    corosync.PHASES,
+    pmxcfs.FUSE,
+    pmxcfs.CLIENT,
+    high_availability.LOCK,
+    high_availability.FEED,
+    high_availability.WATCHDOG,
+    high_availability.GUESTS,
 )
-"""The rows between a card's title and the ring's line. Those after `corosync.HEADER` get its background."""
+"""The rows below the ring's line. A delivered change moves straight down from corosync to the disk."""
 
 PANELS: tuple[Panel, ...] = (
     kept_copies.COPIES,

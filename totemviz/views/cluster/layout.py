@@ -33,6 +33,7 @@ GAP = 3
 MARGIN = 2
 _PANEL_GAP_PRIORITY = 7
 _MAX_PUZZLE_HEIGHT = 24
+_SPARE_LANES = 3
 _NETWORK_LAYERS = frozenset({Layer.MESSAGES, Layer.MEMBERSHIP, Layer.QUORUM})
 _TRAIL_LAYERS = frozenset({Layer.TIMERS, Layer.WATCHDOG, Layer.LOCK, Layer.SYNC, Layer.GUARANTEES})
 
@@ -40,18 +41,18 @@ _TRAIL_LAYERS = frozenset({Layer.TIMERS, Layer.WATCHDOG, Layer.LOCK, Layer.SYNC,
 class LayoutRow(IntEnum):  # The members of a plain `Enum` are slow to hash.
     """A line of the Cluster view that isn't one of the `CARD_ROWS` or `PANELS`, in top-down order.
 
-    The members from `TITLE` to `TAGS` are inside the cards. The card rows follow `TITLE`, and the panels precede
-    `TRAIL`, which also has the guarantees.
+    The members from `TITLE` to `RING` are inside the cards, and the card rows follow them. The panels precede `TRAIL`,
+    which also has the guarantees.
     """
 
     QDEVICE = auto()
-    TITLE = auto()
-    RING = auto()
-    TAGS = auto()
-    STEMS = auto()
-    NETWORK = auto()
-    MORE_LANES = auto()
     RETURN = auto()
+    MORE_LANES = auto()
+    NETWORK = auto()
+    STEMS = auto()
+    TITLE = auto()
+    TAGS = auto()
+    RING = auto()
     TRAIL = auto()
 
 
@@ -63,9 +64,9 @@ class _Gap(NamedTuple):
 
 _Part: TypeAlias = LayoutRow | CardRow | Panel | _Gap
 
-_QDEVICE, _TITLE, *_LOWER_ROWS, _TRAIL = LayoutRow
+*_UPPER_ROWS, _TRAIL = LayoutRow
 _PANELS_WITH_GAPS: list[_Part] = [part for panel in PANELS for part in (_Gap(panel), panel)]
-_TOP_DOWN: tuple[_Part, ...] = (_QDEVICE, _TITLE, *CARD_ROWS, *_LOWER_ROWS, *_PANELS_WITH_GAPS, _TRAIL)
+_TOP_DOWN: tuple[_Part, ...] = (*_UPPER_ROWS, *CARD_ROWS, *_PANELS_WITH_GAPS, _TRAIL)
 
 
 class _Candidate(NamedTuple):
@@ -117,7 +118,7 @@ class CardLayout:
 
     @property
     def network_y(self) -> int:
-        """The screen row of the network. If space is short, the network shares the ring's bottom row."""
+        """The screen row of the network. If space is short, the network shares the ring's top row."""
         return self.plan.rows.get(LayoutRow.NETWORK, self.plan.rows[LayoutRow.RETURN])
 
 
@@ -132,7 +133,7 @@ class RoundLayout(NamedTuple):
 def _list_card_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     yield _Candidate(LayoutRow.TITLE, 0)
     yield _Candidate(LayoutRow.RING, 0)
-    for row in CARD_ROWS:
+    for row in reversed(CARD_ROWS):  # If priorities are equal, the details of corosync give way first.
         if row.layers <= scene.layers and row.unless not in scene.layers:
             yield from (_Candidate(row, *space) for space in row.spaces)
     if scene.shows_ring:
@@ -199,13 +200,14 @@ def _omit_storage(selected: dict[_Part, int]) -> dict[_Part, int]:
 def _create_plan(scene: ClusterScene, selected: dict[_Part, int], width: int, y: int) -> CardGeometry:
     selected = selected if scene.shows_storage else _omit_storage(selected)
     stacked = _stack(selected, y)
-    last = LayoutRow.TAGS if LayoutRow.TAGS in stacked else LayoutRow.RING
+    card_rows = {part: lines for part, lines in stacked.items() if isinstance(part, CardRow)}
+    *_, last = LayoutRow.RING, *card_rows
     return CardGeometry(
         width,
         stacked[LayoutRow.TITLE].start,
         stacked[last].stop,
         {part: lines.start for part, lines in stacked.items() if isinstance(part, LayoutRow)},
-        {part: lines for part, lines in stacked.items() if isinstance(part, CardRow)},
+        card_rows,
         {part: lines for part, lines in stacked.items() if isinstance(part, Panel)},
     )
 
@@ -277,8 +279,9 @@ def lay_out_cards(scene: ClusterScene, width: int, height: int) -> CardLayout | 
     left = (width - count * card_width - (count - 1) * gap) // 2
     columns = {nodeid: left + index * (card_width + gap) for index, nodeid in enumerate(scene.nodes)}
     top = spare_rows // 3
-    if scene.marked_packets is not None:  # In a puzzle, lanes and panels can appear and disappear below the cards.
-        top = min(spare_rows, max(0, height - _MAX_PUZZLE_HEIGHT) // 3)
+    if scene.marked_packets is not None:  # In a puzzle, lanes and panels can appear and disappear.
+        margin = (height - _MAX_PUZZLE_HEIGHT) // 3 + _SPARE_LANES - selected[LayoutRow.MORE_LANES]
+        top = min(spare_rows, max(0, margin))
     return CardLayout(_create_plan(scene, selected, card_width, top), columns)
 
 

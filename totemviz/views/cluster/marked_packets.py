@@ -1,6 +1,6 @@
 """Draws the packets that a learner can choose in a puzzle, and those that the learner has tampered with.
 
-Each copy of a message gets a lane of its own below the cards, so that it can be clicked. The token stays on the ring.
+Each copy of a message gets a lane of its own above the cards, so that it can be clicked. The token stays on the ring.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from totemviz.views.drawing.palette import Blend, Paint, Tone
 from totemviz.views.drawing.text import choose_fitting_wording
 
 LANE_SPACING = 3
-"""The columns between the ends of two lanes below the same card."""
+"""The columns between the ends of two lanes above the same card."""
 
 
 def draw_marked_packets(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:
     """Draw the scene's `marked_packets`. Draw the ring first, because the token's label goes on top of it."""
     packets = scene.marked_packets or ()
     messages = [packet for packet in packets if packet.content]
-    # The shortest lanes are on top, and begin on the inside, so that lanes from the same sender don't cross.
+    # The shortest lanes are next to the cards, and begin on the inside, so that lanes from the same sender don't cross.
     messages.sort(key=lambda packet: abs(layout.columns[packet.target] - layout.columns[packet.source]))
     for lane, packet in enumerate(messages):
         _draw_lane(canvas, scene, layout, packet, lane)
@@ -32,8 +32,8 @@ def draw_marked_packets(canvas: Canvas, scene: ClusterScene, layout: CardLayout)
 
 def _draw_lane(canvas: Canvas, scene: ClusterScene, layout: CardLayout, packet: MarkedPacket, lane: int) -> None:
     rows = layout.plan.rows
-    y = rows[LayoutRow.NETWORK] + lane
-    top = rows.get(LayoutRow.STEMS, rows[LayoutRow.NETWORK])
+    y = rows[LayoutRow.NETWORK] - lane
+    bottom = rows.get(LayoutRow.STEMS, rows[LayoutRow.NETWORK])
     direction = 1 if layout.columns[packet.target] > layout.columns[packet.source] else -1
     sends_both_ways = min(layout.columns.values()) < layout.columns[packet.source] < max(layout.columns.values())
     offset = 1 if sends_both_ways else -LANE_SPACING * (lane + 1)
@@ -42,13 +42,13 @@ def _draw_lane(canvas: Canvas, scene: ClusterScene, layout: CardLayout, packet: 
     left, right = sorted((start, end))
     tone = scene.get_sender_tone(packet.source)
     color: Paint = tone if packet.is_selected else Blend(Tone.PAGE, tone, 0.6) if packet.number else Tone.FAINT
-    vertical, left_corner, horizontal, right_corner = "┃┗━┛" if packet.is_selected else "│╰─╯"
-    for row in range(top, y):
+    vertical, left_corner, horizontal, right_corner = "┃┏━┓" if packet.is_selected else "│╭─╮"
+    for row in range(y + 1, bottom + 1):
         canvas.put(left, row, vertical, color)
         canvas.put(right, row, vertical, color)
     canvas.put(left, y, f"{left_corner}{horizontal * (right - left - 1)}{right_corner}", color)
     is_dropped = packet.fate == "dropped"
-    canvas.put(end, top, "✕" if is_dropped else "▲", Tone.PROBLEM if is_dropped else color, bold=True)
+    canvas.put(end, bottom, "✕" if is_dropped else "▼", Tone.PROBLEM if is_dropped else color, bold=True)
     text = _label(scene, packet, right - left - 3)
     width = len(text) + (5 if packet.number else 2)
     _draw_chip(canvas, packet, text, end - width - 1 if direction > 0 else end + 2, y, tone)

@@ -24,13 +24,15 @@ def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
     for left, right in scene.splits:
         _draw_split(canvas, layout, left, right)
     _draw_copies(canvas, scene, layout)
-    y = min(layout.plan.bottom, layout.network_y - bool(scene.packets))  # The packets might need the next row.
+    y = layout.plan.top - 1
+    if scene.packets and y == layout.network_y:  # The packets need that row.
+        y = layout.plan.top + 1
     for node in scene.nodes.values():
         is_drawn_as_split = scene.splits and node.link.kind in ("cut", "isolated")
         if node.link and not is_drawn_as_split:
             text = node.link.fit(layout.plan.width - 2)
             x = layout.find_middle(node.nodeid) - cell_len(text) // 2
-            if y < layout.plan.bottom:  # Otherwise, a part of the token's label would remain.
+            if y == layout.plan.rows.get(LayoutRow.TAGS):  # Otherwise, a part of the token's label would remain.
                 canvas.fill(Region(layout.columns[node.nodeid], y, layout.plan.width, 1), Tone.CARD)
             canvas.put(x - 1, y, f" {text} ", node.link.tone, bold=True)
             canvas.hotspots.append(node.link.create_hotspot(Region(x, y, cell_len(text), 1)))
@@ -40,10 +42,10 @@ def _draw_split(canvas: Canvas, layout: CardLayout, left: int, right: int) -> No
     y = layout.network_y
     start = layout.find_middle(left)
     end = layout.find_middle(right)
-    for row in range(layout.plan.bottom, y):
+    for row in range(y + 1, layout.plan.top):
         canvas.put(start, row, "┆", Tone.PROBLEM)
         canvas.put(end, row, "┆", Tone.PROBLEM)
-    canvas.put(start, y, f"╰{'┄' * (end - start - 1)}╯", Tone.PROBLEM)
+    canvas.put(start, y, f"╭{'┄' * (end - start - 1)}╮", Tone.PROBLEM)
     text = choose_fitting_wording(end - start - 4, "✕ network cut", "✕ cut")
     canvas.put_chip((start + end - len(text) - 1) // 2, y, text, Tone.PROBLEM)
     canvas.hotspots.append(Hotspot(Region(start, y, end - start, 1), "partition", link=(left, right)))
@@ -54,11 +56,11 @@ def _draw_route(canvas: Canvas, packet: PacketScene, layout: CardLayout) -> None
     tone = packet.label.tone
     source_x = layout.find_middle(packet.source)
     stems = sorted({source_x, *map(layout.find_middle, packet.targets)})
-    canvas.put(stems[0], y, f"┗{'━' * (stems[-1] - stems[0] - 1)}┛", tone)
+    canvas.put(stems[0], y, f"┏{'━' * (stems[-1] - stems[0] - 1)}┓", tone)
     for x in stems[1:-1]:
-        canvas.put(x, y, "┻", tone)
+        canvas.put(x, y, "┳", tone)
     for x in stems if LayoutRow.STEMS in layout.plan.rows else ():
-        canvas.put(x, y - 1, "┃" if x == source_x else "▲", tone)
+        canvas.put(x, y + 1, "┃" if x == source_x else "▼", tone)
 
 
 def _draw_copies(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:

@@ -1,11 +1,11 @@
-"""The building blocks of the Cluster view: the rows of a card, and the panels under the ring.
+"""The building blocks of the Cluster view: the rows of a card, and the panels under the cards.
 
 `contents` lists the rows and panels that exist.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -20,7 +20,7 @@ FULL_CARD_WIDTH = 35
 """From this width on, a card has room for the long wordings and for the names of all stages."""
 
 BRANCH_INDENT = 2
-"""The columns at the left of config.db, in which the line between pmxcfs and corosync passes it."""
+"""The columns at the left of config.db, in which the line between pmxcfs and its clients passes it."""
 
 
 class Space(NamedTuple):
@@ -72,7 +72,7 @@ class CardRow:
 
 @dataclass(frozen=True, eq=False)
 class Panel:
-    """A drawing under the ring that is as wide as all cards together, such as the order log.
+    """A drawing under the cards that is as wide as all cards together, such as the order log.
 
     Attributes:
         layers: The panel has its place if one of these layers is shown, even while it has nothing to draw.
@@ -108,7 +108,7 @@ class Card:
         width: The number of columns inside the border.
         y: The first line of the row that is being drawn.
         height: The number of lines that this row was granted.
-        rows: All rows that the card shows.
+        rows: The lines of each row that the card shows.
         has_neighbors: Whether the cards of all nodes are side by side, so that a row can compare them.
         has_highlight: Whether a row has drawn the highlight of the current step.
     """
@@ -119,7 +119,7 @@ class Card:
         scene: ClusterScene,
         node: NodeScene,
         frame: Region,
-        rows: Collection[CardRow],
+        rows: Mapping[CardRow, range],
         has_neighbors: bool,
     ) -> None:
         self.has_neighbors = has_neighbors
@@ -192,17 +192,12 @@ class Card:
         if term:
             self.canvas.explain(x, y, width, term)
 
-    def put_rail(self, *, is_top: bool = False) -> None:
-        """Draw the line between pmxcfs and corosync in all lines of the row. It lights up while it is in use.
-
-        `is_top` marks the row next to pmxcfs, which gets the arrowhead of anything on its way there.
-        """
-        cpg = self.node.cpg
-        stroke, tone = "│", Tone.LINE
-        if cpg.kind not in ("", "waits_for_disk"):
-            stroke = "▲" if is_top and cpg.kind != "cpg_queues" else "┃"
-            tone = cpg.tone
-        if Layer.COROSYNC in self.scene.layers and not self.node.is_offline:
+    def put_rail(self) -> None:
+        """Draw the line between pmxcfs and its client in all lines of the row. It lights up while it is in use."""
+        fuse = self.node.fuse
+        stroke, tone = ("┃", fuse.tone) if fuse else ("│", Tone.LINE)
+        has_client = Layer.CLIENT in self.scene.layers and (self.node.client.state or self.scene.is_lesson)
+        if (fuse or has_client) and not self.node.is_offline:
             for y in range(self.y, self.y + self.height):
                 self.canvas.put(self.x + 1, y, stroke, tone)
 

@@ -171,38 +171,47 @@ def draw_captions(canvas: Canvas, captions: Sequence[tuple[Label, str]], x: int,
 
 
 class _Loop(NamedTuple):
-    """The line of a ring, clockwise from its top left corner, with the region that it encloses."""
+    """The line of a ring, counterclockwise from its bottom left corner, with the region that it encloses."""
 
     path: Sequence[PathCell]
     frame: Region
 
 
 def _trace_ring(scene: ClusterScene, ring: RingScene, layout: CardLayout) -> _Loop:
-    """Return the line of a ring, which passes under the cards of other nodes that lie between its members."""
+    """Return the line of a ring, which passes over the cards of other nodes that lie between its members."""
     plan = layout.plan
     columns = layout.columns
-    top = plan.rows[LayoutRow.RING]
+    y = plan.rows[LayoutRow.RING]
     first_x = columns[ring.nodeids[0]]
     last_x = columns[ring.nodeids[-1]]
     loops = (other.nodeids for other in scene.rings if other.status is not RingStatus.NONE)
     if any(columns[nodeids[0]] < first_x < columns[nodeids[-1]] for nodeids in loops):  # It is inside another ring.
-        frame = Region(first_x + 1, plan.bottom - 2, plan.width - 2, 2)
+        frame = Region(first_x + 1, plan.top + 1, plan.width - 2, 2)
     else:
         # Two rings share the gap between two cards, so only the outermost sides keep a distance from the cards.
         left = first_x - 1 - (first_x == min(columns.values()))
         right = last_x + plan.width + 1 + (last_x == max(columns.values()))
-        frame = Region.from_corners(left, top, right, plan.rows[LayoutRow.RETURN] + 1)
-    path = list(list_loop_cells(frame.x, frame.y, frame.right - 1, frame.bottom - 1))
+        frame = Region.from_corners(left, plan.rows[LayoutRow.RETURN], right, y + 1)
+    path = _list_counterclockwise_cells(frame)
     for nodeid, x in reversed(columns.items()):
         if nodeid not in ring.nodeids and first_x < x < last_x:
             start = x - 1 - frame.x
-            path[start : start + plan.width + 2] = _list_detour_cells(x - 1, top, x + plan.width, plan.bottom)
+            detour = Region.from_corners(x - 1, plan.top - 1, x + plan.width + 1, y + 1)
+            path[start : start + detour.width] = _list_detour_cells(detour)
     return _Loop(path, frame)
 
 
-def _list_detour_cells(left: int, top: int, right: int, bottom: int) -> list[PathCell]:
-    lower_sides = list_loop_cells(left, top, right, bottom)[right - left + 1 :]
-    return [PathCell(left, top, "╮"), *reversed(lower_sides), PathCell(right, top, "╭")]
+def _list_counterclockwise_cells(frame: Region) -> list[PathCell]:
+    """Return the outline of a region, starting at its bottom left corner."""
+    cells = list(reversed(list_loop_cells(frame.x, frame.y, frame.right - 1, frame.bottom - 1)))
+    left_side = frame.height - 2
+    return cells[left_side:] + cells[:left_side]
+
+
+def _list_detour_cells(detour: Region) -> list[PathCell]:
+    upper_sides = _list_counterclockwise_cells(detour)[detour.width :]
+    y = detour.bottom - 1
+    return [PathCell(detour.x, y, "╯"), *reversed(upper_sides), PathCell(detour.right - 1, y, "╰")]
 
 
 def draw_ring(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout) -> None:
@@ -215,28 +224,30 @@ def draw_ring(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: Card
     bottom = frame.bottom - 1
     captions = fit_labels(ring.captions, frame.width - 2, 4)
     width = sum(len(text) + 4 for _, text in captions) - 2
-    caption_area = Region(frame.x + (frame.width - width) // 2, bottom, width, 1)
+    caption_area = Region(frame.x + (frame.width - width) // 2, frame.y, width, 1)
     index = _find_token_index(scene, ring, layout, path, caption_area.grow((0, 2, 0, 2)))
     if scene.state.nodes[ring.witness].state == GATHER:  # There is no ring until the nodes have agreed on one.
-        draw_captions(canvas, captions, caption_area.x, bottom)
+        draw_captions(canvas, captions, caption_area.x, frame.y)
         return
     draw_ring_line(canvas, ring, path, index)
 
     color = choose_ring_color(ring)
     for nodeid in ring.nodeids:
-        draw_stage_markers(canvas, scene, ring, scene.nodes[nodeid], layout.columns[nodeid], frame.y, plan.width)
+        draw_stage_markers(canvas, scene, ring, scene.nodes[nodeid], layout.columns[nodeid], bottom, plan.width)
     for nodeid in ring.nodeids[1:]:
-        canvas.put(layout.columns[nodeid] - 2, frame.y, "?" if ring.might_have_more_nodes else "▶", color)
+        canvas.put(layout.columns[nodeid] - 2, bottom, "?" if ring.might_have_more_nodes else "▶", color)
     for x in frame.x + 2, frame.right - 3:
-        canvas.put(x, bottom, "◀", color)
-    draw_captions(canvas, captions, caption_area.x, bottom)
+        canvas.put(x, frame.y, "◀", color)
+    draw_captions(canvas, captions, caption_area.x, frame.y)
 
     if ring.token is None or index is None:
         return
     x, y, _ = path[index]
     draw_token(canvas, scene, ring.token, x, y)
-    if LayoutRow.TAGS in plan.rows and y == frame.y < bottom - 1:
-        draw_token_labels(canvas, ring.token.tags, x, frame.shrink((1, 2, 0, 2)))
+    if LayoutRow.TAGS in plan.rows and y == bottom > frame.y + 1:
+        draw_token_labels(canvas, ring.token.tags, x, Region(frame.x + 2, y - 1, frame.width - 4, 1))
+    elif ring.token.motion is TokenMotion.UNREAD:  # Without a label, the token wouldn't seem to be waiting.
+        draw_token_labels(canvas, ring.token.tags, x, Region(x + 2, y, plan.width - 3, 1))
 
 
 def _find_token_index(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from itertools import combinations
 
 from totemviz.events.status import Part, State
@@ -20,6 +21,7 @@ from totemviz.model.state.writes import WriteProgress
 from totemviz.model.steps.focus import get_focus
 from totemviz.model.steps.layers import ALL_LAYERS, HA_LAYERS, PICTURE_LAYERS, Layer
 from totemviz.model.steps.stages import narrow_layers
+from totemviz.model.steps.step import StepKind
 from totemviz.model.steps.trail import Crumb, list_trail
 from totemviz.protocols.totem.states import COMMIT, RECOVERY
 from totemviz.session.pictures import choose_opening_picture
@@ -60,6 +62,8 @@ MAX_UNSEEN_HOP_NS = 5 * MS
 _INVITATION = create_label("invitation", Tone.DATA, "click a node")
 _HA_PARTS = frozenset({Part.WATCHDOG, Part.LOCK, Part.HA})
 _STORAGE_PARTS = frozenset({Part.DISK, Part.FSYNC, Part.PMXCFS})
+_MESSAGE_STEPS = (StepKind.WRITE, StepKind.VISIT, StepKind.ARRIVAL, StepKind.SYNC)
+"""The steps that follow a message. The chain of waits from the watchdog to pmxcfs would distract from them."""
 _WRITE_PATH = (*PMXCFS_PARTS, Part.QUORUM, Part.COROSYNC, Part.TOKEN)
 """The parts that a write to /etc/pve can wait for. Renewing the HA lock is such a write."""
 
@@ -123,6 +127,7 @@ class _SceneBuilder:
         self._guarantees = _choose_guarantees(state)
         troubled = {span.status.part for span in self._problems}
         self._has_ha_trouble = not troubled.isdisjoint(_HA_PARTS)
+        self._shows_ha_chain = context.step is None or context.step.kind not in _MESSAGE_STEPS
         # Without a write, the values don't explain a fault. Only a fault of a disk or of pmxcfs needs their places.
         self._is_about_fault = bool(troubled) and state.files.watched is None and not self._is_lesson
         self._shows_storage = not self._is_about_fault or any(map(self._concerns_storage, self._problems))
@@ -185,6 +190,7 @@ class _SceneBuilder:
         disk = disk._replace(wordings=disk.add_prefix("disk ").wordings + disk.wordings)
         call = write.label_fsync_line(statuses, is_unflushed=self._values.is_unflushed(nodeid))
         unplaced_disk = disk if Layer.DISK in self._absent else NO_LABEL
+        lock = statuses.label(Part.LOCK) or statuses.label_lock_timeout() or self._label_held_lock(node, statuses)
         return NodeScene(
             nodeid=nodeid,
             short_name=format_node(state, nodeid),
@@ -195,8 +201,8 @@ class _SceneBuilder:
             status=statuses.label(*TITLE_PARTS) or unplaced_disk or self._label_role(node),
             guests=ha_labels.label_guests(state, nodeid, self._problems, self._now_ns),
             watchdog=statuses.label(Part.WATCHDOG) or self._label_calm_watchdog(node, statuses),
-            feed=self._label_feed(statuses),
-            lock=statuses.label(Part.LOCK) or statuses.label_lock_timeout() or self._label_held_lock(node, statuses),
+            feed=self._label_feed(statuses) if self._shows_ha_chain else NO_LABEL,
+            lock=lock if self._shows_ha_chain else NO_LABEL,
             client=write.label_client(),
             fuse=self._label_fuse(write, statuses),
             pmxcfs=LayerLabels(
@@ -242,8 +248,8 @@ class _SceneBuilder:
         """Return why the watchdog isn't being updated, or `NO_LABEL`."""
         if daemon := statuses.label(Part.HA_DAEMON):
             return daemon.add_prefix("✕ ")
-        wait = statuses.label_wait("▼", [Part.WATCHDOG], [Part.LOCK, *_WRITE_PATH])
-        return wait and wait._replace(wordings=("▼ waits for the HA lock", "▼ waits for lock", "▼ waits"))
+        wait = statuses.label_wait("▲", [Part.WATCHDOG], [Part.LOCK, *_WRITE_PATH])
+        return wait and wait._replace(wordings=("▲ waits for the HA lock", "▲ waits for lock", "▲ waits"))
 
     def _label_held_lock(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
         if statuses.label_wait("", [Part.WATCHDOG], _WRITE_PATH):
@@ -254,10 +260,14 @@ class _SceneBuilder:
 
     def _label_fuse(self, write: WriteLabels, statuses: StatusLabels) -> Label:
         """Return the label for the FUSE row, which shows the client's call or the reason that a write waits."""
-        waiting = [Part.LOCK, Part.WATCHDOG] if Layer.LOCK in self._layers else []
-        call = write.label_fuse() if Layer.CLIENT in self._layers else NO_LABEL
-        wait = statuses.label_wait("▼", [Part.CLIENT, *waiting], _WRITE_PATH)
-        labels = call, wait, statuses.label(Part.CLIENT).add_prefix("▼ ")
+        ha_parts = [Part.LOCK, Part.WATCHDOG] if self._shows_ha_chain and Layer.LOCK in self._layers else []
+        # These labels name who is waiting, because the disk is directly above them.
+        labels = (
+            write.label_fuse() if Layer.CLIENT in self._layers else NO_LABEL,
+            statuses.label_wait("▲", [Part.CLIENT], _WRITE_PATH, "write"),
+            statuses.label_wait("▲", ha_parts, _WRITE_PATH, "HA"),
+            statuses.label(Part.CLIENT).add_prefix("▲ "),
+        )
         return next(filter(None, labels), NO_LABEL)
 
     # Rings
@@ -337,9 +347,9 @@ class _SceneBuilder:
 
 
 def _label_corosync_wait(statuses: StatusLabels) -> Label:
-    """Return what a blocked corosync waits for. The disk is just above it, and the line to pmxcfs passes the disk."""
-    wait = statuses.label_wait("▲", [Part.COROSYNC], [Part.DISK])
-    return statuses.label_wait("┗", [Part.COROSYNC], [Part.PMXCFS]) or (wait and wait._replace(kind="waits_for_disk"))
+    """Return what a blocked corosync waits for. It waits for the disk itself only if pmxcfs isn't in between."""
+    wait = partial(statuses.label_wait, "▼", [Part.COROSYNC])
+    return wait([Part.PMXCFS]) or wait([Part.DISK])
 
 
 def _label_disk_as_cause(statuses: StatusLabels) -> Label:

@@ -116,14 +116,18 @@ class StatusLabels:
             return NO_LABEL
         return name_part(label_span(self._state, span, self._now_ns), span)
 
-    def label_wait(self, arrow: str, waiting: Sequence[Part], awaited: Sequence[Part]) -> Label:
-        """Return a "waits for" label if a part in `waiting` is waiting for a part in `awaited`, or else `NO_LABEL`."""
+    def label_wait(self, arrow: str, waiting: Sequence[Part], awaited: Sequence[Part], subject: str = "") -> Label:
+        """Return a "waits for" label if a part in `waiting` is waiting for a part in `awaited`, or else `NO_LABEL`.
+
+        `subject` names the waiting part, for a place in which the label could seem to be about another one.
+        """
         for span in filter(None, map(self.find, waiting)):
             for cause in trace_wait(self._state.spans, span, self._now_ns):
                 if cause.node == self._nodeid and cause.status.part in awaited:
                     arrow += " ≈" if span.is_inferred or cause.is_inferred else ""
                     title = "pmxcfs" if cause.status.part in PMXCFS_PARTS else _get_title(cause)
-                    wordings = f"{arrow} waits for {title}", f"{arrow} needs {title}", f"{arrow} waits"
+                    start = f"{arrow} {subject}".rstrip()
+                    wordings = f"{start} waits for {title}", f"{start} needs {title}", f"{start} waits"
                     return create_label("waits", Tone.PROBLEM, *wordings)
         return NO_LABEL
 

@@ -128,11 +128,18 @@ class WriteLabels:
         """Return the label for the line from the client to pmxcfs, if a call or its result is passing through."""
         write = self._own_write
         if write is not None and write.failed and write.result:
-            return create_label("fuse_error", Tone.PROBLEM, f"▲ {strerror(write.result)}")
+            return create_label("fuse_error", Tone.PROBLEM, f"▼ {strerror(write.result)}")
         if self._stage is WriteStage.FINISHED:
-            return create_label("fuse_reply", Tone.DATA, "▲ FUSE returns the result", "▲ FUSE")
+            return create_label(
+                "fuse_reply",
+                Tone.DATA,
+                "▼ pmxcfs replies via FUSE",
+                "▼ from pmxcfs (FUSE)",
+                "▼ pmxcfs (FUSE)",
+                "▼ FUSE",
+            )
         if self._stage is WriteStage.CALLED:
-            return create_label("fuse_call", Tone.DATA, "▼ FUSE passes the call on", "▼ FUSE")
+            return create_label("fuse_call", Tone.DATA, "▲ to pmxcfs via FUSE", "▲ FUSE")
         return NO_LABEL
 
     def label_temporary_file(self) -> Label:
@@ -176,9 +183,9 @@ class WriteLabels:
             unapplied = change.delivered.keys() - {*change.applied, *change.lost}
             return self._label_backlog(content if self._nodeid in unapplied else "")
         if self._stage is WriteStage.DELIVERED:
-            return create_label("cpg_delivers", Tone.DATA, f"┗ {content} via CPG", "┗ via CPG", "┗ CPG", solid=True)
+            return create_label("cpg_delivers", Tone.DATA, f"▼ {content} via CPG", "▼ via CPG", "▼ CPG", solid=True)
         if write is self._own_write and change.is_queued and not write.failed:
-            wordings = f"▼ {content} via CPG", "▼ via CPG", "▼ CPG"
+            wordings = f"▲ {content} via CPG", "▲ send queue", "▲ queued"
             return create_label("cpg_queues", Tone.DATA, *wordings, solid=self._stage is WriteStage.QUEUED)
         return NO_LABEL
 
@@ -188,8 +195,8 @@ class WriteLabels:
         if not count or not find_stall(self._state.spans, self._nodeid, Part.PMXCFS):
             return NO_LABEL
         squares = "■" * min(count, MAX_QUEUE_SQUARES)
-        wordings = [f"┗ {squares} {count} queued", f"┗ {count} queued"]
+        wordings = [f"▼ {squares} {count} queued", f"▼ {count} queued"]
         if content:
             others = f" +{count - 1} more" if count > 1 else ""
-            wordings[:0] = f"┗ {content}{others} queued", f"┗ {content}{others}", f"┗ {content}"
+            wordings[:0] = f"▼ {content}{others} queued", f"▼ {content} queued", f"▼ {content}"
         return create_label("backlog", Tone.DATA, *wordings, solid=self._stage is WriteStage.DELIVERED)

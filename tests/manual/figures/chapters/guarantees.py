@@ -33,7 +33,7 @@ def tell_paused_node(story: Story) -> None:
 
 def tell_virtual_synchrony(story: Story) -> None:
     story.start(VM_100)
-    story.show("pmxcfs", "order", "configurations", hide=[pmxcfs.NOTE, *COROSYNC, LayoutRow.TRAIL])
+    story.show("pmxcfs", "order", "configurations", hide=[pmxcfs.NOTE, pmxcfs.FUSE, *COROSYNC, LayoutRow.TRAIL])
     story.do(do.DropMessage(target=C), set_cores(A, 4))
     story.run_until("write(2).applied == 2")
     story.step(

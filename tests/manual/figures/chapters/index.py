@@ -10,7 +10,7 @@ from totemviz.views.cluster.rows import corosync, high_availability, pmxcfs, sto
 
 def tell_parts(story: Story) -> None:
     story.start(UNCHANGED_VM_100.replace(", managed = false", ""), at_s=8)
-    details = [pmxcfs.NOTE, pmxcfs.CPG, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS, LayoutRow.TRAIL]
+    details = [pmxcfs.NOTE, pmxcfs.FUSE, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS, LayoutRow.TRAIL]
     story.show("client", "disk", "messages", hide=details)
     story.step(
         "On each node, **pmxcfs** keeps a copy of all files in `/etc/pve`. One of them is the configuration of VM 100.",
@@ -41,7 +41,7 @@ def tell_parts(story: Story) -> None:
     story.show("client", "disk", "guests", "watchdog", hide=[*details, *RING])
     story.step(
         "**HA** builds on all of this. It runs VM 100 on node A, and arms the **watchdog**, which resets A if the "
-        "layers below stop working.",
+        "other layers stop working.",
         story.find_guest_nodes(100) == {A},
         story.state.nodes[A].lrm_state == "active",
         focus=[(high_availability.WATCHDOG, A)],

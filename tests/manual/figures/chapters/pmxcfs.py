@@ -142,7 +142,7 @@ def tell_catching_up(story: Story) -> None:
     story.do(set_cores(A, 4))
     story.run_until("write(2).applied == 2")
     story.wait(0.1)
-    story.show("sync", "disk", "messages", hide=[pmxcfs.CPG, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS])
+    story.show("sync", "disk", "messages", hide=[pmxcfs.FUSE, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS])
     story.step(
         "While node C is isolated, an admin on A sets the cores of VM 100 to 4. Totem won't resend this message to C, "
         "because C isn't a member.",

@@ -70,7 +70,7 @@ def tell_membership(story: Story) -> None:
 
 def tell_partition(story: Story) -> None:
     story.start(UNCHANGED_VM_100)
-    story.show("quorum", "client", hide=[pmxcfs.CPG, ACTIVITY, QUEUE, LayoutRow.TRAIL])
+    story.show("quorum", "client", hide=[ACTIVITY, QUEUE, LayoutRow.TRAIL])
     story.wait(11)
     story.step(
         "Each node has one **vote**. While all nodes are connected, their membership has all three votes.",

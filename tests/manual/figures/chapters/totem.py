@@ -34,7 +34,7 @@ def _lose_message_to_c(story: Story) -> None:
 
 def tell_disagreement(story: Story) -> None:
     story.start(_MEMORY + "cluster = { nodes = 2 }\nrules = { total_order = false }", at_s=3)
-    story.show("value", hide=[LayoutRow.RING, LayoutRow.TAGS, LayoutRow.RETURN])
+    story.show("value", hide=[pmxcfs.FUSE, LayoutRow.RING, LayoutRow.TAGS, LayoutRow.RETURN])
     story.step(
         "Nodes A and B each have a copy of the configuration of VM 100. In this cluster, a node applies each change as "
         "soon as it arrives.",
@@ -97,7 +97,7 @@ def tell_token(story: Story) -> None:
 
 def tell_order(story: Story) -> None:
     story.start(_MEMORY)
-    story.show("pmxcfs", "order", hide=[pmxcfs.NOTE, pmxcfs.CPG, LayoutRow.TRAIL])
+    story.show("pmxcfs", "order", hide=[pmxcfs.NOTE, pmxcfs.FUSE, LayoutRow.TRAIL])
     story.run_until("happened(token_received, B)")
     story.do(_set_memory(A, 4096), _set_memory(B, 8192))
     story.run_until("happened(token_received, C)")

@@ -8,7 +8,9 @@ from totemviz.model.state.node import FORMING_STATES
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.corosync_labels import STAGE_NAMES
 from totemviz.views.cluster.parts import FULL_CARD_WIDTH, Card, CardRow, Column, Space, draw_timeout_bar
+from totemviz.views.cluster.rows.gather_sets import SETS
 from totemviz.views.cluster.rows.pmxcfs import CPG
+from totemviz.views.cluster.rows.window_share import SHARE
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
@@ -63,8 +65,9 @@ def _draw_header(card: Card) -> None:
         state = card.node.cpg  # Every step of a write needs a highlight, even without space for the connector.
     if state.kind == "has_token" and Layer.STAGES in card.scene.layers and card.width < FULL_CARD_WIDTH:
         state = _label_stage(card.node)
-    bottom = card.frame.bottom - (1 if card.canvas.flat else 0)
-    card.canvas.shade(card.x, card.y, card.width, bottom - card.y, card.choose_background(state))
+    top = card.frame.y + 1
+    bottom = max(lines.stop for row, lines in card.rows.items() if row in (HEADER, SETS, ACTIVITY, SHARE, QUEUE))
+    card.canvas.shade(card.x, top, card.width, bottom - top, card.choose_background(state))
     card.put_header("corosync", state)
 
 

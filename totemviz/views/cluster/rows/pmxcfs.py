@@ -39,14 +39,20 @@ def _draw_client(card: Card) -> None:
     card.canvas.put(free.start, card.y, text, tone, bold=True)
 
 
-def _draw_fuse(card: Card) -> None:
-    """Draw the way into pmxcfs, and the name of the file as the heading of the values."""
-    label = card.node.fuse or _name_part(card, "│ FUSE" if Layer.CLIENT in card.scene.layers else "")
-    end = card.put_connector(label, "FUSE")
-    if card.scene.watched and any(card.node.values) and not card.node.fuse:
-        name = choose_label([card.scene.watched.file_name], card.right - end - 2)
+def _draw_file_name(card: Card, start: int) -> None:
+    """Draw the name of the file in the column of its values, if it fits after the column `start`."""
+    if card.scene.watched and any(card.node.values):
+        name = choose_label([card.scene.watched.file_name], card.right - start - 2)
         x = card.right - max(cell_len(name) + 1, (measure_values(card) + cell_len(name)) // 2)
         card.canvas.put(x, card.y, name, Tone.FAINT)
+
+
+def _draw_fuse(card: Card) -> None:
+    card.put_rail()
+    label = card.node.fuse or _name_part(card, "│ FUSE" if Layer.CLIENT in card.scene.layers else "")
+    end = card.put_connector(label, "FUSE")
+    if CPG not in card.rows and not card.node.fuse:
+        _draw_file_name(card, end)
 
 
 def _is_state_in_header(card: Card) -> bool:
@@ -67,7 +73,7 @@ def _draw_header(card: Card) -> None:
 
 def _draw_note(card: Card) -> None:
     """Draw the most urgent fact about pmxcfs and its files."""
-    card.put_rail(is_top=not card.node.pmxcfs.detail)
+    card.put_rail()
     state, activity, wait = card.node.pmxcfs
     own_state = NO_LABEL if _is_state_in_header(card) else state
     labels = (
@@ -85,8 +91,10 @@ def _draw_note(card: Card) -> None:
 
 
 def _draw_cpg(card: Card) -> None:
-    card.put_rail()
-    card.put_connector(card.node.cpg or _name_part(card, "│ CPG"), "CPG")
+    label = card.node.cpg if Layer.COROSYNC in card.scene.layers else NO_LABEL
+    end = card.put_connector(label or _name_part(card, "│ CPG"), "CPG")
+    if not label:
+        _draw_file_name(card, end)
 
 
 def _summarize_value(_scene: ClusterScene, node: NodeScene) -> Label:
@@ -100,4 +108,4 @@ CLIENT = CardRow({Layer.CLIENT}, [Space(0)], _draw_client)
 FUSE = CardRow({Layer.FUSE}, [Space(2)], _draw_fuse)
 HEADER = CardRow({Layer.PMXCFS}, [Space(0)], _draw_header, Column("pmxcfs", 10, 4, lambda _, node: node.pmxcfs.state))
 NOTE = CardRow({Layer.PMXCFS}, [Space(1)], _draw_note, Column("in pmxcfs", 10, 1, _summarize_value, "watched line"))
-CPG = CardRow({Layer.PMXCFS, Layer.COROSYNC}, [Space(2)], _draw_cpg)
+CPG = CardRow({Layer.PMXCFS}, [Space(2)], _draw_cpg)

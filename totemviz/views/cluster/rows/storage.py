@@ -1,7 +1,7 @@
 """The rows of config.db: the page cache, the fsync line, the disk, and the write-ahead log.
 
 A power failure erases everything above the line, and a reboot restores what is below it. These rows are indented,
-because a change doesn't pass through them on its way between pmxcfs and corosync.
+because a call doesn't pass through them on its way between a client and pmxcfs.
 """
 
 from __future__ import annotations
