@@ -367,7 +367,7 @@ async def test_resent_token_shows_no_stages_of_an_earlier_visit() -> None:
 async def test_headline_counts_the_messages_in_the_send_queue() -> None:
     async with drive(open_lesson("flow-control"), (80, 24)) as user:
         await finish_phase(user)
-        assert re.search(r"makes (\d+) messages wait.*send queue ■+ \1 ", read_view(user)), user.text
+        assert re.search(r"makes (\d+) messages wait.*send queue ■+ \1\b", read_view(user)), user.text
 
 
 @pytest.mark.slow

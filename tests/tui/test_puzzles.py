@@ -247,13 +247,13 @@ def test_any_level_can_be_played_to_its_end(level: Level, random: Random) -> Non
 
 
 @pytest.mark.slow
-async def test_the_shorter_lane_is_on_top_and_its_label_fits_on_a_phone() -> None:
+async def test_the_shorter_lane_is_next_to_the_cards_and_its_label_fits_on_a_phone() -> None:
     async with drive(open_level("break-order"), (80, 24)) as user:
         await user.press("enter")
-        assert user.find("8192 ▸ B")[1] < user.find("8192 ▸ A")[1]
+        assert user.find("8192 ▸ B")[1] > user.find("8192 ▸ A")[1]
         for width in range(44, 80, 5):
             await user.resize(width, 36)
             line = user.lines[user.find("8192 ▸ A")[1]]
-            assert "╯" in line or "┛" in line, user.text
+            assert "╮" in line or "┓" in line, user.text
             line = user.lines[user.find("▸ B")[1]]
             assert "╯" in line or "┛" in line, user.text

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 from itertools import chain
 from typing import NamedTuple, TypeAlias
 
+from totemviz.model.state.rings import RingStatus
 from totemviz.views.cluster.layout import LayoutRow, lay_out_cards, lay_out_round_ring, measure_ideal_height
 from totemviz.views.cluster.parts import CardRow, Panel
 from totemviz.views.cluster.rows import corosync, pmxcfs
@@ -48,6 +50,8 @@ class Drawing(NamedTuple):
 
 def draw_moment(scene: ClusterScene, width: int, hidden: Sequence[Part], focus: Sequence[Focus]) -> Drawing:
     """Draw a scene `width` cells wide, without the `hidden` parts, and with an outline around each part in `focus`."""
+    if LayoutRow.RING in hidden:  # Otherwise, the sides of the ring would remain beside the titles.
+        scene = replace(scene, rings=tuple(replace(ring, status=RingStatus.NONE) for ring in scene.rings))
     height = measure_ideal_height(scene, width)
     canvas = draw_scene(scene, width, height)
     places = _locate_parts(scene, width, height)

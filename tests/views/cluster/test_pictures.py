@@ -6,6 +6,7 @@ To review a changed snapshot, read the diff of its text file. Accept it with `py
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from functools import cache
 from itertools import product
 
@@ -33,8 +34,9 @@ from totemviz.model.steps.layers import ALL_LAYERS, PICTURE_LAYERS, SHOW_NAMES, 
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
+from totemviz.views.cluster.layout import lay_out_cards
 from totemviz.views.cluster.rows.storage import CHECKPOINT_BYTES
-from totemviz.views.cluster.scene import TokenMotion
+from totemviz.views.cluster.scene import MarkedPacket, PacketScene, TokenMotion, create_label
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
 from totemviz.views.drawing.context import RenderContext
@@ -303,3 +305,19 @@ def test_a_guest_with_a_problem_does_not_hide_a_running_one():
     session.cursor.move_to(session.timeline.append(session.now_ns, ev.WORLD, ev.NO_CAUSE, twice))
     node = build_scene(RenderContext(session, session.now_ns)).nodes[1]
     assert re.findall(r"\d+", node.guests.wordings[0]) == ["120", "110"]
+
+
+@pytest.mark.parametrize("size", [(80, 13), (120, 22), (200, 42)], ids=str)
+def test_third_packet_of_a_puzzle_moves_no_card(size):
+    scene = build_scene(get_context("write"), resolve_layers(["client", "order"]))
+    packets = [MarkedPacket(1, target, number, "4096", number) for number, target in enumerate((2, 3, 3), 1)]
+    layouts = [lay_out_cards(replace(scene, marked_packets=tuple(packets[:count])), *size) for count in range(4)]
+    assert all(layout == layouts[0] for layout in layouts)
+
+
+def test_label_of_a_link_does_not_cover_the_ring_in_a_small_picture():
+    session = simulate(15, do.CutLinks(at=at(4), nodes=(2,)))
+    scene = build_scene(RenderContext(session, session.cursor_time_ns), resolve_layers(["write"]))
+    packet = PacketScene(1, (3,), create_label("packet", Tone.DATA, "4096"), 0, -1)
+    canvas = draw_scene(replace(scene, packets=(packet,)), 80, 12)
+    assert any("○ no quorum" in canvas.get_text(y) for y in range(canvas.height))

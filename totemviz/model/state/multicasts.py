@@ -44,7 +44,7 @@ class MulticastProgress(msgspec.Struct):
         recipients: The nodes that lacked the message when it was last sent.
         is_user_write: Whether the message carries a write that the user started.
         in_flight: The nodes whose copy is still in flight.
-        delayed: The (ID of the sending event, node ID) of each copy that an action has delayed.
+        delayed: A (send event ID, node ID) pair for each delayed copy.
         lost: The nodes whose copy was lost.
         received: The nodes that received a copy.
         delivered: The nodes on which Totem delivered the message.
@@ -73,6 +73,12 @@ class MulticastProgress(msgspec.Struct):
     missed_by: NodeSet = NO_NODES
     recovery_seq: int = 0
     provisional: NodeSet = NO_NODES
+
+    @property
+    def is_delayed(self) -> bool:
+        """Whether an action has delayed every copy that is still on its way to another node."""
+        copies = {(self.send_event_ids[-1], target) for target in self.in_flight - {self.source}}
+        return bool(copies) and copies <= self.delayed
 
 
 class ReceiveState(msgspec.Struct):

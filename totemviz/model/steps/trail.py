@@ -184,7 +184,7 @@ class _Trail:
         return _Change(recovered[-1:], is_end=True) if recovered else _Change(change.spans)
 
     def _list_recovered_causes(self, span: Span) -> list[Span]:
-        """Return the causes that recovered before a span ended, if the trail can show that recovery or its reason."""
+        """Return the causes that recovered before `span` ended. Omit any recovery that the trail can't explain."""
         causes = (cause for cause in self._list_causes(span) if not span.is_triggered_by(cause))
         recovered = (cause for cause in causes if cause.has_recovered and (cause.end_id or 0) < (span.end_id or 0))
         return [each for each in recovered if each.row.end_card or each.ended_by or self._list_recovered_causes(each)]

@@ -33,7 +33,6 @@ GAP = 3
 MARGIN = 2
 _PANEL_GAP_PRIORITY = 7
 _MAX_PUZZLE_HEIGHT = 24
-_SPARE_LANES = 3
 _NETWORK_LAYERS = frozenset({Layer.MESSAGES, Layer.MEMBERSHIP, Layer.QUORUM})
 _TRAIL_LAYERS = frozenset({Layer.TIMERS, Layer.WATCHDOG, Layer.LOCK, Layer.SYNC, Layer.GUARANTEES})
 
@@ -133,7 +132,7 @@ class RoundLayout(NamedTuple):
 def _list_card_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     yield _Candidate(LayoutRow.TITLE, 0)
     yield _Candidate(LayoutRow.RING, 0)
-    for row in reversed(CARD_ROWS):  # If priorities are equal, the details of corosync give way first.
+    for row in reversed(CARD_ROWS):  # If priorities are equal, the corosync rows are dropped first.
         if row.layers <= scene.layers and row.unless not in scene.layers:
             yield from (_Candidate(row, *space) for space in row.spaces)
     if scene.shows_ring:
@@ -156,8 +155,9 @@ def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     yield _Candidate(LayoutRow.RETURN, 0)
     if scene.marked_packets is not None:
         lane_count = sum(bool(packet.content) for packet in scene.marked_packets)
-        # A multicast needs two lanes, and the picture shouldn't shift when one appears.
-        yield _Candidate(LayoutRow.MORE_LANES, 0, max(1, lane_count - 1))
+        # Three lanes are reserved, so that the cards hold still. If space is short, one shares the ring's top row.
+        yield _Candidate(LayoutRow.MORE_LANES, 0, max(1, lane_count - 2))
+        yield _Candidate(LayoutRow.MORE_LANES, 3)
     if scene.qdevice:
         yield _Candidate(LayoutRow.QDEVICE, 0, 2)
     yield from _list_panels(scene)
@@ -280,8 +280,7 @@ def lay_out_cards(scene: ClusterScene, width: int, height: int) -> CardLayout | 
     columns = {nodeid: left + index * (card_width + gap) for index, nodeid in enumerate(scene.nodes)}
     top = spare_rows // 3
     if scene.marked_packets is not None:  # In a puzzle, lanes and panels can appear and disappear.
-        margin = (height - _MAX_PUZZLE_HEIGHT) // 3 + _SPARE_LANES - selected[LayoutRow.MORE_LANES]
-        top = min(spare_rows, max(0, margin))
+        top = min(spare_rows, max(0, height - _MAX_PUZZLE_HEIGHT) // 3)
     return CardLayout(_create_plan(scene, selected, card_width, top), columns)
 
 

@@ -1,4 +1,4 @@
-"""Draws the network below the cards and the QDevice above them.
+"""Draws the network and the QDevice above the cards.
 
 The network lies inside the ring's loop, so a message never appears to travel with the token.
 """
@@ -26,13 +26,15 @@ def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
     _draw_copies(canvas, scene, layout)
     y = layout.plan.top - 1
     if scene.packets and y == layout.network_y:  # The packets need that row.
-        y = layout.plan.top + 1
+        if LayoutRow.TAGS not in layout.plan.rows:
+            return
+        y = layout.plan.rows[LayoutRow.TAGS]
     for node in scene.nodes.values():
         is_drawn_as_split = scene.splits and node.link.kind in ("cut", "isolated")
         if node.link and not is_drawn_as_split:
             text = node.link.fit(layout.plan.width - 2)
             x = layout.find_middle(node.nodeid) - cell_len(text) // 2
-            if y == layout.plan.rows.get(LayoutRow.TAGS):  # Otherwise, a part of the token's label would remain.
+            if y > layout.plan.top:  # Erase the token's label first.
                 canvas.fill(Region(layout.columns[node.nodeid], y, layout.plan.width, 1), Tone.CARD)
             canvas.put(x - 1, y, f" {text} ", node.link.tone, bold=True)
             canvas.hotspots.append(node.link.create_hotspot(Region(x, y, cell_len(text), 1)))
@@ -104,7 +106,8 @@ def draw_qdevice(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
         stroke = "─" if vote.tone is Tone.SUCCESS else "┄"
         canvas.put(min(x, middle), y, stroke * abs(x - middle), vote.tone)
         canvas.put(x, y, "╭" if x < middle else "╮", vote.tone)
-        text = vote.fit(layout.plan.width // 2 + 2)
+        named = (f"{wording} ({node.short_name})" for wording in filter(None, vote.wordings))
+        text = choose_fitting_wording(layout.plan.width // 2 + 3, *named, *vote.wordings)
         canvas.put(x, y + 1, text, vote.tone)
         canvas.hotspots.append(vote.create_hotspot(Region(x, y + 1, len(text), 1)))
     text = f"  {scene.qdevice.fit(layout.plan.width - 4)}  "

@@ -69,8 +69,6 @@ def _list_multicasts(state: ClusterState, now_ns: int, layers: Collection[Layer]
         targets = tuple(sorted(recipients & state.nodes.keys() - {message.source}))
         is_drawable = targets and message.send_event_ids and message.source in state.nodes
         if is_drawable and (label := _label_message(state, message, layers)):
-            if message.delayed.issuperset(product(message.send_event_ids[-1:], targets)):
-                label = label._replace(wordings=label.add_prefix("delayed ").wordings + label.wordings)
             progress = measure_progress(state, message.source, targets[0], age_ns)
             yield PacketScene(message.source, targets, label, progress, message.send_event_ids[-1])
 
@@ -90,6 +88,8 @@ def _label_message(state: ClusterState, progress: MulticastProgress, layers: Col
     wordings = *(f"{number}: {content}" for content in contents), f"message {number}", number, seq
     if Layer.PMXCFS in layers and Layer.SEQ not in layers and contents:  # Only the content matters.
         wordings = contents
+    if progress.is_delayed:  # If space is short, the content matters more than the delay.
+        wordings = *(f"delayed {wording}" for wording in wordings[: len(contents)]), *wordings
     has_own_color = Layer.SLOTS in layers or (Layer.FILE in layers and message and message.file_changes)
     tone = choose_message_tone(state, message) if has_own_color else Tone.DATA
     return create_label("packet", Tone.MEMBERSHIP if progress.recovery_seq else tone, *wordings, term="multicast")

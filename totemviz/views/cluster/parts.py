@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from totemviz.model.steps.layers import Layer
-from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene
+from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import HUES, TINT, Blend, Paint, Tone
@@ -72,7 +72,7 @@ class CardRow:
 
 @dataclass(frozen=True, eq=False)
 class Panel:
-    """A drawing under the cards that is as wide as all cards together, such as the order log.
+    """A drawing below the cards that spans their full width, such as the order log.
 
     Attributes:
         layers: The panel has its place if one of these layers is shown, even while it has nothing to draw.
@@ -183,7 +183,7 @@ class Card:
         x = self.x + indent
         y = self.y
         width = self.width - indent
-        self.canvas.fill(Region(x, y, width, 1), self.choose_background(state))
+        self.canvas.shade(x, y, width, 1, self.choose_background(state))
         self.has_highlight |= label.is_highlight
         if label.is_highlight or (label.solid and indent):
             self.canvas.put_chip(x, y, label.fit(width - 2).ljust(width - 2), label.tone)
@@ -194,7 +194,8 @@ class Card:
 
     def put_rail(self) -> None:
         """Draw the line between pmxcfs and its client in all lines of the row. It lights up while it is in use."""
-        fuse = self.node.fuse
+        has_fuse_row = any(Layer.FUSE in row.layers for row in self.rows)  # Its label explains the line.
+        fuse = self.node.fuse if has_fuse_row else NO_LABEL
         stroke, tone = ("┃", fuse.tone) if fuse else ("│", Tone.LINE)
         has_client = Layer.CLIENT in self.scene.layers and (self.node.client.state or self.scene.is_lesson)
         if (fuse or has_client) and not self.node.is_offline:

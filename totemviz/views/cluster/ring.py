@@ -246,7 +246,7 @@ def draw_ring(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: Card
     draw_token(canvas, scene, ring.token, x, y)
     if LayoutRow.TAGS in plan.rows and y == bottom > frame.y + 1:
         draw_token_labels(canvas, ring.token.tags, x, Region(frame.x + 2, y - 1, frame.width - 4, 1))
-    elif ring.token.motion is TokenMotion.UNREAD:  # Without a label, the token wouldn't seem to be waiting.
+    elif ring.token.motion is TokenMotion.UNREAD:  # The label shows that the token is waiting.
         draw_token_labels(canvas, ring.token.tags, x, Region(x + 2, y, plan.width - 3, 1))
 
 

@@ -117,8 +117,8 @@ class NodeScene:
         is_forming: Whether the node is in a membership change.
         status: The label next to the node's name, such as "no quorum".
         problem: One label for all of the node's problems, for pictures without cards.
-        feed: The connection from the watchdog to the HA lock. `fuse` and `cpg` are the connections from pmxcfs to the
-            layers above it and to corosync.
+        feed: The connection from the watchdog to the HA lock. `fuse` and `cpg` connect pmxcfs to its clients and to
+            corosync.
         pmxcfs: Its status, the temporary file that it has, and what it waits for.
         disk: Its status, its type, and the words on the fsync line.
         corosync: Its status, what it is doing, and its send queue.

@@ -347,7 +347,7 @@ class _SceneBuilder:
 
 
 def _label_corosync_wait(statuses: StatusLabels) -> Label:
-    """Return what a blocked corosync waits for. It waits for the disk itself only if pmxcfs isn't in between."""
+    """Return a label for what a blocked corosync waits for. If that is both pmxcfs and the disk, name pmxcfs."""
     wait = partial(statuses.label_wait, "▼", [Part.COROSYNC])
     return wait([Part.PMXCFS]) or wait([Part.DISK])
 

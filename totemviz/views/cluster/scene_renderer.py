@@ -55,9 +55,9 @@ def _draw_cards(canvas: Canvas, scene: ClusterScene, layout: CardLayout, selecte
     if scene.qdevice:
         draw_qdevice(canvas, scene, layout)
     contents = [packet.content for packet in scene.marked_packets or ()]
-    has_marked_token = not all(contents)
+    has_packet_on_ring = not all(contents) or len(contents) > 2  # This can be the token or a third lane.
     is_broken = any(verdict.status is Status.BROKEN for verdict in scene.guarantees.values())
-    are_captions_covered = has_marked_token or (is_broken and LayoutRow.TRAIL not in layout.plan.rows)
+    are_captions_covered = has_packet_on_ring or (is_broken and LayoutRow.TRAIL not in layout.plan.rows)
     for ring in scene.rings:
         if scene.shows_ring and ring.status is not RingStatus.NONE:
             draw_ring(canvas, scene, replace(ring, captions=()) if are_captions_covered else ring, layout)

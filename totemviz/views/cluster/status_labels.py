@@ -119,7 +119,7 @@ class StatusLabels:
     def label_wait(self, arrow: str, waiting: Sequence[Part], awaited: Sequence[Part], subject: str = "") -> Label:
         """Return a "waits for" label if a part in `waiting` is waiting for a part in `awaited`, or else `NO_LABEL`.
 
-        `subject` names the waiting part, for a place in which the label could seem to be about another one.
+        `subject` names the waiting part if the label's position doesn't make that clear.
         """
         for span in filter(None, map(self.find, waiting)):
             for cause in trace_wait(self._state.spans, span, self._now_ns):

@@ -135,7 +135,7 @@ class WriteLabels:
                 Tone.DATA,
                 "▼ pmxcfs replies via FUSE",
                 "▼ from pmxcfs (FUSE)",
-                "▼ pmxcfs (FUSE)",
+                "▼ FUSE reply",
                 "▼ FUSE",
             )
         if self._stage is WriteStage.CALLED:
@@ -162,7 +162,7 @@ class WriteLabels:
         calls = _SQLITE_CALLS[is_syncing, node.last_wrote_wal]
         if span := statuses.find_wait_for_disk():
             calls = calls if span.status.part is Part.PMXCFS else ("ring ID write", "write")
-            wordings = (f"{call} waits" for call in (span.status.detail, *calls))
+            wordings = f"waits: {span.status.detail}", *(f"{call} waits" for call in calls)
             return create_label("call_waits", Tone.PROBLEM, *wordings, "waits")
         if is_syncing:
             calls = ("log header fsync", "fsync") if node.only_wal_header_written else calls
@@ -185,7 +185,7 @@ class WriteLabels:
         if self._stage is WriteStage.DELIVERED:
             return create_label("cpg_delivers", Tone.DATA, f"▼ {content} via CPG", "▼ via CPG", "▼ CPG", solid=True)
         if write is self._own_write and change.is_queued and not write.failed:
-            wordings = f"▲ {content} via CPG", "▲ send queue", "▲ queued"
+            wordings = f"▲ {content} via CPG", "CPG → queue", "▲ CPG"
             return create_label("cpg_queues", Tone.DATA, *wordings, solid=self._stage is WriteStage.QUEUED)
         return NO_LABEL
 

@@ -10,7 +10,7 @@ from totemviz.views.cluster.rows import corosync, high_availability, pmxcfs, sto
 
 def tell_parts(story: Story) -> None:
     story.start(UNCHANGED_VM_100.replace(", managed = false", ""), at_s=8)
-    details = [pmxcfs.NOTE, pmxcfs.FUSE, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS, LayoutRow.TRAIL]
+    details = [pmxcfs.NOTE, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS, LayoutRow.TRAIL]
     story.show("client", "disk", "messages", hide=details)
     story.step(
         "On each node, **pmxcfs** keeps a copy of all files in `/etc/pve`. One of them is the configuration of VM 100.",

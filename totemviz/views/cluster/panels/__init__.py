@@ -1,1 +1,1 @@
-"""The panels under the ring. `totemviz.views.cluster.contents` lists them in order."""
+"""The panels under the nodes. `totemviz.views.cluster.contents` lists them in order."""

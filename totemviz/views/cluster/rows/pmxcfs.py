@@ -8,6 +8,7 @@ from totemviz.events.status import State
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.parts import BRANCH_INDENT, Card, CardRow, Column, Space
 from totemviz.views.cluster.rows.high_availability import draw_lock, is_client_active
+from totemviz.views.cluster.rows.storage import LOG
 from totemviz.views.cluster.rows.value import draw_comparison, draw_value, measure_values
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
 from totemviz.views.drawing.palette import Tone
@@ -40,7 +41,7 @@ def _draw_client(card: Card) -> None:
 
 
 def _draw_file_name(card: Card, start: int) -> None:
-    """Draw the name of the file in the column of its values, if it fits after the column `start`."""
+    """Draw the file name in the value column, if it fits to the right of `start`."""
     if card.scene.watched and any(card.node.values):
         name = choose_label([card.scene.watched.file_name], card.right - start - 2)
         x = card.right - max(cell_len(name) + 1, (measure_values(card) + cell_len(name)) // 2)
@@ -51,7 +52,8 @@ def _draw_fuse(card: Card) -> None:
     card.put_rail()
     label = card.node.fuse or _name_part(card, "│ FUSE" if Layer.CLIENT in card.scene.layers else "")
     end = card.put_connector(label, "FUSE")
-    if CPG not in card.rows and not card.node.fuse:
+    # The name is normally in the CPG row. Below the log, it would look like the name of the main file.
+    if card.rows.keys().isdisjoint((CPG, LOG)) and not card.node.fuse:
         _draw_file_name(card, end)
 
 
