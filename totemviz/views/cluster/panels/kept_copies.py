@@ -60,7 +60,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
         frame = Region(region.x + index * pitch, region.y, pitch - _GAP, region.height)
         canvas.fill(frame, Tone.CARD)
         canvas.hotspots.append(Hotspot(frame, nodeid=node.nodeid))
-        card = Card(canvas, scene, node, frame, (), has_neighbors=False)
+        card = Card(canvas, scene, node, frame, {}, has_neighbors=False)
         status = _read_status(scene, node.nodeid, message, message.seq)
         text, tone = _STATUS_LABELS[status] if status else ("", Tone.DIM)
         canvas.put_line(card.x + 1, card.y, [(node.short_name, Tone.HEAD)], card.right)
