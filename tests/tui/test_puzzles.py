@@ -256,4 +256,4 @@ async def test_the_shorter_lane_is_next_to_the_cards_and_its_label_fits_on_a_pho
             line = user.lines[user.find("8192 ▸ A")[1]]
             assert "╮" in line or "┓" in line, user.text
             line = user.lines[user.find("▸ B")[1]]
-            assert "╯" in line or "┛" in line, user.text
+            assert "╮" in line or "┓" in line, user.text

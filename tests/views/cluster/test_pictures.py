@@ -176,7 +176,7 @@ def test_lost_write_and_differing_node_are_spelled_out_at_every_size(size):
 @pytest.mark.parametrize("size", [(200, 56), LARGE, (80, 19)], ids=str)
 def test_card_has_the_places_of_a_value_in_order_with_the_fsync_line_between_the_last_two(size):
     picture = render(get_context("write-returned"), size)
-    assert re.search(r"corosync.*pmxcfs.*│ ?(page )?cache.*│─+ no fsync yet ─.*│ ?disk.*web UI", picture, re.DOTALL)
+    assert re.search(r"corosync.*pmxcfs.*┃ ?(page )?cache.*┃─+ no fsync yet ─.*┃ ?disk.*web UI", picture, re.DOTALL)
 
 
 def test_file_contents_cannot_control_the_terminal_or_shift_the_picture():

@@ -155,9 +155,8 @@ def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     yield _Candidate(LayoutRow.RETURN, 0)
     if scene.marked_packets is not None:
         lane_count = sum(bool(packet.content) for packet in scene.marked_packets)
-        # Three lanes are reserved, so that the cards hold still. If space is short, one shares the ring's top row.
+        # To keep the cards still, two lanes are always reserved, and a third one shares the ring's top row.
         yield _Candidate(LayoutRow.MORE_LANES, 0, max(1, lane_count - 2))
-        yield _Candidate(LayoutRow.MORE_LANES, 3)
     if scene.qdevice:
         yield _Candidate(LayoutRow.QDEVICE, 0, 2)
     yield from _list_panels(scene)
