@@ -113,7 +113,7 @@ def test_captures_of_simulated_nodes_match_completely(name: str, tmp_path: Path)
 
 
 MUTATIONS = {
-    "counts no messages of its own": ("coldboot-pve1", token._update_flow_control, "node.trc = sent", "node.trc = 0"),
+    "counts no messages of its own": ("coldboot-pve1", token.update_flow_control, "node.trc = sent", "node.trc = 0"),
     "never holds the token": ("coldboot-pve1", token._detect_idle, "seq_unchanged += 1", "seq_unchanged = 0"),
     "installs a ring a round late": ("coldboot-pve2", recovery.advance_recovery, "counter == 2", "counter == 3"),
     "asks a visit late for what is missing": ("loss-knet-pve3", token._request_missing, "count < ", "count <= "),

@@ -43,10 +43,10 @@ def test_each_stage_is_attributed_to_the_function_that_performs_it():
     """Events must be created where the work is done. Otherwise, the page would show a helper function."""
     stages = ("TokenReceived", "RetransmitChecked", "MessagesMulticast", "TokenPassed")
     assert [[function.name for function in find_callers(stage)] for stage in stages] == [
-        ["_receive"],
-        ["_check_retransmits"],
-        ["_multicast"],
-        ["_update_and_pass"],
+        ["receive"],
+        ["check_retransmits"],
+        ["multicast"],
+        ["pass_token"],
     ]
 
 
@@ -86,7 +86,7 @@ def test_each_token_is_attributed_to_the_one_function_that_sent_it(run):
         for event in sent
     }
     assert sources == {
-        ("orf_token", "TokenPassed", "_update_and_pass"),
+        ("orf_token", "TokenPassed", "pass_token"),
         ("orf_token", "DatagramReceived", "send_initial_token"),
         ("orf_token", "TokenReleased", "handle_hold_timeout"),
         ("orf_token", "TokenReleased", "retransmit_token"),
@@ -127,10 +127,10 @@ async def test_the_code_beside_the_ring_follows_the_stages():
             panel = user.simulator.views.source
             names[type(user.workspace.state.last_event.body)] = user.lines[panel.region.y][panel.region.x :].split()[0]
         assert names == {
-            totem.TokenReceived: "_receive",
-            totem.RetransmitChecked: "_check_retransmits",
-            totem.MessagesMulticast: "_multicast",
-            totem.TokenPassed: "_update_and_pass",
+            totem.TokenReceived: "receive",
+            totem.RetransmitChecked: "check_retransmits",
+            totem.MessagesMulticast: "multicast",
+            totem.TokenPassed: "pass_token",
         }
         assert user.simulator.views.visible_content.region.right == panel.region.x
         for is_shown in (False, True):

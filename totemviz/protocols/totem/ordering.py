@@ -79,7 +79,7 @@ def _deliver_past_gaps(node: TotemInstance) -> None:
     for seq, slot in sorted(node.regular.slots.items()):
         if seq_lt(node.high_delivered, seq) and (slot.mcast.ring_id, seq) not in node.delivered_early:
             node.delivered_early.add((slot.mcast.ring_id, seq))
-            node.out += _make_delivery(slot.mcast, seq)
+            node.out += make_delivery(slot.mcast, seq)
 
 
 def deliver_messages(node: TotemInstance, end: int, *, skip_holes: bool = False) -> None:
@@ -113,11 +113,11 @@ def deliver_messages(node: TotemInstance, end: int, *, skip_holes: bool = False)
         if node.delivered_early and (mcast.ring_id, seq) in node.delivered_early:
             node.delivered_early.remove((mcast.ring_id, seq))
             continue
-        node.out += _make_delivery(mcast, seq)
+        node.out += make_delivery(mcast, seq)
 
 
 @shared_by_receivers
-def _make_delivery(mcast: Mcast, seq: int) -> tuple[PacketDelivered, DeliverPacket]:
+def make_delivery(mcast: Mcast, seq: int) -> tuple[PacketDelivered, DeliverPacket]:
     """Return the observation and the effect that deliver a message (`totemsrp.c: messages_deliver_to_app`)."""
     payload = mcast.payload
     return (

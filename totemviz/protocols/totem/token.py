@@ -32,17 +32,17 @@ def handle_token(node: TotemInstance, token: Token) -> None:
     `token` is modified in place and becomes the outgoing token. A duplicate, a token of another ring, and any token in
     the GATHER or COMMIT state are ignored. The effects are appended to `node.out`.
     """
-    if not _accept_token(node, token):
+    if not accept_token(node, token):
         return
     previous_aru = node.last_aru
 
-    _receive(node, token)  # Stage 1
-    resent, allowance = _check_retransmits(node, token)  # Stage 2
-    sent = _multicast(node, token, allowance)  # Stage 3
-    _update_and_pass(node, token, resent + sent, previous_aru)  # Stage 4
+    receive(node, token)  # Stage 1
+    resent, allowance = check_retransmits(node, token)  # Stage 2
+    sent = multicast(node, token, allowance)  # Stage 3
+    update_and_pass(node, token, resent + sent, previous_aru)  # Stage 4
 
 
-def _receive(node: TotemInstance, token: Token) -> None:
+def receive(node: TotemInstance, token: Token) -> None:
     """Take the token, and learn what all nodes have received (stage 1).
 
     Source: `totemsrp.c: message_handler_orf_token`.
@@ -57,12 +57,12 @@ def _receive(node: TotemInstance, token: Token) -> None:
     # One reading of the aru isn't enough (puzzle `break-two-laps`).
     node.last_aru = token.aru
 
-    _flush_packer(node)
+    flush_packer(node)
     fields = get_token_event_fields(token)
     node.out.append(totem.TokenReceived(node.ring_id, *fields, node.aru, freed))
 
 
-def _check_retransmits(node: TotemInstance, token: Token) -> tuple[int, int]:
+def check_retransmits(node: TotemInstance, token: Token) -> tuple[int, int]:
     """Resend what other nodes lack, and request what this node lacks (stage 2).
 
     Source: `totemsrp.c: orf_token_rtr`.
@@ -71,7 +71,7 @@ def _check_retransmits(node: TotemInstance, token: Token) -> tuple[int, int]:
         A tuple (number of messages resent, remaining allowance).
     """
     # Without a limit, a busy node could overflow the receivers' buffers.
-    allowance = _calculate_allowance(node, token)
+    allowance = calculate_allowance(node, token)
 
     # Without the retransmit (rtr) list, one lost packet would block
     # all later messages on its receiver (puzzle `break-resend`).
@@ -84,7 +84,7 @@ def _check_retransmits(node: TotemInstance, token: Token) -> tuple[int, int]:
     return len(resent), allowance - len(resent)
 
 
-def _multicast(node: TotemInstance, token: Token, allowance: int) -> int:
+def multicast(node: TotemInstance, token: Token, allowance: int) -> int:
     """Send and number the queued messages, and return the count (stage 3).
 
     Source: `totemsrp.c: orf_token_mcast`.
@@ -101,25 +101,38 @@ def _multicast(node: TotemInstance, token: Token, allowance: int) -> int:
     first_seq = (token.seq + 1) & U32_MASK
     for _ in range(count):
         token.seq = (token.seq + 1) & U32_MASK
-        _send_message(node, queue.popleft(), token.seq)
+        send_message(node, queue.popleft(), token.seq)
 
     node.out.append(totem.MessagesMulticast(first_seq, count, len(queue)))
     ordering.advance_aru(node)
     return count
 
 
-def _update_and_pass(node: TotemInstance, token: Token, sent: int, previous_aru: int) -> None:
+def update_and_pass(node: TotemInstance, token: Token, sent: int, previous_aru: int) -> None:
     """Update the token with this node's state, and pass the token on (stage 4).
 
     Source: `totemsrp.c: token_send`.
     """
     hold = node.token_held and node.is_rep
-    _update_flow_control(node, token, sent)
+    update_flow_control(node, token, sent)
 
     # A node that lacks a message lowers the aru so that others keep their copies.
     if not _update_aru(node, token, previous_aru):
         return
 
+    pass_token(node, token, hold)
+    _deliver_own_messages(node, token)
+    finish_visit(node, hold)
+
+
+# The details of a visit
+
+
+def pass_token(node: TotemInstance, token: Token, hold: bool) -> None:
+    """Send the token to the next member (`totemsrp.c: token_send`).
+
+    If `hold` is true, the ring is idle, and the token is only saved for later.
+    """
     # Without this counter, a resent token would look like a new one.
     node.token_seq = token.token_seq
     token.token_seq = (token.token_seq + 1) & U32_MASK
@@ -134,13 +147,9 @@ def _update_and_pass(node: TotemInstance, token: Token, sent: int, previous_aru:
         node.save_token(token, token.target)
     else:
         node.send_token(token, token.target)
-    _finish_visit(node, token, hold)
 
 
-# The details of a visit
-
-
-def _accept_token(node: TotemInstance, token: Token) -> bool:
+def accept_token(node: TotemInstance, token: Token) -> bool:
     """Return whether to accept a token. If it is ignored, report the reason (`message_handler_orf_token`)."""
     if node.orf_token_discard:
         node.out.append(totem.TokenIgnored(token.ring_id, token.token_seq, "gathering"))
@@ -174,7 +183,7 @@ def get_token_event_fields(token: Token) -> tuple[int, int, int, int, int, int, 
     return token.token_seq, token.seq, token.aru, token.aru_addr, token.fcc, token.backlog, requested
 
 
-def _flush_packer(node: TotemInstance) -> None:
+def flush_packer(node: TotemInstance) -> None:
     """Move the staged messages to the send queue if it has a free slot.
 
     Source: `totempg.c: callback_token_received_fn`.
@@ -186,7 +195,7 @@ def _flush_packer(node: TotemInstance) -> None:
         queue.append(packed)
 
 
-def _calculate_allowance(node: TotemInstance, token: Token) -> int:
+def calculate_allowance(node: TotemInstance, token: Token) -> int:
     """Return how many messages the node can send in this token visit (`fcc_calculate`)."""
     config = node.config
     allowance = config.max_messages
@@ -263,7 +272,7 @@ def _has_room_for_copies(node: TotemInstance, token: Token, allowance: int) -> b
     return not seq_lt(max_seq, token.seq)
 
 
-def _send_message(node: TotemInstance, packet: QueuedPacket, seq: int) -> None:
+def send_message(node: TotemInstance, packet: QueuedPacket, seq: int) -> None:
     """Multicast a packet with the sequence number `seq`, and keep a copy (`orf_token_mcast`)."""
     mcast = Mcast(
         node.nodeid, 0, node.nodeid, seq, node.global_seqno, node.ring_id, packet.payload, packet.encapsulated
@@ -277,7 +286,8 @@ def _send_message(node: TotemInstance, packet: QueuedPacket, seq: int) -> None:
     node.out.append(SendPacket(0, datagram))
 
 
-def _update_flow_control(node: TotemInstance, token: Token, sent: int) -> None:
+def update_flow_control(node: TotemInstance, token: Token, sent: int) -> None:
+    """Replace this node's share of the token's message count and backlog (`totemsrp.c: fcc_token_update`)."""
     token.fcc = (token.fcc + sent - node.trc) & U32_MASK
     token.backlog = (token.backlog + node.cbl - node.pbl) & U32_MASK
     node.trc = sent
@@ -310,13 +320,16 @@ def _update_aru(node: TotemInstance, token: Token, previous_aru: int) -> bool:
     return True
 
 
-def _finish_visit(node: TotemInstance, token: Token, hold: bool) -> None:
-    """Deliver this node's own messages, and restart the token timers."""
+def _deliver_own_messages(node: TotemInstance, token: Token) -> None:
     # A write is confirmed before other nodes have it, so it can still be lost (puzzle `break-lost-ok`).
     if not node.config.quirks.only_agreed_delivery:
         ordering.update_safe_seq(node, token.aru)
     if node.state is OPERATIONAL and node.high_delivered != node.high_seq_received:
         ordering.deliver_ready_messages(node)
+
+
+def finish_visit(node: TotemInstance, hold: bool) -> None:
+    """Restart the token timers. If `hold` is true, also start the timer that releases the held token."""
     arm_token_timers(node)
     if hold:
         node.set_timer(TotemTimer.HOLD_RETRANSMIT)

@@ -15,10 +15,10 @@ from totemviz.formatting import format_virtual_time
 from totemviz.model.narration.event_text import describe_event, get_event_style
 from totemviz.model.narration.formatting import format_node, format_wall_time
 from totemviz.session.session import Session
-from totemviz.tui.pages.details.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
 from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.widgets.canvas_widget import INDEXING_DELAY_S
 from totemviz.tui.widgets.messages import SeekToEvent
+from totemviz.tui.widgets.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.geometry import Region

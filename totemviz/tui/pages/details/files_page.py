@@ -12,7 +12,7 @@ from totemviz.formatting import format_count
 from totemviz.model.narration.formatting import format_node
 from totemviz.model.state.file_trees import FileTree
 from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
-from totemviz.tui.pages.details.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
+from totemviz.tui.widgets.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
 from totemviz.views.drawing import node_glyphs
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext

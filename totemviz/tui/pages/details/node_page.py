@@ -21,9 +21,9 @@ from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.totem.effects import TotemTimer
 from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 from totemviz.tui.pages.details.events_page import FilteredEventIndex
-from totemviz.tui.pages.details.scrolling_page import TextPage
 from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.widgets.canvas_widget import INDEXING_DELAY_S
+from totemviz.tui.widgets.scrolling_page import TextPage
 from totemviz.units import MS, SECOND
 from totemviz.views.drawing import node_glyphs
 from totemviz.views.drawing.context import RenderContext, choose_displayed_node

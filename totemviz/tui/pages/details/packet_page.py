@@ -14,7 +14,7 @@ from totemviz.events.multicast_dissector import dissect_multicast
 from totemviz.events.timeline import Timeline
 from totemviz.model.narration.formatting import format_node
 from totemviz.protocols.totem import wire
-from totemviz.tui.pages.details.scrolling_page import TextPage
+from totemviz.tui.widgets.scrolling_page import TextPage
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import Line, join_columns

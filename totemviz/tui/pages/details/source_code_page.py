@@ -10,8 +10,8 @@ from functools import lru_cache
 from totemviz.events.events import Event
 from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem.token import handle_token
-from totemviz.tui.pages.details.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
 from totemviz.tui.pages.details.source_search import SourceFunction, find_sources, find_upstream_reference, locate
+from totemviz.tui.widgets.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import CURSOR_BACKGROUND, Tone

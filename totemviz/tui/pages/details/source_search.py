@@ -260,7 +260,7 @@ def _identify_function(body: ev.Body, cause: ev.Body | None) -> str:
         case ev.DatagramSent(), totem.TokenReleased(reason=reason):
             return "handle_hold_timeout" if reason == totem.HOLD_TIME_OVER else "retransmit_token"
         case ev.DatagramSent(kind="orf_token"), totem.TokenPassed():
-            return "_update_and_pass"
+            return "pass_token"
         case ev.DatagramSent(kind="orf_token"), ev.DatagramReceived(kind="memb_commit_token"):
             return "send_initial_token"
         case ev.DatagramSent(kind="memb_commit_token"), _:

@@ -1,0 +1,143 @@
+"""Python code with syntax colors and line numbers, and the values that the code worked on."""
+
+from __future__ import annotations
+
+import inspect
+import re
+import textwrap
+from collections.abc import Callable, Iterator
+from functools import lru_cache
+from typing import NamedTuple
+
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.palette import TINT, Blend, Tone
+from totemviz.views.drawing.text import Line, measure_line
+
+GUTTER_WIDTH = 5
+_MIN_CODE_WIDTH = 20
+_FAULT_BACKGROUND = Blend(Tone.PAGE, Tone.PROBLEM, 2 * TINT)
+
+_SYNTAX_TONES = {
+    "Comment": Tone.DIM,
+    "Literal.String": Tone.SUCCESS,
+    "Keyword": Tone.DATA,
+    "Operator.Word": Tone.DATA,
+    "Name.Function": Tone.HEAD,
+    "Name.Class": Tone.HEAD,
+}
+"""The tone of each Pygments token type."""
+
+
+class Excerpt(NamedTuple):
+    """Consecutive lines of Python code. `first_line` is the number of the first line in its file, counted from 1."""
+
+    code: str
+    first_line: int = 1
+
+
+class Value(NamedTuple):
+    """A named value below the code. If the code changed the value, `old` is the previous value, and otherwise ""."""
+
+    name: str
+    new: str
+    old: str = ""
+
+
+class Listing(NamedTuple):
+    """The contents of a code panel.
+
+    Attributes:
+        title: The heading, such as the name of a function.
+        excerpts: The code. An empty row separates two excerpts.
+        note: A line below the heading, or "".
+        values: The values to list below the code.
+        executed_lines: The numbers of the lines to mark because they ran.
+        faulty_line: The number of the line to mark as an error, or 0.
+    """
+
+    title: str
+    excerpts: tuple[Excerpt, ...] = ()
+    note: str = ""
+    values: tuple[Value, ...] = ()
+    executed_lines: frozenset[int] = frozenset()
+    faulty_line: int = 0
+
+
+class Row(NamedTuple):
+    """One row on the screen. `number` is its line in the file, or 0 for the gap between two excerpts."""
+
+    number: int
+    spans: Line
+
+
+@lru_cache(maxsize=64)
+def read_function(function: Callable[..., object]) -> Excerpt:
+    """Return the source code of one of totemviz's functions or methods, without the indentation of its class."""
+    lines, first_line = inspect.getsourcelines(function)
+    return Excerpt(textwrap.dedent("".join(lines)).rstrip(), first_line)
+
+
+@lru_cache(maxsize=64)
+def list_rows(excerpts: tuple[Excerpt, ...], width: int) -> list[Row]:
+    """Return the numbered and colored rows of code for a panel that is `width` cells wide. Long lines are wrapped."""
+    code_width = max(_MIN_CODE_WIDTH, width - GUTTER_WIDTH)
+    rows: list[Row] = []
+    for excerpt in excerpts:
+        for number, line in enumerate(_highlight_syntax(excerpt.code), excerpt.first_line):
+            first, *others = _wrap(line, code_width)
+            rows.append(Row(number, [(f"{number:>3} ", Tone.FAINT), *first]))
+            rows += (Row(number, [("    ", Tone.FAINT), *spans]) for spans in others)
+        rows.append(Row(0, []))
+    return rows[:-1]
+
+
+def draw_row(canvas: Canvas, y: int, end: int, row: Row, listing: Listing) -> None:
+    """Draw a row of code up to the column `end`, with a mark if its line ran or is faulty."""
+    canvas.put_line(1, y, row.spans, end)
+    if row.number and row.number == listing.faulty_line:
+        canvas.put(0, y, "✕", Tone.PROBLEM, bold=True)
+        canvas.shade(0, y, canvas.width, 1, _FAULT_BACKGROUND)
+    elif row.number in listing.executed_lines:
+        canvas.put(0, y, "▌", Tone.TOKEN)
+
+
+def draw_values(canvas: Canvas, top: int, end: int, values: tuple[Value, ...]) -> None:
+    """Draw one value in each row, starting at the row `top` and ending before the column `end`."""
+    name_width = max((len(value.name) for value in values), default=0)
+    for y, value in enumerate(values, top):
+        name = (f"{value.name:{name_width}}  ", Tone.DIM)
+        if value.old:
+            canvas.put_line(1, y, [name, (f"{value.old} → ", Tone.TEXT), (value.new, Tone.TOKEN)], end)
+        else:
+            canvas.put_line(1, y, [name, (value.new, Tone.TEXT)], end)
+    canvas.shade(0, top, canvas.width, len(values), Tone.CARD)
+
+
+def _highlight_syntax(code: str) -> list[Line]:
+    from pygments.lexers.python import PythonLexer  # noqa: PLC0415 - slow to import
+    from pygments.token import string_to_tokentype  # noqa: PLC0415
+
+    tones = {string_to_tokentype(name): tone for name, tone in _SYNTAX_TONES.items()}
+    lines: list[Line] = [[]]
+    for token, text in PythonLexer(stripnl=False, ensurenl=False, tabsize=4).get_tokens(code):
+        tone = next((tone for kind, tone in tones.items() if token in kind), Tone.TEXT)
+        for index, part in enumerate(text.split("\n")):
+            if index:
+                lines.append([])
+            if part:
+                lines[-1].append((part, tone))
+    return lines
+
+
+def _wrap(line: Line, width: int) -> Iterator[Line]:
+    """Wrap a line of code at word boundaries, with a hanging indent."""
+    code = "".join(text for text, _ in line)
+    indent = " " * min(len(code) - len(code.lstrip()) + 4, width // 2)
+    row: Line = []
+    for text, tone in line:
+        for word in re.findall(r"\S+|\s+", text):
+            if word.strip() and measure_line(row) + len(word) > width:
+                yield row
+                row = [(indent, tone)]
+            row.append((word, tone))
+    yield row
