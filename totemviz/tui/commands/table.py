@@ -280,6 +280,7 @@ COMMANDS = (
             "app.show_submenu('menu.experiments')",
             description="Disks, demos, and real recordings",
         ),
+        Command("build", "Write your own Totem", "app.choose_build_file", description="The four stages, in Python"),
         Command("disks", "Compare disks", "app.open_dial('system-disk')", description="Is a USB stick good enough?"),
         Command("challenges", "Challenges", "app.choose_challenge", description="Diagnose an outage from its logs"),
         Command("open", "Open my own files", "app.open_files", description="Logs, captures, or corosync.conf"),
@@ -290,7 +291,7 @@ COMMANDS = (
 
 _TRACK_COMMANDS = [f"track.{track.name}" for track in MENU_TRACKS]
 
-START_MENU = (_TRACK_COMMANDS[0], "sandbox", "dial.stall", "menu.course", "menu.experiments", "open")
+START_MENU = (_TRACK_COMMANDS[0], "sandbox", "dial.stall", "build", "menu.course", "menu.experiments", "open")
 """The IDs of the commands on the start screen, in order. A last entry returns to the user's work, if there is any."""
 
 SUBMENUS = {

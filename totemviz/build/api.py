@@ -1,0 +1,121 @@
+"""The objects that the learner's code works with. `lessons/build/starter.py` describes them."""
+
+from __future__ import annotations
+
+import re
+import reprlib
+from collections import deque
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Protocol
+
+from totemviz.build.reports import TokenState
+from totemviz.sanitize import escape_controls
+
+NODE_FIELDS = ("name", "members", "queue", "copies", "aru")
+_MAX_SEQ = 2**31
+
+
+@dataclass(slots=True)
+class Token:
+    """The token during one visit. It has slots, so assigning to a misspelled field is an error."""
+
+    seq: int
+    aru: int
+    lowered_by: str | None
+    rtr: list[int]
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class Message:
+    """One node's copy of a message. It has no number, because numbering is the learner's job."""
+
+    sender: str
+    text: str
+
+    def __repr__(self) -> str:
+        return f"<{self.text}>"
+
+    # The checker recognizes a message by its identity, and an immutable object can serve as its own copy.
+    def __copy__(self) -> Message:
+        return self
+
+    def __deepcopy__(self, _: object) -> Message:
+        return self
+
+
+class Actions(Protocol):
+    """The protocol of the object that checks and records what a node does."""
+
+    def pass_token(self, name: str) -> None: ...
+    def multicast(self, seq: int, message: Message) -> None: ...
+    def deliver(self, message: Message) -> None: ...
+
+
+class Node:
+    """A node as the learner sees it. Every entry of its `__dict__` but `NODE_FIELDS` is the learner's own variable."""
+
+    __slots__ = ("__actions", "__dict__")
+
+    def __init__(self, name: str, members: str, aru: int, actions: Actions) -> None:
+        self.name = name
+        self.members = list(members)
+        self.queue: list[Message] = []
+        self.copies: dict[int, Message] = {}
+        self.aru = aru
+        self.__actions = actions
+
+    def __repr__(self) -> str:
+        return f"<node {self.name}>"
+
+    def pass_token(self, name: str) -> None:
+        self.__actions.pass_token(name)
+
+    def multicast(self, seq: int, message: Message) -> None:
+        if not is_seq(seq):
+            raise TypeError(f"node.multicast takes a sequence number first, not {format_value(seq)}")
+        if not isinstance(message, Message):
+            raise TypeError(f"node.multicast takes a message, not {format_value(message)}")
+        self.__actions.multicast(seq, message)
+
+    def deliver(self, message: Message) -> None:
+        if not isinstance(message, Message):
+            raise TypeError(f"node.deliver takes a message, not {format_value(message)}")
+        self.__actions.deliver(message)
+
+
+def is_seq(value: object) -> bool:
+    """Return whether a value can be a sequence number."""
+    return type(value) is int and 0 <= value < _MAX_SEQ
+
+
+def format_value(value: object) -> str:
+    """Return a short, printable form of one of the learner's values, which is the same in every run."""
+    try:
+        text = reprlib.repr(dict(value) if isinstance(value, dict) else value)
+    except ValueError:  # Python refuses to convert a huge integer.
+        text = "..."
+    return escape_controls(re.sub(r"<[^<>]* 0x\w+>|<[^<>]*\.\.\.[^<>]*>", "<object>", text))
+
+
+def freeze_token(token: Token) -> TokenState:
+    """Return the current values of a token."""
+    return TokenState(token.seq, token.aru, token.lowered_by, tuple(token.rtr))
+
+
+def iter_invalid_fields(node: Node, token: Token, members: str) -> Iterator[tuple[str, str, object]]:
+    """Yield (name, expected kind, value) for each field that has the wrong kind of value or has been deleted."""
+    if not is_seq(aru := getattr(node, "aru", None)):
+        yield "node.aru", "a sequence number", aru
+    if not isinstance(queue := getattr(node, "queue", None), (list, deque)):
+        yield "node.queue", "a list", queue
+    if not isinstance(copies := getattr(node, "copies", None), dict) or not all(map(is_seq, copies)):
+        yield "node.copies", "a dict whose keys are sequence numbers", copies
+    if not is_seq(seq := getattr(token, "seq", None)):
+        yield "token.seq", "a sequence number", seq
+    if not is_seq(aru := getattr(token, "aru", None)):
+        yield "token.aru", "a sequence number", aru
+    if (name := getattr(token, "lowered_by", "")) not in (None, *members):
+        yield "token.lowered_by", "a member's name or None", name
+    if not isinstance(rtr := getattr(token, "rtr", None), (list, tuple, set, deque)) or not all(map(is_seq, rtr)):
+        yield "token.rtr", "a list of sequence numbers", rtr

@@ -1,0 +1,152 @@
+"""The tests of the exercises. An attack says which messages are sent, and what the network does to them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from enum import StrEnum, auto
+from itertools import product
+from random import Random
+
+import msgspec
+from msgspec.structs import replace
+
+PATIENCE_LAPS = 20
+"""The laps for which a test waits for any one thing to happen. Corosync itself waits 5 laps before a request."""
+
+_LONG_LAPS = PATIENCE_LAPS + 5
+"""The length of an outage or a steady load. Code that only waits for it to end exceeds `PATIENCE_LAPS`."""
+
+_RINGS = ("ABC", "AB", "ABCD", "ABCDE", "BC", "ACE")
+_START_SEQS = (41, 0, 8, 254)
+
+
+class FaultKind(StrEnum):
+    """What the network does to a message on its way to one node."""
+
+    LOSS = auto()
+    DELAY = auto()
+    DUPLICATE = auto()
+
+
+class Fault(msgspec.Struct, frozen=True):
+    """One fault of the network.
+
+    Attributes:
+        message: The position of the message in the order of the numbers, counted from 0.
+        target: The name of the receiver.
+        visits: How late the packet or its duplicate arrives, in token visits. A loss lasts for that many visits, so
+            it can also affect a resent packet.
+    """
+
+    kind: FaultKind
+    message: int
+    target: str
+    visits: int = 1
+
+
+class Attack(msgspec.Struct, frozen=True):
+    """One test.
+
+    Attributes:
+        members: The names of the nodes in ring order, with one letter each. The first node starts with the token.
+        sends: For each message, the token visit before which the visited node queues it, in ascending order from 0.
+        start_seq: The last number that was used before the test.
+    """
+
+    members: str = _RINGS[0]
+    sends: tuple[int, ...] = ()
+    faults: tuple[Fault, ...] = ()
+    start_seq: int = _START_SEQS[0]
+
+    def list_packets(self) -> list[tuple[int, str]]:
+        """Return a (message, target) pair for each packet that a fault can affect."""
+        senders = [self.members[visit % len(self.members)] for visit in self.sends]
+        return [(message, name) for message, sender in enumerate(senders) for name in self.members if name != sender]
+
+
+def iter_rings(sends: tuple[int, ...]) -> Iterator[Attack]:
+    """Yield a test without faults for each ring and each first number."""
+    for start_seq, members in product(_START_SEQS, _RINGS):
+        yield Attack(members, sends, start_seq=start_seq)
+
+
+def iter_small_attacks(kinds: Sequence[FaultKind]) -> Iterator[Attack]:
+    """Yield a few small loads, first without a fault, and then with each possible fault."""
+    loads = [Attack(sends=sends) for sends in ((0,), (0, 1), (0, 0, 0), (1, 2))]
+    yield from loads
+    for kind, visits, load in product(kinds, (1, 4), loads):
+        for message, target in reversed(load.list_packets()):
+            yield replace(load, faults=(Fault(kind, message, target, visits),))
+
+
+def iter_long_attacks(kinds: Sequence[FaultKind], members: str, target: str, burst_size: int) -> Iterator[Attack]:
+    """Yield a long silence, a burst, and a steady load, without faults and with faults on the way to `target`."""
+    long_visits = _LONG_LAPS * len(members)
+    for sends in (0, long_visits), (0,) * burst_size, tuple(range(long_visits)):
+        load = Attack(members, sends)
+        yield load
+        for kind in kinds:
+            yield replace(load, faults=(Fault(kind, 0, target),))
+            yield replace(load, faults=(Fault(kind, 0, target, long_visits),))
+            yield replace(load, faults=tuple(Fault(kind, message, target, 2) for message in range(len(sends))))
+
+
+def iter_random_attacks(kinds: Sequence[FaultKind], seeds: range) -> Iterator[Attack]:
+    """Yield one test for each seed, on rings of two to five nodes."""
+    for seed in seeds:
+        rng = Random(seed)
+        members = rng.choice(_RINGS)
+        visits = range(rng.randint(1, 4) * len(members))
+        sends = tuple(sorted(rng.choices(visits, k=rng.randint(1, 8))))
+        load = Attack(members, sends, start_seq=rng.choice(_START_SEQS))
+        fault_rate = rng.choice((0.1, 0.2, 0.4))
+        faults = [
+            Fault(kind, message, target, 1 + rng.choice(visits))
+            for kind, (message, target) in product(kinds, load.list_packets())
+            if rng.random() < fault_rate
+        ]
+        yield replace(load, faults=tuple(faults))
+
+
+def iter_simpler_attacks(attack: Attack) -> Iterator[Attack]:
+    """Yield variants of an attack that have fewer messages, faults, nodes, or laps, with the largest cuts first."""
+    faults = attack.faults
+    sends = attack.sends
+    for part in _iter_parts(len(faults)):
+        yield replace(attack, faults=faults[: part.start] + faults[part.stop :])
+    for part in _iter_parts(len(sends)):
+        yield _remove_messages(attack, part)
+    if len(attack.members) > len(_RINGS[0]):
+        yield from (_remove_member(attack, name) for name in reversed(attack.members))
+    for index, distance in product(range(len(sends)), (len(attack.members), 1)):
+        if sends[index] - distance >= (sends[index - 1] if index else 0):
+            yield replace(attack, sends=(*sends[:index], *(visit - distance for visit in sends[index:])))
+    for index, fault in enumerate(faults):
+        for visits in sorted({fault.visits // 2, fault.visits - 1} - {0}):
+            yield replace(attack, faults=(*faults[:index], replace(fault, visits=visits), *faults[index + 1 :]))
+    if attack.start_seq != _START_SEQS[0]:
+        yield replace(attack, start_seq=_START_SEQS[0])
+
+
+def _iter_parts(length: int) -> Iterator[range]:
+    """Yield the indexes of a whole sequence, of its halves, and so on, down to its single items."""
+    size = length
+    while size:
+        yield from (range(stop - size, stop) for stop in range(length, size - 1, -size))
+        size //= 2
+
+
+def _remove_messages(attack: Attack, part: range) -> Attack:
+    earlier = [fault for fault in attack.faults if fault.message < part.start]
+    later = [replace(fault, message=fault.message - len(part)) for fault in attack.faults if fault.message >= part.stop]
+    return replace(attack, sends=attack.sends[: part.start] + attack.sends[part.stop :], faults=(*earlier, *later))
+
+
+def _remove_member(attack: Attack, name: str) -> Attack:
+    """Remove a node, whose successor then sends its messages. The other nodes are named from A again."""
+    size = len(attack.members)
+    place = attack.members.index(name)
+    names = dict(zip(attack.members.replace(name, ""), "ABCD", strict=False))
+    sends = tuple(visit - len(range(place, visit, size)) for visit in attack.sends)
+    faults = tuple(replace(fault, target=names[fault.target]) for fault in attack.faults if fault.target != name)
+    return replace(attack, members="".join(names.values()), sends=sends, faults=faults)

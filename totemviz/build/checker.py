@@ -1,0 +1,169 @@
+"""Finds the first exercise that the learner's code fails, and a small attack that shows the mistake."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterable, Iterator
+from itertools import chain
+from types import CodeType
+
+from totemviz.build import attacks
+from totemviz.build.attacks import Attack, FaultKind
+from totemviz.build.exercises import DISCARD, EXERCISES, NUMBER, ORDER, PASS, assemble_solution
+from totemviz.build.program import compile_source
+from totemviz.build.reports import Abort, Definition, Mistake, Progress, Report, Request, Run, Update
+from totemviz.build.story import Story
+from totemviz.build.trial import Trial
+
+_QUICK_SEEDS = range(40)
+_SEEDS_PER_EXERCISE = 500
+_MAX_SHRINKING_CALLS = 40_000
+
+
+class _UnrepeatableError(Exception):
+    """A test had another result when it was run again."""
+
+
+def _list_fault_kinds(exercise: int) -> list[FaultKind]:
+    if exercise < ORDER:
+        return []
+    return [FaultKind.DELAY, FaultKind.DUPLICATE] if exercise == ORDER else list(FaultKind)
+
+
+def _iter_quick_attacks(exercise: int) -> Iterator[Attack]:
+    if exercise == PASS:
+        yield from attacks.iter_rings(())
+        return
+    kinds = _list_fault_kinds(exercise)
+    yield EXERCISES[exercise].example
+    yield from attacks.iter_small_attacks(kinds)
+    yield from attacks.iter_rings((0, 1))
+    yield from attacks.iter_random_attacks(kinds, _QUICK_SEEDS)
+    yield from attacks.iter_long_attacks(kinds[:1], "ABC", "C", burst_size=20)
+
+
+def _iter_further_attacks(exercise: int) -> Iterator[Attack]:
+    if exercise < NUMBER:
+        return
+    kinds = _list_fault_kinds(exercise)
+    for members, target, burst_size in ("ABC", "B", 70), ("AB", "B", 150), ("ABCDE", "D", 40):
+        yield from attacks.iter_long_attacks(kinds, members, target, burst_size)
+    yield from attacks.iter_random_attacks(kinds, range(_QUICK_SEEDS.stop, exercise * _SEEDS_PER_EXERCISE))
+
+
+class Checker:
+    """Checks one version of the learner's file, by running it in this process.
+
+    Attributes:
+        test_count: The number of tests of the current exercise that have passed.
+        run_count: The number of runs of any kind that have started.
+    """
+
+    def __init__(self, request: Request) -> None:
+        self.test_count = 0
+        self.run_count = 0
+        self._request = request
+
+    def iter_updates(self) -> Iterator[Update]:
+        """Yield the report of the quick search, and then that of the full search if it finds a failure.
+
+        The last update is an `Abort`, or a `Progress` that is done.
+        """
+        source = self._request.source
+        try:
+            code = compile_source(source)
+            definitions = _list_definitions(source)
+        except SyntaxError as error:
+            yield Abort(Mistake(f"{type(error).__name__}: {error.msg}", error.lineno or 0))
+            return
+        except (ValueError, RecursionError, MemoryError):
+            yield Abort(Mistake("Python can't compile this file. Check that it contains your code."))
+            return
+        try:
+            yield from self._search(code, definitions)
+        except _UnrepeatableError:
+            text = "A test had another result when it was repeated. Does your code use a clock or shared state?"
+            yield Abort(Mistake(text))
+
+    def _search(self, code: CodeType, definitions: list[Definition]) -> Iterator[Update]:
+        report = self._search_quickly(code, definitions)
+        yield Progress(self.test_count)
+        yield report
+        exercise = report.passed
+        if report.success and (attack := self._find_failure(code, exercise, _iter_further_attacks(exercise))):
+            yield Report(exercise - 1, definitions, failure=self._record_failure(code, exercise, attack))
+        yield Progress(self.test_count, is_done=True)
+
+    def _search_quickly(self, code: CodeType, definitions: list[Definition]) -> Report:
+        request = self._request
+        earlier_attacks = [request.attack] if request.attack else []
+        passed = DISCARD
+        failed_attack = success = None
+        # Each exercise includes the earlier ones, and a failure is found quickly, so only one search is complete.
+        while passed >= request.exercise:
+            self.test_count = 0
+            attack = self._find_failure(code, passed, chain(earlier_attacks, _iter_quick_attacks(passed)))
+            if attack is None:
+                success = self._record(code, passed, request.attack or EXERCISES[passed].example, is_failure=False)
+                break
+            failed_attack = attack
+            passed -= 1
+
+        if failed_attack:
+            failure = self._record_failure(code, passed + 1, failed_attack)
+            return Report(passed, definitions, success, failure, self._record_goal(passed + 1))
+        from totemviz.build.finale import run_finale  # noqa: PLC0415 - only the finale needs the simulator
+
+        result = run_finale(code)
+        if isinstance(result, Run):
+            return Report(passed, definitions, success, failure=result)
+        return Report(passed, definitions, success, finale=result)
+
+    def _find_failure(self, code: CodeType, exercise: int, tests: Iterable[Attack]) -> Attack | None:
+        for attack in tests:
+            self.run_count += 1
+            if Trial(code, exercise, attack).run():
+                return attack
+            self.test_count += 1
+        return None
+
+    def _record_failure(self, code: CodeType, exercise: int, attack: Attack) -> Run:
+        """Simplify a failed attack for as long as it keeps failing, and record the result."""
+        calls_left = _MAX_SHRINKING_CALLS
+        candidates = attacks.iter_simpler_attacks(attack)
+        while calls_left > 0 and (candidate := next(candidates, None)):
+            self.run_count += 1
+            trial = Trial(code, exercise, candidate)
+            if trial.run():
+                attack = candidate
+                candidates = attacks.iter_simpler_attacks(attack)
+            calls_left -= trial.call_count
+        return self._record(code, exercise, attack, is_failure=True)
+
+    def _record_goal(self, exercise: int) -> Run:
+        """Record the sample solution, without the variables that would give it away."""
+        code = compile_source(assemble_solution(exercise))
+        return self._record(code, exercise, EXERCISES[exercise].example, is_failure=False, shows_variables=False)
+
+    def _record(
+        self, code: CodeType, exercise: int, attack: Attack, *, is_failure: bool, shows_variables: bool = True
+    ) -> Run:
+        self.run_count += 1
+        story = Story(shows_variables=shows_variables)
+        mistake = Trial(code, exercise, attack, story).run()
+        if is_failure != (mistake is not None):
+            raise _UnrepeatableError
+        frames = story.tell_failure(mistake.text) if mistake else story.tell_success(EXERCISES[exercise].success)
+        return Run(exercise, attack, frames, mistake)
+
+
+def _list_definitions(source: str) -> list[Definition]:
+    """Return the functions and methods of a file, in order."""
+    definitions = []
+    for statement in ast.parse(source).body:
+        for function in statement.body if isinstance(statement, ast.ClassDef) else [statement]:
+            if isinstance(function, ast.FunctionDef):
+                attributes = frozenset(each.attr for each in ast.walk(function) if isinstance(each, ast.Attribute))
+                lines = function.lineno, function.body[0].lineno, function.end_lineno or function.lineno
+                definitions.append(Definition(function.name, *lines, attributes))
+    return definitions

@@ -1,0 +1,86 @@
+"""The process that runs the learner's code. It protects the app from accidents, but it isn't a sandbox.
+
+It reads one `Request` from standard input, and writes each `Update` to standard output as a line of JSON.
+"""
+
+from __future__ import annotations
+
+import faulthandler
+import os
+import sys
+import threading
+import time
+from collections import Counter
+from contextlib import suppress
+from typing import BinaryIO
+
+import msgspec
+
+from totemviz.build.checker import Checker
+from totemviz.build.program import find_line
+from totemviz.build.reports import Abort, Mistake, Progress, Request, Update
+
+SAMPLE_INTERVAL_S = 0.25
+MAX_TEST_S = 10
+"""The real time that the learner's code can use in one test. Most tests take a few milliseconds."""
+MAX_SILENCE_S = 30
+"""The time after which the process ends if one operation, such as a huge multiplication, blocks all of its threads."""
+MAX_MEMORY_BYTES = 2 << 30
+
+
+class _Channel:
+    """The pipe to the app. If the app has gone, the next update ends this process."""
+
+    def __init__(self, pipe: BinaryIO) -> None:
+        self._pipe = pipe
+        self._lock = threading.Lock()
+
+    def send(self, update: Update) -> None:
+        with self._lock:
+            # While an editor is open, the app doesn't read, so a write can take any time.
+            faulthandler.cancel_dump_traceback_later()
+            try:
+                self._pipe.write(msgspec.json.encode(update) + b"\n")
+                self._pipe.flush()
+            except OSError:
+                os._exit(0)
+            faulthandler.dump_traceback_later(MAX_SILENCE_S, exit=True, file=2)
+
+
+def _watch(checker: Checker, channel: _Channel, thread_id: int) -> None:
+    """Report the progress, and end the process if the learner's code waits or can't be stopped by counting lines."""
+    samples = Counter[int]()
+    while True:
+        time.sleep(SAMPLE_INTERVAL_S)
+        line = find_line(sys._current_frames().get(thread_id))
+        samples[checker.run_count] += line > 0
+        if samples[checker.run_count] * SAMPLE_INTERVAL_S >= MAX_TEST_S:
+            text = f"Your code has spent {MAX_TEST_S} s on one test. Does it wait, or loop forever?"
+            channel.send(Abort(Mistake(text, line)))
+            os._exit(0)
+        channel.send(Progress(checker.test_count))
+
+
+def _limit_memory() -> None:
+    if sys.platform == "linux":
+        import resource  # noqa: PLC0415 - not available on Windows
+
+        with suppress(ValueError):  # A lower limit is already in effect.
+            resource.setrlimit(resource.RLIMIT_DATA, (MAX_MEMORY_BYTES, MAX_MEMORY_BYTES))
+
+
+def main() -> None:
+    """Serve one request."""
+    checker = Checker(msgspec.json.decode(sys.stdin.buffer.read(), type=Request))
+    channel = _Channel(os.fdopen(os.dup(1), "wb"))
+    os.dup2(2, 1)  # The learner's output must not get into the channel.
+    _limit_memory()
+    channel.send(Progress())
+    threading.Thread(target=_watch, args=(checker, channel, threading.get_ident()), daemon=True).start()
+    for update in checker.iter_updates():
+        channel.send(update)
+    os._exit(0)  # A normal exit would wait for the learner's threads.
+
+
+if __name__ == "__main__":
+    main()

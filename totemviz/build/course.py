@@ -1,0 +1,198 @@
+"""The learner's way through the exercises. The file is the only record of progress."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from pathlib import Path
+
+from totemviz.build import slides
+from totemviz.build.attacks import Attack
+from totemviz.build.exercises import DISCARD, EXERCISES, FINALE_TEXTS, PASS
+from totemviz.build.reports import Abort, Progress, Report, Request, Update
+from totemviz.build.slides import Slide, SourceFile
+from totemviz.views.listing import Excerpt, Listing
+
+HINT_COUNT = 2
+
+
+class Phase(Enum):
+    """What the slides show.
+
+    Attributes:
+        WAITING: Nothing, because the first check is still running.
+        TASK: The goal of an exercise that the learner hasn't started.
+        FAILED: A test that the code fails.
+        PASSED: That test again, after a fix.
+        ERROR: An error that has no run, such as a syntax error.
+        FINALE: pmxcfs on the learner's code.
+    """
+
+    WAITING = auto()
+    TASK = auto()
+    FAILED = auto()
+    PASSED = auto()
+    ERROR = auto()
+    FINALE = auto()
+
+
+class Course:
+    """The state of the exercises for one file. It runs no code: call `begin_check`, and pass each update to `apply`.
+
+    Attributes:
+        exercise: The number of the current exercise, or `FINALE`.
+        source: The latest content of the file, or None before the first check.
+        report: The latest report, or None.
+        index: The position of the current slide.
+        help_level: The number of the hint that is shown, or 0 for none. The level after the hints is the solution.
+        progress: The state of the running or the latest check.
+        is_stale: Whether the slides belong to an older version of the file.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.exercise = PASS
+        self.phase = Phase.WAITING
+        self.source: str | None = None
+        self.slides = [Slide("")]
+        self.index = 0
+        self.help_level = 0
+        self.progress = Progress()
+        self.is_stale = True
+        self._file = SourceFile(path.name)
+        self.report: Report | None = None
+        self._failed_attacks: dict[int, Attack | None] = {}
+
+    @property
+    def passed(self) -> int:
+        """The number of exercises that are done."""
+        return self.report.passed if self.report else 0
+
+    @property
+    def shows_solution(self) -> bool:
+        return self.help_level > HINT_COUNT
+
+    @property
+    def has_hints(self) -> bool:
+        return self.phase in (Phase.TASK, Phase.FAILED) and self.exercise in EXERCISES
+
+    @property
+    def is_at_end(self) -> bool:
+        return self.index == len(self.slides) - 1
+
+    @property
+    def slide(self) -> Slide:
+        """What the screen shows now."""
+        if not self.shows_solution:
+            return self.slides[self.index]
+        exercise = EXERCISES[self.exercise]
+        return Slide(
+            f"This is one way to solve exercise {self.exercise}.",
+            code=Listing(f"Yours: {self.path.name}", self._file.quote(exercise.function)),
+            other_code=Listing("Sample solution", (Excerpt(exercise.solution.rstrip()),)),
+        )
+
+    @property
+    def lesson(self) -> str:
+        """The name of the lesson that explains the current topic."""
+        if self.exercise in EXERCISES:
+            return EXERCISES[self.exercise].lesson
+        return FINALE_TEXTS.next_lesson if self.is_at_end else FINALE_TEXTS.lesson
+
+    @property
+    def line_to_edit(self) -> int:
+        """The faulty line, or else the first statement of the function on the screen."""
+        code = self.slide.code
+        if code is None or not code.excerpts:
+            return 1
+        first_line = code.excerpts[0].first_line
+        bodies = (each.body_line for each in self._file.definitions if each.first_line == first_line)
+        return code.faulty_line or next(bodies, first_line)
+
+    @property
+    def has_failed_before(self) -> bool:
+        """Whether the learner has seen a failed test of the current exercise."""
+        return self.exercise in self._failed_attacks
+
+    # Checks
+
+    def begin_check(self, source: str) -> Request:
+        """Return the request that checks a version of the file."""
+        self.source = source
+        self.progress = Progress()
+        self.is_stale = True
+        return Request(source, min(self.exercise, DISCARD), self._failed_attacks.get(self.exercise))
+
+    def apply(self, update: Update) -> None:
+        """Take in an update of the latest check."""
+        if isinstance(update, Progress):
+            self.progress = update
+            return
+        source = self.source or ""
+        self.is_stale = False
+        if isinstance(update, Abort):
+            self.progress = Progress(is_done=True)
+            self._file = SourceFile(self.path.name, source)
+            self._show(Phase.ERROR, [slides.create_error_slide(self._file, update.mistake)])
+        elif (source, update) != (self._file.source, self.report):  # After a lesson, the same file is checked again.
+            self._file = SourceFile(self.path.name, source, tuple(update.definitions))
+            self._apply_report(update)
+
+    def _apply_report(self, report: Report) -> None:
+        previous = self.report
+        self.report = report
+        is_ahead = report.passed < DISCARD and self._file.is_started(report.passed + 1)
+        if previous is None:
+            shows_success = report.passed == DISCARD
+        else:
+            shows_success = report.passed > previous.passed or (report.passed == self.exercise and not is_ahead)
+        if report.success and shows_success:
+            self.exercise = report.passed
+            self.help_level = 0
+            self._show(Phase.PASSED, slides.list_run_slides(self._file, report.success))
+        else:
+            self._open_next_exercise(is_attempt=previous is not None)
+
+    def _open_next_exercise(self, *, is_attempt: bool) -> None:
+        report = self.report
+        assert report is not None
+        if self.exercise != report.passed + 1:
+            self.exercise = report.passed + 1
+            self.help_level = 0
+        failure = report.failure
+        if failure is None:
+            assert report.finale is not None
+            self._show(Phase.FINALE, slides.list_finale_slides(self._file, report.finale))
+        elif report.goal and not (is_attempt or self._file.is_started(self.exercise)):
+            self._show(Phase.TASK, slides.list_goal_slides(self._file, report.goal))
+        else:
+            self._failed_attacks[self.exercise] = failure.attack
+            self._show(Phase.FAILED, slides.list_run_slides(self._file, failure))
+            self.go_to(len(self.slides))
+
+    def _show(self, phase: Phase, new_slides: list[Slide]) -> None:
+        self.phase = phase
+        self.slides = new_slides
+        self.go_to(0)
+
+    # The learner's keys
+
+    def proceed(self) -> None:
+        """Open the next exercise if the current one has passed. Otherwise, step forward."""
+        if self.phase is Phase.PASSED:
+            self._open_next_exercise(is_attempt=False)
+        else:
+            self.step_forward()
+
+    def step_forward(self) -> None:
+        """Show the next slide. A failure opens at its mistake, so its last slide leads back to its first."""
+        self.go_to(0 if self.is_at_end and self.phase is Phase.FAILED else self.index + 1)
+
+    def go_to(self, index: int) -> None:
+        """Show the slide that is nearest to `index`, and hide the solution."""
+        self.index = max(0, min(index, len(self.slides) - 1))
+        self.help_level = min(self.help_level, HINT_COUNT)
+
+    def show_more_help(self) -> None:
+        """Show the next hint, then the solution, and then nothing again."""
+        if self.has_hints:
+            self.help_level = 0 if self.shows_solution else self.help_level + 1

@@ -1,0 +1,81 @@
+"""The six exercises and the finale, whose texts are in `lessons/build/exercises.toml`."""
+
+from __future__ import annotations
+
+import msgspec
+
+from totemviz.build.attacks import Attack
+from totemviz.lessons.lessons_directory import find_lessons_dir
+
+PASS, NUMBER, ORDER, RESEND, ARU, DISCARD, FINALE = range(1, 8)
+"""The numbers of the exercises. The rules of each exercise include those of the earlier ones."""
+
+STAGES = ("receive", "retransmit", "multicast", "update_and_pass")
+"""The learner's functions for a token visit, in the order in which they are called."""
+
+
+class Exercise(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """One task.
+
+    Attributes:
+        function: The function that the learner writes.
+        lesson: The name of the lesson that explains the topic.
+        success: The headline at the end of a test that has passed.
+        example: The test that demonstrates the goal.
+        solution: The functions that this exercise adds to the sample solution, or replaces in it.
+        reference: A short description of each name that the learner needs.
+        attribute: If the function belongs to an earlier exercise too, an attribute that only this exercise uses.
+    """
+
+    title: str
+    function: str
+    lesson: str
+    task: str
+    hints: tuple[str, str]
+    success: str
+    example: Attack
+    solution: str
+    reference: dict[str, str]
+    attribute: str = ""
+
+
+class FinaleTexts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The texts of the finale, in the order in which they appear. `additions` has one entry for each of `STAGES`."""
+
+    title: str
+    lesson: str
+    opening: str
+    write: str
+    failure: str
+    recovery: str
+    success: str
+    additions: dict[str, str]
+    ending: str
+    outlook: str
+    next_lesson: str
+
+
+class _Texts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    sentence: str
+    exercises: list[Exercise]
+    finale: FinaleTexts
+
+
+_DIRECTORY = find_lessons_dir() / "build"
+_TEXTS = msgspec.toml.decode((_DIRECTORY / "exercises.toml").read_bytes(), type=_Texts)
+
+STARTER = (_DIRECTORY / "starter.py").read_text(encoding="utf-8")
+EXERCISES = dict(enumerate(_TEXTS.exercises, PASS))
+FINALE_TEXTS = _TEXTS.finale
+WORDS = _TEXTS.sentence.split()
+"""The contents of the messages in a test. They form a sentence, so that a wrong order is easy to see."""
+
+
+def list_called_functions(exercise: int) -> list[str]:
+    """Return the functions that an exercise calls. Leaving out the later ones keeps their bugs out of its tests."""
+    return [each.function for number, each in EXERCISES.items() if number <= exercise]
+
+
+def assemble_solution(exercise: int = DISCARD) -> str:
+    """Return the code that solves the exercises up to this one. A later function replaces an earlier one."""
+    return "\n\n".join(each.solution for number, each in EXERCISES.items() if number <= exercise)

@@ -1,0 +1,68 @@
+"""Creates the starter file, and opens it in the learner's editor. Nothing here changes an existing file."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+from contextlib import suppress
+from pathlib import Path
+
+from totemviz.build.exercises import STARTER
+from totemviz.errors import UserError
+from totemviz.fileio.input_streams import read_small_text
+
+_DEFAULT_EDITORS = ("editor", "nano", "vi", "notepad")
+
+_EDITOR_ARGUMENTS = {
+    **dict.fromkeys(("code", "code-insiders", "codium", "cursor"), ("--goto", "{path}:{line}")),
+    **dict.fromkeys(("hx", "subl", "zed"), ("{path}:{line}",)),
+    **dict.fromkeys(("idea", "kate", "mate", "pycharm"), ("--line", "{line}", "{path}")),
+    **dict.fromkeys(("notepad", "open", "xdg-open"), ("{path}",)),
+    "notepad++": ("-n{line}", "{path}"),
+}
+"""The arguments of the editors that don't follow the Unix convention, `+LINE PATH`."""
+
+
+def prepare_file(name: str | Path) -> Path:
+    """Create the starter file unless the named file exists, check that it can be read, and return its path.
+
+    Raises:
+        UserError: The path isn't a Python file, or the file can't be created or read.
+    """
+    path = Path(os.path.expanduser(name))
+    if path.suffix.lower() != ".py":
+        raise UserError(f"{path} isn't a Python file. Use a name that ends with .py, such as my_totem.py.")
+    try:
+        with suppress(FileExistsError), path.open("x", encoding="utf-8") as file:
+            file.write(STARTER)
+    except OSError as error:
+        raise UserError(f"Can't create {path}: {error.strerror}. Choose a directory that you can write to.") from None
+    read_source(path)
+    return path
+
+
+def read_source(path: Path) -> str:
+    """Return the learner's code, or raise `UserError` if the file can't be read as text."""
+    try:
+        if path.is_file():  # Reading from a pipe could block the app.
+            return read_small_text(path)
+    except OSError as error:
+        raise UserError(f"Can't read {path}: {error.strerror}. Check its permissions and its size.") from None
+    raise UserError(f"{path} is missing or isn't a regular file. Save your code under that name.")
+
+
+def build_editor_command(path: Path, line: int) -> list[str]:
+    """Return the command that opens a file at a line, in `$VISUAL`, `$EDITOR`, or a common editor.
+
+    Raises:
+        UserError: The editor isn't installed.
+    """
+    default = next(filter(shutil.which, _DEFAULT_EDITORS), _DEFAULT_EDITORS[1])
+    editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or default
+    with suppress(ValueError):  # The variable is blank, or has an unclosed quotation mark.
+        name, *options = [editor] if shutil.which(editor) else shlex.split(editor, posix=os.name == "posix")
+        if program := shutil.which(name.strip('"')):
+            arguments = _EDITOR_ARGUMENTS.get(Path(program).stem.lower(), ("+{line}", "{path}"))
+            return [program, *options, *(each.format(path=path.absolute(), line=line) for each in arguments)]
+    raise UserError(f"Can't find the editor “{editor}.” Set EDITOR, or edit {path} in another window.")

@@ -1,0 +1,70 @@
+"""Starts the process that checks the learner's code, and reads its updates."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+import sys
+from asyncio.subprocess import DEVNULL, PIPE, Process
+from collections.abc import AsyncGenerator
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+import totemviz
+from totemviz.build.reports import Abort, Mistake, Progress, Request, Update
+
+_MAX_UPDATE_BYTES = 1 << 28
+_CRASH = Abort(Mistake("The check ended without a result. Does your code exit, or start a huge calculation?"))
+
+
+async def check_in_child(request: Request) -> AsyncGenerator[Update]:
+    """Run the learner's code in a child process, and yield its updates. Closing the generator ends that process.
+
+    The last update is an `Abort`, or a `Progress` that is done.
+    """
+    decoder = msgspec.json.Decoder(Update)
+    child = await _start_child()
+    assert child.stdin is not None and child.stdout is not None
+    try:
+        child.stdin.write(msgspec.json.encode(request))
+        child.stdin.close()
+        while True:
+            try:
+                update = decoder.decode(await child.stdout.readline())
+            except (ValueError, msgspec.DecodeError):
+                update = _CRASH
+            yield update
+            if isinstance(update, Abort) or (isinstance(update, Progress) and update.is_done):
+                return
+    finally:
+        _kill(child)
+        await child.wait()
+
+
+async def _start_child() -> Process:
+    search_path = filter(None, (str(Path(totemviz.__file__).parent.parent), os.environ.get("PYTHONPATH")))
+    # With a fixed hash seed, the order of the learner's sets is the same in every run.
+    environment = os.environ | {"PYTHONHASHSEED": "0", "PYTHONPATH": os.pathsep.join(search_path)}
+    # Without -P, a file in the current directory, such as random.py, could be imported.
+    command = sys.executable, "-P", "-m", "totemviz.build.child"
+    return await asyncio.create_subprocess_exec(
+        *command,
+        stdin=PIPE,
+        stdout=PIPE,
+        stderr=DEVNULL,
+        env=environment,
+        start_new_session=True,
+        limit=_MAX_UPDATE_BYTES,
+    )
+
+
+def _kill(child: Process) -> None:
+    """End the child and, except on Windows, the processes that it has started."""
+    with suppress(OSError):
+        if sys.platform == "win32":
+            child.kill()
+        else:
+            os.killpg(child.pid, signal.SIGKILL)

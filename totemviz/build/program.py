@@ -1,0 +1,150 @@
+"""Runs the learner's functions, and records their lines, their output, and their errors."""
+
+from __future__ import annotations
+
+import io
+import sys
+import traceback
+from collections.abc import Callable
+from contextlib import suppress
+from difflib import get_close_matches
+from types import CodeType, FrameType, ModuleType
+from typing import Any, NoReturn
+
+from totemviz.build.reports import Mistake
+from totemviz.sanitize import escape_controls
+
+FILENAME = "<learner>"
+MAX_WRITES = 10_000
+MAX_OUTPUT_CHARS = 1_000_000
+_MAX_ERROR_CHARS = 200
+
+
+class _Stop(BaseException):
+    """Ends a call at its first mistake. The learner's `except Exception` doesn't catch it."""
+
+
+def compile_source(source: str) -> CodeType:
+    """Compile the learner's file without running it. Invalid code raises the same errors as in `compile`."""
+    return compile(source, FILENAME, "exec", dont_inherit=True)
+
+
+class _Output(io.TextIOBase):
+    """Collects what one call prints, and calls `on_flood` if that is too much."""
+
+    def __init__(self, on_flood: Callable[[], NoReturn]) -> None:
+        self.parts: list[str] = []
+        self.size = 0
+        self._on_flood = on_flood
+
+    def write(self, text: str) -> int:
+        self.size += len(text)
+        if len(self.parts) >= MAX_WRITES or self.size > MAX_OUTPUT_CHARS:
+            self._on_flood()
+        self.parts.append(str(text))
+        return len(text)
+
+
+class Program:
+    """One node's instance of the learner's file. Like real hosts, two nodes don't share global variables.
+
+    Args:
+        code: The compiled file, which the call of `start` executes.
+        max_lines: The number of lines after which a call counts as an endless loop.
+        on_line: Called with the number of each line that has run, or None.
+    """
+
+    def __init__(self, code: CodeType, max_lines: int, on_line: Callable[[int], None] | None) -> None:
+        self._code = code
+        self._max_lines = max_lines
+        self._on_line = on_line
+        # A dataclass needs the name of a module that exists.
+        self._globals: dict[str, Any] = {"__name__": "builtins", "__file__": FILENAME}
+        self._output = _Output(lambda: self.stop("Your code prints too much in one call. Is print in a long loop?"))
+        self._mistake: Mistake | None = None
+        self._lines_left = 0
+        self._line = 0
+
+    @property
+    def printed(self) -> str:
+        """The output of the latest call."""
+        return "".join(self._output.parts)
+
+    @property
+    def variables(self) -> dict[str, object]:
+        """The global variables, without constants, functions, and modules."""
+        return {
+            name: value
+            for name, value in self._globals.items()
+            if name.islower() and not name.startswith("__") and name != "annotations"
+            if not callable(value) and not isinstance(value, ModuleType)
+        }
+
+    def call(self, function: str, *arguments: object) -> Mistake | None:
+        """Call one of the learner's functions, and return the error or the mistake that ended it, or None."""
+        self._lines_left = self._max_lines
+        self._line = 0
+        self._output.parts.clear()
+        self._output.size = 0
+        streams = sys.stdout, sys.stderr
+        outer_tracer = sys.gettrace()
+        sys.stdout = sys.stderr = self._output
+        sys.settrace(self._trace_call)
+        try:
+            self._find_function(function)(*arguments)
+        except BaseException as error:  # Even `sys.exit()` is only a mistake.
+            self._mistake = self._mistake or _describe_error(error)
+        finally:
+            sys.settrace(outer_tracer)
+            sys.stdout, sys.stderr = streams
+        return self._mistake
+
+    def stop(self, text: str) -> NoReturn:
+        """End the running call with a mistake on its current line."""
+        self._mistake = self._mistake or Mistake(text, self._line)
+        raise _Stop
+
+    def _find_function(self, name: str) -> Any:
+        if name == "start":
+            self._globals["start"] = lambda _: None
+            exec(self._code, self._globals)
+        if name not in self._globals:
+            self.stop(f"The file has no function named {name}. Add it, or check its spelling.")
+        return self._globals[name]
+
+    def _trace_call(self, frame: FrameType, _event: str, _argument: object) -> Any:
+        return self._trace_line if frame.f_code.co_filename == FILENAME else None
+
+    def _trace_line(self, frame: FrameType, event: str, _argument: object) -> Any:
+        if self._on_line and self._line:
+            self._on_line(self._line)
+        self._line = frame.f_lineno or 0
+        if event == "return":
+            self._line = find_line(frame.f_back)
+        self._lines_left -= 1
+        if self._lines_left < 0:
+            self.stop(f"Your code hasn't returned after {self._max_lines:,} lines. Is this an endless loop?")
+        return self._trace_line
+
+
+def find_line(frame: FrameType | None) -> int:
+    """Return the innermost line of the learner's file in the stack that ends at `frame`, or 0 if there is none."""
+    while frame is not None and frame.f_code is not Program.call.__code__:
+        if frame.f_code.co_filename == FILENAME:
+            return frame.f_lineno or 0
+        frame = frame.f_back
+    return 0
+
+
+def _describe_error(error: BaseException) -> Mistake:
+    """Return Python's message for an exception, with the learner's line and a suggestion for a misspelled field."""
+    lines = [line for frame, line in traceback.walk_tb(error.__traceback__) if frame.f_code.co_filename == FILENAME]
+    text = type(error).__name__
+    with suppress(Exception):  # The exception's `__str__` can be the learner's code too.
+        text = f"{text}: {error}".removesuffix(": ")
+    text = escape_controls(text[:_MAX_ERROR_CHARS]).removesuffix(".") + "."
+    if isinstance(error, AttributeError) and error.name:
+        fields = [name for name in dir(error.obj) if not name.startswith("_")]
+        for name in get_close_matches(error.name, fields, n=1, cutoff=0.5):
+            text += f" Did you mean {name}?"
+    return Mistake(text, lines[-1] if lines else 0)

@@ -1,0 +1,173 @@
+"""The plain data that the app and the checking process exchange as lines of JSON."""
+
+from __future__ import annotations
+
+from msgspec import Raw, Struct
+
+from totemviz.build.attacks import Attack, FaultKind
+from totemviz.build.exercises import PASS, STAGES, list_called_functions
+from totemviz.formatting import join_with_and
+
+
+class Request(Struct, frozen=True):
+    """The code to check.
+
+    Attributes:
+        exercise: The exercise that the learner is working on. A failure isn't attributed to an earlier one.
+        attack: The test of that exercise that has failed before, or None.
+    """
+
+    source: str
+    exercise: int = PASS
+    attack: Attack | None = None
+
+
+class Mistake(Struct, frozen=True):
+    """A broken rule or an error. `line` is its line in the learner's file, or 0 if no single line is at fault."""
+
+    text: str
+    line: int = 0
+
+
+class NodeState(Struct, frozen=True):
+    """The values of one node.
+
+    Attributes:
+        copies: The keys of `node.copies`, sorted.
+        queue: The words in `node.queue`.
+        delivered: The words that the node has delivered most recently.
+        variables: The learner's own variables, as text, by their names in the code.
+    """
+
+    name: str
+    aru: int
+    copies: tuple[int, ...]
+    queue: tuple[str, ...]
+    delivered: tuple[str, ...]
+    variables: dict[str, str]
+
+
+class TokenState(Struct, frozen=True):
+    """The fields of the token, as the starter file describes them."""
+
+    seq: int
+    aru: int
+    lowered_by: str | None = None
+    rtr: tuple[int, ...] = ()
+
+
+class Packet(Struct, frozen=True):
+    """A message on its way to one node. `fault` is what the network has done to it, or None."""
+
+    source: str
+    target: str
+    seq: int
+    word: str
+    fault: FaultKind | None = None
+
+
+class Frame(Struct, frozen=True, omit_defaults=True):
+    """One step of a run, with the state after that step.
+
+    Attributes:
+        holder: The node that has the token, or that has just passed it if `is_passed` is true.
+        packets: The packets in flight, and the lost ones that their targets still lack.
+        node: The node whose code runs in this step, or "" if no code runs.
+        function: The function that is called, or "".
+        lines: The numbers of the lines that ran.
+        values: A (name, new, old) triple for each argument, changed value, and printed line. `old` can be "".
+        refused_word: The word that the node tried to deliver out of turn, or "".
+    """
+
+    headline: str
+    nodes: tuple[NodeState, ...]
+    token: TokenState
+    holder: str
+    is_passed: bool = False
+    packets: tuple[Packet, ...] = ()
+    node: str = ""
+    function: str = ""
+    lines: tuple[int, ...] = ()
+    values: tuple[tuple[str, str, str], ...] = ()
+    refused_word: str = ""
+
+
+class Run(Struct, frozen=True):
+    """A test to step through. If it has a mistake, that is its last frame. In the finale, `attack` is None."""
+
+    exercise: int
+    attack: Attack | None
+    frames: list[Frame]
+    mistake: Mistake | None = None
+
+
+class Finale(Struct, frozen=True):
+    """The simulation in which pmxcfs runs on the learner's code.
+
+    Attributes:
+        events: The timeline, with each event as JSON.
+        act_ids: The IDs of the events that begin the write, the failure, and the recovery.
+        calls: The calls to show, each with the ID of the last event that it caused.
+    """
+
+    events: list[Raw]
+    act_ids: list[int]
+    calls: list[tuple[int, Frame]]
+
+
+class Definition(Struct, frozen=True):
+    """A function in the learner's file.
+
+    Attributes:
+        first_line: The line of `def`, counted from 1.
+        body_line: The line of the first statement.
+        attributes: The attributes that the function uses. An unwritten function has none.
+    """
+
+    name: str
+    first_line: int
+    body_line: int
+    last_line: int
+    attributes: frozenset[str]
+
+
+class Report(Struct, frozen=True, tag=True):
+    """The result of a search. If the full search finds a failure, a second report replaces that of the quick one.
+
+    Attributes:
+        passed: The number of exercises that are done.
+        success: A test of the last of those exercises, or None if that exercise wasn't tested again.
+        failure: A failed test of the next exercise, or None if the finale has passed too.
+        goal: The sample solution's run of the next exercise, or None after the last one.
+        finale: The finale, or None unless it has passed.
+    """
+
+    passed: int
+    definitions: list[Definition]
+    success: Run | None = None
+    failure: Run | None = None
+    goal: Run | None = None
+    finale: Finale | None = None
+
+    def describe_unused_code(self) -> str:
+        """Return a sentence that names the written stages that the next exercise doesn't call, or ""."""
+        called = list_called_functions(self.passed + 1)
+        written = [definition.name for definition in self.definitions if definition.attributes]
+        unused = [name for name in STAGES if name in written and name not in called]
+        return f"This exercise runs without your {join_with_and(unused)}." if unused else ""
+
+
+class Progress(Struct, frozen=True, tag=True):
+    """The number of tests of the current exercise that have passed, and whether the check is over."""
+
+    test_count: int = 0
+    is_done: bool = False
+
+
+class Abort(Struct, frozen=True, tag=True):
+    """The end of a check that has no run to show, as after a syntax error."""
+
+    mistake: Mistake
+
+
+Update = Report | Progress | Abort

@@ -1,0 +1,187 @@
+"""The rules that depend on the exercise or on other nodes. They judge behavior, and never compare with a solution.
+
+A safety rule says what no call can do, and is checked after each call. A duty is something that has to happen
+eventually. Each duty has its own deadline, so new messages can't postpone it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from totemviz.build.attacks import PATIENCE_LAPS
+from totemviz.build.exercises import ARU, DISCARD, ORDER, RESEND
+from totemviz.build.member import Call, Member
+from totemviz.build.reports import Mistake, TokenState
+
+
+class Duty(NamedTuple):
+    """Something that is left to do.
+
+    Attributes:
+        node: The node that could do it.
+        function: The function in which it is usually done.
+        text: The sentence that says what hasn't happened.
+        progress: A count that restarts the deadline whenever it changes.
+    """
+
+    node: str
+    function: str
+    text: str
+    progress: int = 0
+
+
+class Referee:
+    """Judges one test of an exercise. `members` has all nodes by name, in ring order."""
+
+    def __init__(self, exercise: int, members: Mapping[str, Member]) -> None:
+        self._exercise = exercise
+        self._members = members
+        self._lacking: dict[int, list[str]] = {}
+        """The nodes that lack each message. A message that has reached all nodes has no entry."""
+        self._requests: set[int] = set()
+        """The messages that have been requested since they were last sent."""
+        self._resend_counts = Counter[int]()
+        self._send_counts = Counter[str]()
+        self._reported_gap: tuple[str, int] | None = None
+        """The node that holds the token's aru down, and the message that it lacks."""
+        self._stored_elsewhere: dict[str, set[int]] = {name: set() for name in members}
+        """The copies that each node has kept in its own variables instead of in `node.copies`."""
+        self._waited_laps = Counter[Duty]()
+
+    # Safety
+
+    def judge(self, call: Call) -> Mistake | None:
+        """Take note of a call, and return the first rule that it breaks, or None."""
+        self._send_counts[call.node] += len(call.sent)
+        if self._exercise < ORDER:
+            return None
+        self._track_messages(call)
+        return next(self._iter_mistakes(call, self._members[call.node]), None)
+
+    def _track_messages(self, call: Call) -> None:
+        for seq in call.sent:
+            self._lacking[seq] = list(self._members)
+        for seq in call.resent:
+            self._requests.discard(seq)
+            self._resend_counts[seq] += seq in self._lacking
+        if call.node in self._lacking.get(call.seq, ()):
+            self._lacking[call.seq].remove(call.node)
+            if not self._lacking[call.seq]:
+                del self._lacking[call.seq]
+
+    def _iter_mistakes(self, call: Call, member: Member) -> Iterator[Mistake]:
+        name = member.name
+        discards = "discards its" if "node.copies" in call.writers else "keeps no"
+        for seq in sorted(member.undelivered.difference(member.node.copies)):
+            if seq not in member.referenced:
+                yield call.blame("node.copies", f"{name} {discards} copy of message {seq}, but hasn't delivered it.")
+        if self._exercise < RESEND:
+            return
+        for seq, lacking in self._lacking.items():
+            if seq not in member.node.copies and name not in lacking:
+                self._stored_elsewhere[name].add(seq)
+                if seq not in member.referenced:
+                    text = f"{name} {discards} copy of message {seq}, but {lacking[-1]} hasn't received that message."
+                    yield call.blame("node.copies", text)
+        if member.token.rtr and call.function != "on_message":
+            yield from self._iter_request_mistakes(call, member)
+        if self._exercise >= ARU and call.successor:
+            yield from self._iter_aru_mistakes(call, member)
+
+    def _iter_request_mistakes(self, call: Call, member: Member) -> Iterator[Mistake]:
+        name = member.name
+        requests = set(member.token.rtr)
+        self._requests |= requests
+        if len(requests) < len(member.token.rtr):
+            ((seq, _),) = Counter(member.token.rtr).most_common(1)
+            yield call.blame("token.rtr", f"{name} requests message {seq}, which is already in token.rtr.")
+        for seq in sorted(requests.difference(member.arrived_token.rtr)):
+            if seq > member.token.seq:
+                yield call.blame("token.rtr", f"{name} requests message {seq}, which doesn't exist.")
+            if member.has_received(seq):
+                yield call.blame("token.rtr", f"{name} requests message {seq}, which it has already received.")
+
+    def _iter_aru_mistakes(self, call: Call, member: Member) -> Iterator[Mistake]:
+        name = member.name
+        token = member.token
+        if token.aru > token.seq:
+            yield call.blame("token.aru", f"{name} passes aru {token.aru}, but the last message is {token.seq}.")
+        gap = self._find_gap(name)
+        if gap and token.aru >= gap:
+            yield call.blame("token.aru", f"{name} passes aru {token.aru}, but hasn't received message {gap}.")
+        if self._reported_gap and self._members[self._reported_gap[0]].has_received(self._reported_gap[1]):
+            self._reported_gap = None
+        holds_aru_down = token.aru < member.arrived_token.aru or member.arrived_token.lowered_by == name
+        if holds_aru_down and gap == token.aru + 1:
+            self._reported_gap = name, gap
+        if self._reported_gap is None:
+            return
+        reporter, gap = self._reported_gap
+        if token.aru >= gap:
+            text = f"{name} raises the aru to {token.aru}, but {reporter} had lowered it and still lacks message {gap}."
+            yield call.blame("token.aru", text)
+        if token.lowered_by is None:
+            text = f"{reporter} has lowered the aru and still lacks message {gap}, but token.lowered_by is None."
+            yield call.blame("token.lowered_by", text)
+
+    def _find_gap(self, name: str) -> int:
+        """Return the number of the first message that a node lacks, or 0 if it has all of them."""
+        return next((seq for seq, lacking in self._lacking.items() if name in lacking), 0)
+
+    # Duties
+
+    def end_lap(self, token: TokenState) -> list[Duty]:
+        """Return what is left to do, with causes before their effects, and count a lap against each duty."""
+        duties = [*self._iter_message_duties(), *self._iter_token_duties(token), *self._iter_discard_duties(token)]
+        self._waited_laps.update(duties)
+        return duties
+
+    def is_overdue(self, duty: Duty) -> bool:
+        """Return whether a duty has been open for more than `PATIENCE_LAPS` laps."""
+        return self._waited_laps[duty] > PATIENCE_LAPS
+
+    def _iter_message_duties(self) -> Iterator[Duty]:
+        for name, member in self._members.items():
+            if member.unsent:
+                yield Duty(name, "multicast", f"{name} doesn't send its queued message.", self._send_counts[name])
+            if (seq := member.delivered_seq + 1) in member.undelivered:
+                yield Duty(name, "on_message", f"{name} has received message {seq}, but doesn't deliver it.")
+            if self._exercise >= RESEND and (gap := self._find_gap(name)):
+                yield self._describe_gap(name, gap)
+
+    def _describe_gap(self, name: str, seq: int) -> Duty:
+        # Code that fills one gap at a time can choose any order, so each useful resend counts as progress.
+        progress = self._resend_counts.total()
+        if seq not in self._requests:
+            again = " again" if self._resend_counts[seq] else ""
+            return Duty(name, "retransmit", f"{name} lacks message {seq}, but doesn't request it{again}.", progress)
+        before, _, after = "".join(self._members).partition(name)
+        helper = next(other for other in after + before if other not in self._lacking[seq])
+        return Duty(helper, "retransmit", f"Message {seq} has been requested, but no node resends it.", progress)
+
+    def _iter_token_duties(self, token: TokenState) -> Iterator[Duty]:
+        first = next(iter(self._members))
+        if self._exercise >= RESEND and (stale := set(token.rtr).difference(self._lacking)):
+            text = f"All nodes have message {min(stale)}, but it stays in token.rtr."
+            yield Duty(first, "retransmit", text, len(stale))
+        if self._exercise < ARU:
+            return
+        owner = token.lowered_by
+        if token.aru < token.seq and token.aru + 1 not in self._lacking:
+            text = f"All nodes have message {token.aru + 1}, but token.aru doesn't catch up."
+            yield Duty(owner or first, "update_and_pass", text)
+        if token.aru == token.seq and owner:
+            text = f"The aru has caught up at {token.aru}, but token.lowered_by isn't reset to None."
+            yield Duty(owner, "update_and_pass", text)
+
+    def _iter_discard_duties(self, token: TokenState) -> Iterator[Duty]:
+        if self._exercise < DISCARD:
+            return
+        complete_seq = min(token.aru, *(member.delivered_seq for member in self._members.values()))
+        for name, member in self._members.items():
+            elsewhere = (seq for seq in self._stored_elsewhere[name] if seq in member.referenced)
+            seq = min((*member.node.copies, *elsewhere), default=complete_seq + 1)
+            if seq <= complete_seq:
+                yield Duty(name, "receive", f"All nodes have message {seq}, but {name} keeps its copy.")

@@ -1,0 +1,181 @@
+"""What the screen shows in each step of a test or of the finale: a headline, a picture, and code."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import NamedTuple
+
+import msgspec
+
+from totemviz.build.exercises import EXERCISES, FINALE_TEXTS, STAGES
+from totemviz.build.reports import Definition, Finale, Frame, Mistake, Run
+from totemviz.events.events import Event
+from totemviz.events.status import State
+from totemviz.events.timeline import Timeline
+from totemviz.model.steps.layers import Layer, resolve_layers
+from totemviz.model.steps.step import Moment, Step
+from totemviz.protocols.totem import token
+from totemviz.session.session import Session
+from totemviz.session.stepper import Stepper
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.listing import Excerpt, Listing, Value, read_function
+
+_CONTEXT_LINES = 8
+_OUR_STAGES = (token.receive, token.check_retransmits, token.multicast, token.update_and_pass)
+
+FINALE_LAYERS = resolve_layers(["client", "disk", "messages", "seq", "sync"])
+"""The cards have no stages, because their labels would explain the built-in code."""
+
+
+class CardsPosition(NamedTuple):
+    """A moment of the finale. `step` is the simulator's step there, or None."""
+
+    session: Session
+    moment: Moment
+    step: Step | None = None
+
+
+@dataclass(frozen=True)
+class Slide:
+    """One step on the screen.
+
+    Attributes:
+        code: The learner's code, or None.
+        ring: The run and its frame to draw, or None.
+        cards: The moment of the finale to draw, or None.
+        other_code: The code to show instead of a picture, or None.
+        text: The explanation below the picture, or "" for the exercise's own.
+    """
+
+    headline: str
+    tone: Tone = Tone.HEAD
+    code: Listing | None = None
+    ring: tuple[Run, Frame] | None = None
+    cards: CardsPosition | None = None
+    other_code: Listing | None = None
+    text: str = ""
+
+
+@dataclass(frozen=True)
+class SourceFile:
+    """The version of the learner's file that has been checked."""
+
+    name: str
+    source: str = ""
+    definitions: tuple[Definition, ...] = ()
+
+    def find(self, function: str) -> Definition | None:
+        """Return the last definition of a function, or None if the file has none."""
+        return next((each for each in reversed(self.definitions) if each.name == function), None)
+
+    def is_started(self, exercise: int) -> bool:
+        """Return whether the file has any code for an exercise."""
+        task = EXERCISES[exercise]
+        definition = self.find(task.function)
+        attributes = definition.attributes if definition else frozenset()
+        return task.attribute in attributes if task.attribute else bool(attributes)
+
+    def quote(self, function: str, lines: frozenset[int] = frozenset(), faulty_line: int = 0) -> tuple[Excerpt, ...]:
+        """Return a function, and the others in which any of `lines` ran. The result includes any `faulty_line`."""
+        spans = [
+            range(each.first_line, each.last_line + 1)
+            for each in self.definitions
+            if each is self.find(function) or lines.intersection(range(each.body_line, each.last_line + 1))
+        ]
+        if faulty_line and not any(faulty_line in span for span in spans):
+            spans = [range(max(1, faulty_line - _CONTEXT_LINES), faulty_line + _CONTEXT_LINES // 2)]
+        all_lines = self.source.split("\n")
+        return tuple(Excerpt("\n".join(all_lines[span.start - 1 : span.stop - 1]), span.start) for span in spans)
+
+
+def create_error_slide(file: SourceFile, mistake: Mistake) -> Slide:
+    """Return the slide for an error that has no run, such as a syntax error."""
+    code = Listing(file.name, file.quote("", faulty_line=mistake.line), faulty_line=mistake.line)
+    return Slide(mistake.text, Tone.PROBLEM, code)
+
+
+def list_goal_slides(file: SourceFile, run: Run) -> list[Slide]:
+    """Return the sample solution's run, beside the function that the learner has to write."""
+    exercise = EXERCISES[run.exercise]
+    reference = tuple(Value(*entry) for entry in exercise.reference.items())
+    code = Listing(f"Write this in {file.name}", file.quote(exercise.function), values=reference)
+    opening = Slide(f"Exercise {run.exercise}: {exercise.title}", code=code, ring=(run, run.frames[0]))
+    return [opening, *(Slide(f"Goal: {each.headline}", code=code, ring=(run, each)) for each in run.frames[1:])]
+
+
+def list_run_slides(file: SourceFile, run: Run) -> list[Slide]:
+    """Return a run of the learner's code, with the lines that ran in each step."""
+    *earlier, last = run.frames
+    function = last.function or EXERCISES[run.exercise].function
+    idle = Listing(file.name, file.quote(function))
+    slides = [Slide(each.headline, code=_quote_call(file, each) or idle, ring=(run, each)) for each in earlier]
+    if run.mistake:
+        return [*slides, Slide(last.headline, Tone.PROBLEM, _quote_call(file, last, run.mistake.line), (run, last))]
+    return [*slides, Slide(last.headline, Tone.SUCCESS, idle, (run, last))]
+
+
+def _quote_call(file: SourceFile, frame: Frame, faulty_line: int = 0) -> Listing | None:
+    if not frame.function:
+        return None
+    lines = frozenset(frame.lines)
+    return Listing(
+        f"{frame.node} runs your {frame.function}",
+        file.quote(frame.function, lines, faulty_line),
+        values=tuple(Value(*value) for value in frame.values),
+        executed_lines=lines,
+        faulty_line=faulty_line,
+    )
+
+
+def list_finale_slides(file: SourceFile, finale: Finale) -> list[Slide]:
+    """Return the three acts of the finale on the cards, and then each of the learner's stages beside ours."""
+    texts = FINALE_TEXTS
+    timeline = Timeline()
+    for event in map(msgspec.json.Decoder(Event).decode, finale.events):
+        timeline.append(event.time_ns, event.node, event.cause, event.body)
+    session = Session(timeline)
+    slides = [Slide(texts.opening, cards=_locate(session, finale.act_ids[0] - 1), text=texts.write)]
+    acts = pairwise((*finale.act_ids, len(timeline)))
+    for (start, stop), text in zip(acts, (texts.write, texts.failure, texts.recovery), strict=True):
+        slides += _list_act_slides(file, finale, session, range(start, stop), text)
+    end = _locate(session, len(timeline) - 1)
+    return [
+        *slides,
+        Slide(texts.success, Tone.SUCCESS, cards=end, text=texts.recovery),
+        *_iter_comparisons(file),
+        Slide(texts.ending, Tone.SUCCESS, cards=end, text=texts.outlook),
+    ]
+
+
+def _locate(session: Session, event_id: int) -> CardsPosition:
+    return CardsPosition(session, Moment(session.timeline[event_id].time_ns, event_id))
+
+
+def _list_act_slides(file: SourceFile, finale: Finale, session: Session, event_ids: range, text: str) -> list[Slide]:
+    """Merge the learner's calls with the simulator's steps, which leave out what those calls do."""
+    slides = {}
+    start = _locate(session, event_ids.start - 1).moment
+    session.seek(start.event_id, start.time_ns)
+    stepper = Stepper(session, FINALE_LAYERS - {Layer.MESSAGES, Layer.COROSYNC, Layer.DISK}, is_guided=True)
+    for step in stepper.iter_steps(session.timeline[event_ids[-1]].time_ns):
+        if any(span.state is State.MESSAGE_RESENT for span in step.spans):
+            continue
+        slides[step.moment] = Slide(stepper.headline[0], cards=CardsPosition(session, step.moment, step), text=text)
+    for event_id, frame in finale.calls:
+        if event_id in event_ids:
+            cards = _locate(session, event_id)
+            headline = f"In your {frame.function}, {frame.headline}"
+            slides[cards.moment] = Slide(headline, Tone.TOKEN, _quote_call(file, frame), cards=cards, text=text)
+    return [slides[moment] for moment in sorted(slides)]
+
+
+def _iter_comparisons(file: SourceFile) -> Iterator[Slide]:
+    for number, (function, ours) in enumerate(zip(STAGES, _OUR_STAGES, strict=True), 1):
+        yield Slide(
+            f"Compare your stage {number} with ours, which follows corosync.",
+            code=Listing(f"Yours: {file.name}", file.quote(function)),
+            other_code=Listing("Ours: token.py", (read_function(ours),)),
+            text=FINALE_TEXTS.additions[function],
+        )

@@ -1,0 +1,261 @@
+"""Turns the calls of a run into frames. A headline says what the code did, and never why."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from enum import IntEnum, auto
+from itertools import groupby
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from totemviz.build.attacks import FaultKind
+from totemviz.build.exercises import STAGES
+from totemviz.build.member import Call, Snapshot
+from totemviz.build.reports import Frame, NodeState, Packet, TokenState
+from totemviz.formatting import format_count, join_with_and
+from totemviz.sanitize import escape_controls
+
+_MAX_LISTED = 4
+_MAX_PRINTED_LINES = 5
+_MAX_PRINTED_CHARS = 120
+_MAX_PERIOD_LAPS = 3
+_FAULT_VERBS = {FaultKind.LOSS: "drops", FaultKind.DELAY: "delays", FaultKind.DUPLICATE: "duplicates"}
+
+
+class _Effect(IntEnum):
+    """How much happens in a frame. `ROUTINE` is passing the token, printing, or setting the learner's own variables."""
+
+    NONE = auto()
+    ROUTINE = auto()
+    WORK = auto()
+
+
+class _Entry(NamedTuple):
+    frame: Frame
+    lap: int
+    effect: _Effect
+
+
+class Story:
+    """The frames of one run. Call `begin`, report what happens, and then call `tell_failure` or `tell_success`.
+
+    Args:
+        shows_variables: Whether the frames include the variables that the code has added.
+
+    Attributes:
+        packets: The packets to draw in the next frame.
+    """
+
+    def __init__(self, *, shows_variables: bool = True) -> None:
+        self._shows_variables = shows_variables
+        self.packets: list[Packet] = []
+        self._entries: list[_Entry] = []
+        self._nodes: dict[str, NodeState] = {}
+        self._token = TokenState(0, 0)
+        self._holder = ""
+        self._is_passed = False
+        self._lap = 0
+
+    def begin(self, snapshots: Sequence[Snapshot]) -> None:
+        """Set the state of all nodes, in ring order. The first node has the token."""
+        self._nodes = {each.node.name: each.node for each in snapshots}
+        self._token = snapshots[0].token
+        self._holder = snapshots[0].node.name
+
+    def begin_visit(self, snapshot: Snapshot, queued_words: Sequence[str]) -> None:
+        """Move the token to a node, which has just queued the given words."""
+        name = self._holder = snapshot.node.name
+        self._is_passed = False
+        if not self._lap:
+            self._add(f"{join_with_and(self._nodes)} form a ring, and {name} has the token.")
+        self._lap += name == next(iter(self._nodes))
+        self._nodes[name] = self._filter(snapshot).node
+        if queued_words:
+            self._add(f"{name} has {format_count(len(queued_words), 'new message')} to send.")
+
+    def add_call(self, call: Call) -> Frame:
+        """Add a recorded call, and return its frame."""
+        before = self._filter(call.snapshots[0])
+        after = self._filter(call.snapshots[-1])
+        self._nodes[call.node] = after.node
+        if call.function in STAGES:
+            self._token = after.token
+            self._holder = call.node
+            self._is_passed = bool(call.successor)
+        work = [*_describe_messages(call, before, after), *_describe_aru(before.token, after.token)]
+        passing = [f"passes the token to {call.successor}"] if call.successor else []
+        values = tuple(_iter_values(call, before, after))
+        clauses = work + passing or _describe_variables(before.node, after.node)
+        is_visible = call.printed or (call.function != "start" and (clauses or values))
+        frame = replace(
+            self._create_frame(f"{call.node} {join_with_and(clauses, if_empty=f'runs {call.function}')}."),
+            node=call.node,
+            function=call.function,
+            lines=tuple(sorted(call.lines)),
+            values=values,
+            refused_word=call.refused_word,
+        )
+        effect = _Effect.WORK if work else _Effect.ROUTINE if is_visible else _Effect.NONE
+        self._entries.append(_Entry(frame, self._lap, effect))
+        return frame
+
+    def add_faults(self, packets: Sequence[Packet]) -> None:
+        """Add a frame for each kind of fault and each target among the packets that have just been sent."""
+        for kind, verb in _FAULT_VERBS.items():
+            for target in self._nodes:
+                affected = [packet for packet in packets if (packet.fault, packet.target) == (kind, target)]
+                if kind is not FaultKind.DUPLICATE:
+                    self._remove_packets(replace(packet, fault=None) for packet in affected)
+                self._remove_packets(affected)  # A packet can be lost more than once.
+                self.packets += affected
+                if affected:
+                    messages = _name_messages([packet.seq for packet in affected])
+                    self._add(f"The network {verb} {messages} on the way to {target}.")
+
+    def note_arrival(self, packet: Packet) -> None:
+        """Take a packet off the network, together with the lost packets that it replaces."""
+        lost = (replace(packet, source=source, fault=FaultKind.LOSS) for source in self._nodes)
+        self._remove_packets((packet, *lost))
+
+    def end_at_last_call(self, node: str, function: str) -> None:
+        """Cut off what follows a node's last call of a function."""
+        while (self._entries[-1].frame.node, self._entries[-1].frame.function) != (node, function):
+            self._entries.pop()
+
+    def tell_failure(self, headline: str) -> list[Frame]:
+        """Return the frames up to the faulty call, which is the last one and gets `headline`."""
+        *earlier, faulty = self._entries
+        return [*_fold(earlier), replace(faulty.frame, headline=headline)]
+
+    def tell_success(self, headline: str) -> list[Frame]:
+        """Return the frames without the idle laps at the end, followed by the final state with `headline`."""
+        entries = self._entries
+        while entries[-1].effect < _Effect.WORK and entries[-1].lap > 1:
+            entries.pop()
+        return [*_fold(entries), _summarize(replace(entries[-1].frame, packets=()), headline)]
+
+    def _filter(self, snapshot: Snapshot) -> Snapshot:
+        return snapshot if self._shows_variables else snapshot._replace(node=replace(snapshot.node, variables={}))
+
+    def _remove_packets(self, packets: Iterable[Packet]) -> None:
+        removed = set(packets)
+        self.packets = [packet for packet in self.packets if packet not in removed]
+
+    def _add(self, headline: str) -> None:
+        self._entries.append(_Entry(self._create_frame(headline), self._lap, _Effect.WORK))
+
+    def _create_frame(self, headline: str) -> Frame:
+        nodes = tuple(self._nodes.values())
+        return Frame(headline, nodes, self._token, self._holder, self._is_passed, tuple(self.packets))
+
+
+# Headlines and values
+
+
+def _name_messages(seqs: Sequence[int]) -> str:
+    if len(seqs) > _MAX_LISTED:
+        return f"{len(seqs)} messages"
+    return f"{'message' if len(seqs) == 1 else 'messages'} {join_with_and(map(str, seqs))}"
+
+
+def _describe_messages(call: Call, before: Snapshot, after: Snapshot) -> Iterator[str]:
+    seqs_by_verb = {
+        "receives": [call.seq] if call.seq else [],
+        "resends": call.resent,
+        "removes the request for": sorted({*before.token.rtr} - {*after.token.rtr, *call.resent}),
+        "requests": sorted({*after.token.rtr} - {*before.token.rtr}),
+        "multicasts": call.sent,
+        "delivers": call.delivered,
+        "discards": sorted({*before.node.copies} - {*after.node.copies}),
+    }
+    previous: list[int] = []
+    for verb, seqs in seqs_by_verb.items():
+        if seqs:
+            yield f"{verb} {'it' if seqs == previous and len(seqs) == 1 else _name_messages(seqs)}"
+            previous = seqs
+
+
+def _describe_aru(before: TokenState, after: TokenState) -> Iterator[str]:
+    if after.aru != before.aru:
+        yield f"{'raises' if after.aru > before.aru else 'lowers'} the aru to {after.aru}"
+    if after.lowered_by != before.lowered_by:
+        yield f"sets lowered_by to {after.lowered_by}"
+
+
+def _describe_variables(before: NodeState, after: NodeState) -> list[str]:
+    return [f"sets {name} to {value}" for name, value in after.variables.items() if before.variables.get(name) != value]
+
+
+def _format_fields(snapshot: Snapshot) -> dict[str, str]:
+    node, token = snapshot
+    return {
+        "node.queue": f"[{_abbreviate(node.queue)}]",
+        "node.copies": f"{{{_abbreviate(node.copies)}}}",
+        "node.aru": str(node.aru),
+        "token.seq": str(token.seq),
+        "token.rtr": f"[{_abbreviate(token.rtr)}]",
+        "token.aru": str(token.aru),
+        "token.lowered_by": repr(token.lowered_by),
+        **node.variables,
+    }
+
+
+def _abbreviate(items: Sequence[object]) -> str:
+    shown = items if len(items) <= _MAX_LISTED else (items[0], f"({len(items) - 2} more)", items[-1])
+    return ", ".join(map(str, shown))
+
+
+def _iter_values(call: Call, before: Snapshot, after: Snapshot) -> Iterator[tuple[str, str, str]]:
+    if call.seq:
+        yield "seq", str(call.seq), ""
+    if before != after:
+        old = _format_fields(before)
+        yield from (
+            (name, new, old.get(name, "")) for name, new in _format_fields(after).items() if new != old.get(name)
+        )
+    lines = call.printed.splitlines()
+    yield from (("print", escape_controls(line[:_MAX_PRINTED_CHARS]), "") for line in lines[:_MAX_PRINTED_LINES])
+    if len(lines) > _MAX_PRINTED_LINES:
+        yield "print", f"({format_count(len(lines) - _MAX_PRINTED_LINES, 'more line')})", ""
+
+
+# Folding
+
+
+def _identify(frame: Frame) -> tuple[object, ...]:
+    """Return a key that is equal for frames in which one node runs the same lines and changes the same names."""
+    return frame.node, frame.function, frame.lines, [name for name, _, _ in frame.values]
+
+
+def _summarize(frame: Frame, headline: str) -> Frame:
+    """Return the state of a frame without its call."""
+    return replace(frame, headline=headline, node="", function="", lines=(), values=())
+
+
+def _fold(entries: Sequence[_Entry]) -> Iterator[Frame]:
+    """Yield the frames in which something happens. Laps that repeat a recent lap share one frame."""
+    visible = (entry for entry in entries if entry.effect > _Effect.NONE)
+    laps = [[entry.frame for entry in lap] for _, lap in groupby(visible, lambda entry: entry.lap)]
+    keys = [[_identify(frame) for frame in lap] for lap in laps]
+
+    def is_repeat(index: int) -> bool:
+        return keys[index] in keys[max(0, index - _MAX_PERIOD_LAPS) : index]
+
+    for are_repeats, indexes in groupby(range(len(laps)), is_repeat):
+        group = [laps[index] for index in indexes]
+        if are_repeats and len(group) > 1:
+            yield _summarize(group[-1][-1], f"The same steps repeat for {len(group)} more laps.")
+        else:
+            yield from _fold_arrivals([frame for lap in group for frame in lap])
+
+
+def _fold_arrivals(frames: Sequence[Frame]) -> Iterator[Frame]:
+    """Yield the frames, with one frame for the rest of a burst that a node handles in the same way."""
+    for _, group in groupby(frames, _identify):
+        first, *others = group
+        yield first
+        if first.function == "on_message" and len(others) > 1:
+            yield _summarize(others[-1], f"{first.node} runs the same lines for {len(others)} more messages.")
+        else:
+            yield from others

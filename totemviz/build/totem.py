@@ -1,0 +1,149 @@
+"""A Totem node whose four stages and delivery are the learner's code.
+
+Membership, recovery, timers, duplicate tokens, and flow control stay built in. The node also keeps its own copies of
+the messages, so recovery never depends on the learner's variables. Each membership starts the learner's file again.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from string import ascii_uppercase
+from types import CodeType
+from typing import ClassVar
+
+from totemviz.build.member import Call, Member
+from totemviz.build.reports import TokenState
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem import ordering, wire
+from totemviz.protocols.totem import token as built_in
+from totemviz.protocols.totem.config import RETRANSMIT_ENTRIES_MAX
+from totemviz.protocols.totem.sort_queue import StoredMessage
+from totemviz.protocols.totem.state_machine import TotemStateMachine
+from totemviz.protocols.totem.states import OPERATIONAL
+
+_NAMES = dict(enumerate(ascii_uppercase, 1))
+_NODE_IDS = {name: nodeid for nodeid, name in _NAMES.items()}
+_WORD = "data"
+_MAX_LINES = 1_000_000
+
+
+class CallEnded(totem.Observation, frozen=True, tag="call_ended"):
+    """Marks the end of one of the learner's calls among a node's effects. It must not be added to a timeline."""
+
+    call: Call
+    members: str
+
+
+class _HaltError(Exception):
+    """Stops a node at its first mistake."""
+
+
+def create_totem_type(learner_code: CodeType) -> type[TotemStateMachine]:
+    """Return a replacement for `TotemStateMachine` that runs the learner's compiled file.
+
+    Its effects include a `CallEnded` for each call. The caller must stop the node if that call has a mistake.
+    """
+
+    class BoundTotem(_LearnerTotem):
+        code = learner_code
+
+    return BoundTotem
+
+
+class _LearnerTotem(TotemStateMachine):
+    code: ClassVar[CodeType]
+    _member: Member
+    _member_ring_id: totem.RingId | None = None
+
+    def _dispatch_message(self, message: wire.TotemMessage, datagram: bytes) -> None:
+        # No exercise has a ring of one node.
+        is_active = self.state is OPERATIONAL and len(self.members) > 1
+        if not (is_active and isinstance(message, wire.Token | wire.Mcast) and message.ring_id == self.ring_id):
+            super()._dispatch_message(message, datagram)
+            return
+        with suppress(_HaltError):
+            if self._member_ring_id != self.ring_id:
+                self._start()
+            if isinstance(message, wire.Token):
+                self._handle_token(message)
+            elif message.nodeid != self.nodeid and message.encapsulated != wire.ENCAPSULATED:
+                self._receive_message(StoredMessage(message, datagram))
+
+    def _start(self) -> None:
+        """Start the learner's file, and hand it the messages that arrived during recovery."""
+        self._member_ring_id = self.ring_id
+        members = "".join(_NAMES[nodeid] for nodeid in self.members)
+        start_seq = self.high_delivered
+        name = _NAMES[self.nodeid]
+        member = self._member = Member(self.code, name, members, start_seq, max_lines=_MAX_LINES, is_recorded=True)
+        self._finish(member.start())
+        for seq, stored in sorted(self.regular.slots.items()):
+            if seq > start_seq:
+                self._receive_message(stored)
+            else:
+                member.node.copies[seq] = member.get_message(seq, _NAMES[stored.mcast.nodeid], _WORD)
+
+    def _receive_message(self, stored: StoredMessage) -> None:
+        seq = stored.mcast.seq
+        if self.regular.in_range(seq) and seq not in self.regular:
+            self.regular.insert(seq, stored)
+            self.high_seq_received = max(self.high_seq_received, seq)
+        ordering.advance_aru(self)
+        self._finish(self._member.receive_message(seq, _NAMES[stored.mcast.nodeid], _WORD))
+
+    def _handle_token(self, token: wire.Token) -> None:
+        if not built_in.accept_token(self, token):
+            return
+        requests = tuple(seq for _, seq in token.rtr)
+        self._member.take_token(TokenState(token.seq, token.aru, _NAMES.get(token.aru_addr), requests))
+
+        built_in.receive(self, token)
+        self._finish(self._member.run_stage("receive"))
+        allowance = built_in.calculate_allowance(self, token)
+        resent = self._retransmit(allowance)
+        sent = self._multicast(token, allowance - resent)
+        self._update_and_pass(token, resent + sent)
+
+    def _retransmit(self, allowance: int) -> int:
+        call = self._member.run_stage("retransmit")
+        slots = self.regular.slots
+        self.out += (totem.SendPacket(0, slots[seq].datagram) for seq in call.resent if seq in slots)
+        requested = {*call.snapshots[-1].token.rtr} - {*self._member.arrived_token.rtr}
+        self.out.append(totem.RetransmitChecked(tuple(call.resent), tuple(sorted(requested)), (), allowance))
+        self._finish(call)
+        return len(call.resent)
+
+    def _multicast(self, token: wire.Token, allowance: int) -> int:
+        queue = self.get_active_send_queue()
+        # Flow control works by offering the learner's code only the messages that fit in the window.
+        for _ in range(min(len(queue), allowance) - len(self._member.unsent)):
+            self._member.enqueue(_WORD)
+        call = self._member.run_stage("multicast")
+        for seq in call.sent:
+            built_in.send_message(self, queue.popleft(), seq)
+        self.out.append(totem.MessagesMulticast(token.seq + 1, len(call.sent), len(queue)))
+        self._finish(call)
+        for seq in call.sent:
+            self._receive_message(self.regular.slots[seq])
+        return len(call.sent)
+
+    def _update_and_pass(self, token: wire.Token, sent: int) -> None:
+        self._finish(self._member.run_stage("update_and_pass"))
+        fields = self._member.token
+        token.seq = fields.seq
+        token.aru = fields.aru
+        token.aru_addr = _NODE_IDS[fields.lowered_by] if fields.lowered_by else 0
+        token.rtr = tuple((self.ring_id, seq) for seq in fields.rtr)[:RETRANSMIT_ENTRIES_MAX]
+        hold = self.token_held and self.is_rep
+        built_in.update_flow_control(self, token, sent)
+        built_in.pass_token(self, token, hold)
+        built_in.finish_visit(self, hold)
+
+    def _finish(self, call: Call) -> None:
+        """Carry out the deliveries of a call, and report it."""
+        for seq in call.delivered:
+            self.high_delivered = seq
+            self.out += ordering.make_delivery(self.regular.slots[seq].mcast, seq)
+        self.out.append(CallEnded(call, self._member.members))
+        if call.mistake:
+            raise _HaltError

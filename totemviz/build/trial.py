@@ -1,0 +1,158 @@
+"""Runs one attack on a bare ring, on which every node runs the learner's code and time is counted in token visits."""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from itertools import count, cycle
+from types import CodeType
+
+from msgspec.structs import replace
+
+from totemviz.build.api import freeze_token
+from totemviz.build.attacks import PATIENCE_LAPS, Attack, FaultKind
+from totemviz.build.exercises import STAGES, WORDS, list_called_functions
+from totemviz.build.member import Call, Member
+from totemviz.build.reports import Mistake, Packet, TokenState
+from totemviz.build.rules import Referee
+from totemviz.build.story import Story
+
+_BASE_LINES = 10_000
+_LINES_PER_MESSAGE = 5_000
+_QUIET_LAPS = 2
+"""A test ends after this many laps in a row have left nothing to do."""
+
+
+class _MistakeError(Exception):
+    """Ends a test at its first mistake."""
+
+    def __init__(self, mistake: Mistake) -> None:
+        self.mistake = mistake
+
+
+class Trial:
+    """One run of an attack under the rules of an exercise. Call `run` once.
+
+    Args:
+        code: The learner's compiled file.
+        exercise: The number of the exercise.
+        attack: The messages and the faults.
+        story: The story to record the run in, or None for a much faster run.
+
+    Attributes:
+        call_count: The number of calls so far, as a measure of the work that is the same on every computer.
+    """
+
+    def __init__(self, code: CodeType, exercise: int, attack: Attack, story: Story | None = None) -> None:
+        self.call_count = 0
+        self._attack = attack
+        self._story = story
+        self._functions = list_called_functions(exercise)
+        self._stages = [function for function in STAGES if function in self._functions]
+        max_lines = _BASE_LINES + _LINES_PER_MESSAGE * len(attack.sends)
+        self._members = {
+            name: Member(code, name, attack.members, attack.start_seq, max_lines=max_lines, is_recorded=bool(story))
+            for name in attack.members
+        }
+        self._referee = Referee(exercise, self._members)
+        self._token = TokenState(attack.start_seq, attack.start_seq)
+        self._visit = 0
+        self._words = cycle(WORDS)
+        self._sends = Counter(attack.sends)
+        first_seq = attack.start_seq + 1
+        self._faults = {(each.kind, first_seq + each.message, each.target): each.visits for each in attack.faults}
+        self._origins: dict[int, tuple[str, int]] = {}
+        """The node that first sent each message, and the visit in which it did."""
+        self._arrivals: dict[int, list[Packet]] = {}
+        """The packets in flight, by the visit after which they arrive."""
+
+    def run(self) -> Mistake | None:
+        """Run until nothing is left to do, and return None, or return the first mistake."""
+        random.seed(0)  # The learner's code can use random numbers.
+        if self._story:
+            self._story.begin([member.take_snapshot() for member in self._members.values()])
+        try:
+            for member in self._members.values():
+                self._finish(member.start())
+            self._run_laps()
+        except _MistakeError as error:
+            return error.mistake
+        return None
+
+    def _run_laps(self) -> None:
+        last_busy_lap = -1
+        for lap in count():
+            for member in self._members.values():
+                self._run_visit(member)
+            duties = self._referee.end_lap(self._token)
+            for duty in filter(self._referee.is_overdue, duties):
+                mistake = Mistake(f"{duty.text} The test waited for {PATIENCE_LAPS} laps.")
+                if self._story:
+                    self._story.end_at_last_call(duty.node, duty.function)
+                raise _MistakeError(mistake)
+            if duties or self._arrivals or self._sends:
+                last_busy_lap = lap
+            if lap - last_busy_lap >= _QUIET_LAPS:
+                return
+
+    def _run_visit(self, member: Member) -> None:
+        member.take_token(self._token)
+        words = [next(self._words) for _ in range(self._sends.pop(self._visit, 0))]
+        for word in words:
+            member.enqueue(word)
+        if self._story:
+            self._story.begin_visit(member.take_snapshot(), words)
+        for function in self._stages:
+            call = member.run_stage(function)
+            if call.sent or call.resent:
+                self._send(member, call)
+            else:
+                self._finish(call)
+        self._token = freeze_token(member.token)
+        for packet in self._arrivals.pop(self._visit, ()):
+            self._receive(packet)
+        self._visit += 1
+
+    def _send(self, member: Member, call: Call) -> None:
+        """Put a call's messages on the network. The sender receives its new messages immediately."""
+        name = member.name
+        self._origins |= dict.fromkeys(call.sent, (name, self._visit))
+        targets = self._attack.members.replace(name, "")
+        packets = [Packet(name, to, seq, member.words[seq]) for to in targets for seq in call.resent + call.sent]
+        if self._story:
+            self._story.packets += packets
+        self._finish(call)
+        faulty = [each for packet in packets for each in self._transmit(packet) if each.fault]
+        if self._story:
+            self._story.add_faults(faulty)
+        for seq in call.sent:
+            self._receive(Packet(name, name, seq, member.words[seq]))
+
+    def _transmit(self, packet: Packet) -> list[Packet]:
+        """Schedule the arrival of a packet, and return it and its duplicate as the network has left them."""
+        key = packet.seq, packet.target
+        _, first_visit = self._origins[packet.seq]
+        if self._visit < first_visit + self._faults.get((FaultKind.LOSS, *key), 0):
+            return [replace(packet, fault=FaultKind.LOSS)]
+        delay = self._faults.pop((FaultKind.DELAY, *key), 0)
+        copies = {delay: replace(packet, fault=FaultKind.DELAY) if delay else packet}
+        if gap := self._faults.pop((FaultKind.DUPLICATE, *key), 0):
+            copies[delay + gap] = replace(packet, fault=FaultKind.DUPLICATE)
+        for visits, copy in copies.items():
+            self._arrivals.setdefault(self._visit + visits, []).append(copy)
+        return list(copies.values())
+
+    def _receive(self, packet: Packet) -> None:
+        if self._story:
+            self._story.note_arrival(packet)
+        if "on_message" in self._functions:
+            sender, _ = self._origins[packet.seq]
+            self._finish(self._members[packet.target].receive_message(packet.seq, sender, packet.word))
+
+    def _finish(self, call: Call) -> None:
+        self.call_count += 1
+        mistake = call.mistake or self._referee.judge(call)
+        if self._story:
+            self._story.add_call(call)
+        if mistake:
+            raise _MistakeError(mistake)

@@ -1,0 +1,86 @@
+"""`totemviz build`: the exercises in which the learner writes the four stages."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Coroutine
+from contextlib import aclosing
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from totemviz.cli.output import print_line
+from totemviz.cli.tui_launch import require_terminal, wait_for_tui
+from totemviz.errors import UserError
+
+if TYPE_CHECKING:
+    from totemviz.build.reports import Mistake, Report, Run
+
+
+@click.command()
+@click.argument("file", type=click.Path(path_type=Path))
+@click.option("--headless", is_flag=True, help="Run all tests once. The exit code is 0 for a pass and 1 for a failure.")
+def build(file: Path, *, headless: bool) -> Coroutine[None, None, int]:
+    """Write the four stages yourself, in Python.
+
+    If FILE doesn't exist, it is created from a template. It is tested each time you save it. This command runs FILE
+    with your permissions, so use it only for code that you trust.
+
+    \b
+    Example:
+      totemviz build my_totem.py
+    """  # noqa: D301 - click needs a literal backspace character
+    if sys.platform == "emscripten":
+        raise UserError("The browser version can't run your code. Install totemviz, and run this command there.")
+    from totemviz.build.files import prepare_file
+
+    if headless:
+        return _check_once(prepare_file(file))
+    require_terminal(alternative="totemviz build FILE --headless")
+    from totemviz.tui.app import run_build
+
+    return wait_for_tui(run_build(prepare_file(file)))
+
+
+async def _check_once(file: Path) -> int:
+    """Print the first failure, or wait for the full search. Return the exit code."""
+    from totemviz.build.files import read_source
+    from totemviz.build.process import check_in_child
+    from totemviz.build.reports import Abort, Progress, Request
+
+    test_count = 0
+    async with aclosing(check_in_child(Request(read_source(file)))) as updates:
+        async for update in updates:
+            if isinstance(update, Progress):
+                test_count = update.test_count
+            elif isinstance(update, Abort):
+                _print_mistake(file, update.mistake)
+                return 1
+            elif update.failure:
+                _print_failure(file, update, update.failure)
+                return 1
+            else:
+                click.echo("The quick tests and the finale have passed. Running more tests…", err=True)
+    print_line(f"{file} passed {test_count:,} tests and the finale.")
+    return 0
+
+
+def _print_failure(file: Path, report: Report, run: Run) -> None:
+    from totemviz.build.exercises import EXERCISES
+
+    exercise = EXERCISES.get(run.exercise)
+    print_line(f"A test of exercise {run.exercise} ({exercise.title}) fails:" if exercise else "The finale fails:")
+    for number, frame in enumerate(run.frames, 1):
+        print_line(f"{number:4}  {frame.headline}")
+        for name, value, _ in frame.values:
+            if name == "print":
+                print_line(f"        {value}")
+    if note := report.describe_unused_code():
+        print_line(note)
+    assert run.mistake is not None
+    _print_mistake(file, run.mistake)
+
+
+def _print_mistake(file: Path, mistake: Mistake) -> None:
+    print_line(f"{file}:{mistake.line}: {mistake.text}" if mistake.line else f"{file}: {mistake.text}")

@@ -1,0 +1,281 @@
+"""The screen on which the learner writes the four stages. It watches the file, and shows the result of each check."""
+
+from __future__ import annotations
+
+import subprocess
+from contextlib import aclosing
+
+from textual import events, on, work
+from textual.app import ComposeResult, SuspendNotSupported
+from textual.containers import Container
+from textual.reactive import var
+from textual.screen import Screen
+from textual.widgets import Static
+
+from totemviz.build.course import Course, Phase
+from totemviz.build.files import build_editor_command, read_source
+from totemviz.build.picture import RingPicture
+from totemviz.build.process import check_in_child
+from totemviz.build.reports import Frame, Progress, Request, Run
+from totemviz.build.slides import FINALE_LAYERS, CardsPosition
+from totemviz.errors import UserError
+from totemviz.tui.build.text import draw_headline, draw_progress, draw_task, list_key_hints
+from totemviz.tui.commands.table import Command, Keymap
+from totemviz.tui.pages.cluster import ClusterView
+from totemviz.tui.widgets.canvas_widget import CanvasWidget
+from totemviz.tui.widgets.code_panel import CodePanel
+from totemviz.tui.widgets.footer import KeyFooter
+from totemviz.tui.widgets.messages import CommandRequested
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import Palette, create_palette
+from totemviz.views.drawing.theme import DARK
+
+POLL_INTERVAL_S = 0.15
+"""How often the file is read. Unlike change notifications, polling also works on a Windows drive under WSL."""
+
+SLIDE_S = 1.2
+
+_OWN_COMMANDS = (Command("build.edit", "Edit", "", "e"), Command("build.lesson", "Lesson", "", "l"))
+
+
+class RingView(CanvasWidget):
+    """Shows one frame of a run of the learner's code."""
+
+    shown: var[tuple[Run, Frame] | None] = var(None, init=False)
+
+    def watch_shown(self) -> None:
+        self.request_redraw()
+
+    def create_canvas(self, width: int, height: int) -> Canvas:
+        canvas = Canvas(width, height, flat=self.palette.flat)
+        if self.shown is not None:
+            RingPicture(canvas, *self.shown).draw()
+        return canvas
+
+
+class BuildScreen(Screen[str]):
+    """The exercises of "Write your own Totem." The learner's file runs only while this screen is open.
+
+    The result is the name of a lesson that the learner wants to open, or "" if the learner has left.
+
+    Args:
+        course: The state of the exercises.
+        keymap: The commands and their keys.
+    """
+
+    AUTO_FOCUS = ""
+
+    DEFAULT_CSS = """
+    BuildScreen {
+        #progress { height: 1; padding: 0 1; background: $panel; text-wrap: nowrap; text-overflow: ellipsis; }
+        #headline { height: auto; min-height: 2; padding: 0 1; }
+        #stage { height: 1fr; layout: horizontal; }
+        #task { height: auto; min-height: 4; padding: 0 1; background: $secondary 15%; }
+        RingView, ClusterView, #other-code { display: none; }
+        RingView { width: 1fr; height: 1fr; margin-right: 1; }
+        CodePanel { width: 1fr; }
+        &.-ring RingView, &.-cards ClusterView, &.-comparing #other-code { display: block; }
+        &.-ring.-narrow #code { width: 54%; }
+        &.-ring.-wide #code { max-width: 92; }
+        &.-tall #headline { margin-top: 1; padding: 0 3; }
+        &.-tall #task { min-height: 5; margin-top: 1; padding: 1 3; }
+        &.-cards #stage, &.-phone #stage, &.-narrow.-comparing #stage { layout: vertical; }
+        &.-cards #task, &.-comparing #task { min-height: 2; }
+        &.-cards #code { height: 36%; margin: 0 3; }
+        &.-cards.-short #code { display: none; }
+        &.-narrow.-comparing #other-code { height: 2fr; }
+        &.-wide.-comparing #other-code { width: 1.5fr; margin-left: 1; }
+    }
+    """
+
+    HELP = (
+        "Edit your file in any editor, or press e. Each time you save it, totemviz runs it with your permissions and "
+        "tests it. Use the left and right keys to step through a run, Space to play it, and the up and down keys to "
+        "scroll the code. Press h for two hints and then the solution, l for the lesson, and Enter for the next "
+        "exercise.\n\n"
+        "The amber bar has the token's fields. Each node shows its aru, its copies, the words that it has delivered "
+        "(in green), and your own variables. ✕ marks a lost message, a refused delivery, or the line on which a rule was "
+        "broken. The cause can be in an earlier step. ▌ marks the lines that ran."
+    )
+
+    palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
+
+    def __init__(self, course: Course, keymap: Keymap) -> None:
+        super().__init__()
+        self.course = course
+        self._keymap = Keymap()
+        self._keymap.update(keymap | {command.id: command for command in _OWN_COMMANDS})
+        self._progress = Static(id="progress")
+        self._headline = Static(id="headline")
+        self._ring = RingView()
+        self._cards = ClusterView()
+        self._code = CodePanel(id="code")
+        self._other_code = CodePanel(id="other-code")
+        self._task_panel = Static(id="task")
+        self._footer = KeyFooter(self._keymap)
+        self._is_playing = False
+        self._polled: tuple[str, str] | None = None
+        self._handled: tuple[str, str] | None = None
+        self._commands = {
+            "step.next": course.step_forward,
+            "step.back": lambda: course.go_to(course.index - 1),
+            "start": lambda: course.go_to(0),
+            "end": lambda: course.go_to(len(course.slides)),
+            "play": self._toggle_playback,
+            "up": lambda: self._scroll_code(-2),
+            "down": lambda: self._scroll_code(2),
+            "lesson.next": course.proceed,
+            "lesson.hint": course.show_more_help,
+            "back": lambda: self.dismiss(""),
+            "build.edit": self._edit,
+            "build.lesson": lambda: self.dismiss(course.lesson),
+        }
+
+    def compose(self) -> ComposeResult:
+        yield self._progress
+        yield self._headline
+        yield Container(self._ring, self._cards, self._code, self._other_code, id="stage")
+        yield self._task_panel
+        yield self._footer
+
+    def on_mount(self) -> None:
+        self._cards.revealed = FINALE_LAYERS
+        self._playback = self.set_interval(SLIDE_S, self._play_next_slide)
+        self.set_interval(POLL_INTERVAL_S, self._poll_file)
+        self._poll_file()
+        self._redraw()
+
+    def on_resize(self) -> None:
+        self._redraw()
+
+    def watch_palette(self) -> None:
+        self._redraw()
+
+    # Checking
+
+    def _poll_file(self) -> None:
+        """Check the file if it has changed. It has to be the same twice, because an editor can be writing it."""
+        previous = self._polled
+        try:
+            self._polled = read_source(self.course.path), ""
+        except UserError as error:
+            self._polled = "", str(error)
+        if previous not in (None, self._polled) or self._polled == self._handled:
+            return
+        source, problem = self._handled = self._polled
+        if problem:
+            self.notify(problem, severity="error", timeout=15)
+        else:
+            self._check(self.course.begin_check(source))
+            self._redraw()
+
+    @work(exclusive=True)
+    async def _check(self, request: Request) -> None:
+        """Show the updates of a check. Textual cancels it when another one starts or the screen closes."""
+        course = self.course
+        async with aclosing(check_in_child(request)) as updates:
+            async for update in updates:
+                old_slides = course.slides
+                course.apply(update)
+                if course.slides is not old_slides:
+                    self._is_playing = course.phase is Phase.PASSED and self.app.animation_level != "none"
+                    self._playback.reset()
+                if isinstance(update, Progress):
+                    self._redraw_status()
+                else:
+                    self._redraw()
+
+    # Drawing
+
+    def _redraw(self) -> None:
+        slide = self.course.slide
+        self._redraw_status()
+        self._headline.update(draw_headline(self.course))
+        self._footer.hints = list_key_hints(self.course, is_playing=self._is_playing)
+        for widget in self._ring, self._cards, self._code, self._other_code:
+            widget.palette = self.palette
+        self._ring.shown = slide.ring
+        self._code.listing = slide.code
+        self._other_code.listing = slide.other_code
+        self._cards.render_context = slide.cards and _seek(slide.cards)
+        self.set_class(slide.ring is not None, "-ring")
+        self.set_class(slide.cards is not None, "-cards")
+        self.set_class(slide.other_code is not None, "-comparing")
+
+    def _redraw_status(self) -> None:
+        self._progress.update(draw_progress(self.course, self.size.width), layout=False)
+        task = draw_task(self.course, self._keymap)
+        if task != self._task_panel.content:
+            self._task_panel.update(task)
+
+    # Input
+
+    def on_key(self, event: events.Key) -> None:
+        for command_id in self._commands:
+            if event.key in self._keymap[command_id].key_names:
+                event.stop()
+                self.run_command(command_id)
+                return
+
+    @on(CommandRequested)
+    def handle_footer_click(self, message: CommandRequested) -> None:
+        if message.command_id in self._commands:
+            message.stop()
+            self.run_command(message.command_id)
+
+    def run_command(self, command_id: str) -> bool:
+        """Run a command in the meaning that it has on this screen. Return False if it has none."""
+        if command_id not in self._commands or not self.is_active:
+            return False
+        self._is_playing &= command_id == "play"
+        self._commands[command_id]()
+        self._redraw()
+        return True
+
+    def _toggle_playback(self) -> None:
+        self._is_playing = not self._is_playing
+        self._playback.reset()
+        if self._is_playing:
+            self.course.go_to(0 if self.course.is_at_end else self.course.index + 1)
+
+    def _play_next_slide(self) -> None:
+        if self._is_playing and self.is_active:
+            self.course.go_to(self.course.index + 1)
+            self._is_playing = not (self.course.is_at_end or self.course.slide.other_code)
+            self._redraw()
+
+    def _scroll_code(self, rows: int) -> None:
+        self._code.move(rows)
+        self._other_code.move(rows)
+
+    def _edit(self) -> None:
+        path = self.course.path
+        try:
+            command = build_editor_command(path, self.course.line_to_edit)
+            with self.app.suspend():
+                problem = _run_editor(command)
+        except UserError as error:
+            problem = str(error)
+        except SuspendNotSupported:
+            problem = f"This terminal can't open an editor. Edit {path} in another window."
+        if problem:
+            self.notify(problem, severity="error", timeout=15)
+
+
+def _run_editor(command: list[str]) -> str:
+    """Run an editor, and return an error message or "". After an exception, Textual wouldn't resume the app."""
+    try:
+        subprocess.run(command, check=False)
+    except OSError as error:
+        return f"Can't start {command[0]}: {error.strerror}. Set EDITOR to another editor."
+    return ""
+
+
+def _seek(position: CardsPosition) -> RenderContext:
+    session, moment, step = position
+    if step is None:
+        session.seek(moment.event_id, moment.time_ns)
+    else:
+        session.show(step)
+    return RenderContext(session, session.cursor_time_ns, step=step, in_lesson=True)
