@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
 from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
+from tests.exercises.samples import WRONG
 from tests.interop.namespaces import run_in_namespaces
+from totemviz.build.exercises import assemble_solution
+
+OWN_SOLUTION = os.environ.get("TOTEMVIZ_BUILD_FILE")
 
 
 class RingHistory(NamedTuple):
@@ -42,6 +48,26 @@ def test_incomplete_last_line_is_ignored(tmp_path: Path) -> None:
 
 @pytest.mark.needs("corosync")
 def test_totemviz_node_agrees_with_real_nodes(tmp_path: Path) -> None:
+    check_agreement(tmp_path)
+
+
+@pytest.mark.needs("corosync")
+def test_solution_of_the_exercises_agrees_with_real_nodes(tmp_path: Path) -> None:
+    source = Path(OWN_SOLUTION).read_text(encoding="utf-8") if OWN_SOLUTION else assemble_solution()
+    (tmp_path / "learner.py").write_text(source, encoding="utf-8")
+    check_agreement(tmp_path)
+
+
+@pytest.mark.needs("corosync")
+def test_wrong_answer_fails_with_real_nodes(tmp_path: Path) -> None:
+    """This code works until a real node has used a number."""
+    (tmp_path / "learner.py").write_text(assemble_solution() + WRONG["global-counter"].code)
+    with pytest.raises(subprocess.CalledProcessError):
+        check_agreement(tmp_path)
+    assert "B tries to use the number" in (tmp_path / "node2-1.log").read_text()
+
+
+def check_agreement(tmp_path: Path) -> None:
     """Compare memberships and message order while nodes join, lose power, return, and leave."""
     run_in_namespaces("tests.interop.mixed_ring", tmp_path)
     ours, *real = (

@@ -15,6 +15,8 @@ from pathlib import Path
 
 from tests.interop.cpg_member import GROUP, CpgMember
 from tests.interop.knet_link import KnetLink
+from totemviz.build.program import compile_source
+from totemviz.build.totem import CallEnded, create_totem_type
 from totemviz.protocols.corosync import effects as cs
 from totemviz.protocols.corosync.conf import load
 from totemviz.protocols.corosync.daemon import CorosyncDaemon
@@ -28,13 +30,17 @@ CLIENT = 1
 class TotemvizNode:
     """The corosync state machine with a UDP socket, real timers, and one CPG client.
 
-    The socket's buffer is small, so bursts lose packets and exercise retransmission.
+    The socket's buffer is small, so bursts lose packets and exercise retransmission. If there is a file `learner.py`
+    next to `conf_file`, the node uses its four stages.
     """
 
     def __init__(self, nodeid: int, conf_file: str, key_file: str) -> None:
         conf = load(conf_file)
         self.nodeid = nodeid
-        self.daemon = CorosyncDaemon(nodeid, conf, TotemStateMachine(nodeid, conf.totem))
+        totem_type = TotemStateMachine
+        if (learner_file := Path(conf_file).with_name("learner.py")).exists():
+            totem_type = create_totem_type(compile_source(learner_file.read_text(encoding="utf-8")))
+        self.daemon = CorosyncDaemon(nodeid, conf, totem_type(nodeid, conf.totem))
         self.member = CpgMember()
         self.link = KnetLink(nodeid, Path(key_file).read_bytes())
         self.members: tuple[int, ...] = ()
@@ -109,6 +115,8 @@ class TotemvizNode:
                     self.timers[timer] = time.monotonic_ns() + delay_ns
                 case tt.CancelTimer(timer=timer):
                     self.timers.pop(timer, None)
+                case CallEnded(call=call) if call.mistake:
+                    sys.exit(call.mistake.text)
                 case tt.FlushSocket():
                     while self.read():
                         pass

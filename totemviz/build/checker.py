@@ -17,7 +17,7 @@ from totemviz.build.trial import Trial
 
 _QUICK_SEEDS = range(40)
 _SEEDS_PER_EXERCISE = 500
-_MAX_SHRINKING_CALLS = 40_000
+_MAX_SHRINKING_CALLS = 20_000
 
 
 class _UnrepeatableError(Exception):

@@ -22,9 +22,7 @@ from totemviz.units import MS, SECOND
 
 PATH = "nodes/pve1/qemu-server/100.conf"
 
-_SCENARIO = Scenario(
-    ha=HaSpec(guests={"100": 1}, managed=False), watch=WatchSpec(file="100.conf")
-)
+_SCENARIO = Scenario(ha=HaSpec(guests={"100": 1}, managed=False), watch=WatchSpec(file="100.conf"))
 _WRITER = 1
 _VICTIM = 3
 _MAX_FAILURE_FRAMES = 16

@@ -111,7 +111,9 @@ class RingPicture:
         if self._exercise >= RESEND:
             text += f"  rtr {list(token.rtr)}"
         short = text.replace("lowered_by", "by")
-        text = choose_fitting_wording(self._area.width - 2, f"token  {text}", f"token  {short}", short, short.replace("  ", " "))
+        text = choose_fitting_wording(
+            self._area.width - 2, f"token  {text}", f"token  {short}", short, short.replace("  ", " ")
+        )
         self._canvas.put_chip((self._canvas.width - len(text)) // 2 - 1, self._area.y - 1, text, Tone.TOKEN)
 
     def _put_near(self, point: Point, text: str, tone: Tone) -> None:

@@ -20,6 +20,9 @@ _MAX_LISTED = 4
 _MAX_PRINTED_LINES = 5
 _MAX_PRINTED_CHARS = 120
 _MAX_PERIOD_LAPS = 3
+_SHOWN_WAITING_LAPS = 2
+_MAX_COMPLETE_FRAMES = 20
+"""A longer failure leaves out the frames that only pass the token or ignore a duplicate."""
 _FAULT_VERBS = {FaultKind.LOSS: "drops", FaultKind.DELAY: "delays", FaultKind.DUPLICATE: "duplicates"}
 
 
@@ -118,15 +121,25 @@ class Story:
         lost = (replace(packet, source=source, fault=FaultKind.LOSS) for source in self._nodes)
         self._remove_packets((packet, *lost))
 
-    def end_at_last_call(self, node: str, function: str) -> None:
-        """Cut off what follows a node's last call of a function."""
-        while (self._entries[-1].frame.node, self._entries[-1].frame.function) != (node, function):
-            self._entries.pop()
+    def end_after_waiting(self, node: str, function: str, waited_laps: int) -> None:
+        """End with a node's last call of a function, and fold all but the first laps in which the test has waited."""
+        entries = self._entries
+        while (entries[-1].frame.node, entries[-1].frame.function) != (node, function):
+            entries.pop()
+        first_lap = self._lap - waited_laps + _SHOWN_WAITING_LAPS
+        lap_count = entries[-1].lap - first_lap
+        if lap_count > 1:
+            start = next(index for index, entry in enumerate(entries) if entry.lap == first_lap)
+            summary = _summarize(entries[-2].frame, f"The token completes {lap_count} more laps.")
+            entries[start:-1] = [_Entry(summary, first_lap, _Effect.WORK)]
 
     def tell_failure(self, headline: str) -> list[Frame]:
         """Return the frames up to the faulty call, which is the last one and gets `headline`."""
         *earlier, faulty = self._entries
-        return [*_fold(earlier), replace(faulty.frame, headline=headline)]
+        frames = list(_fold(earlier))
+        if len(frames) > _MAX_COMPLETE_FRAMES:
+            frames = [frame for frame in frames if not _changes_nothing(frame)]
+        return [*frames, replace(faulty.frame, headline=headline)]
 
     def tell_success(self, headline: str) -> list[Frame]:
         """Return the frames without the idle laps at the end, followed by the final state with `headline`."""
@@ -226,6 +239,10 @@ def _iter_values(call: Call, before: Snapshot, after: Snapshot) -> Iterator[tupl
 def _identify(frame: Frame) -> tuple[object, ...]:
     """Return a key that is equal for frames in which one node runs the same lines and changes the same names."""
     return frame.node, frame.function, frame.lines, [name for name, _, _ in frame.values]
+
+
+def _changes_nothing(frame: Frame) -> bool:
+    return frame.function in ("update_and_pass", "on_message") and all(name == "seq" for name, _, _ in frame.values)
 
 
 def _summarize(frame: Frame, headline: str) -> Frame:

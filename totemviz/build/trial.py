@@ -88,7 +88,7 @@ class Trial:
             for duty in filter(self._referee.is_overdue, duties):
                 mistake = Mistake(f"{duty.text} The test waited for {PATIENCE_LAPS} laps.")
                 if self._story:
-                    self._story.end_at_last_call(duty.node, duty.function)
+                    self._story.end_after_waiting(duty.node, duty.function, PATIENCE_LAPS)
                 raise _MistakeError(mistake)
             if duties or self._arrivals or self._sends:
                 last_busy_lap = lap
@@ -131,8 +131,9 @@ class Trial:
     def _transmit(self, packet: Packet) -> list[Packet]:
         """Schedule the arrival of a packet, and return it and its duplicate as the network has left them."""
         key = packet.seq, packet.target
-        _, first_visit = self._origins[packet.seq]
-        if self._visit < first_visit + self._faults.get((FaultKind.LOSS, *key), 0):
+        sender, first_visit = self._origins[packet.seq]
+        is_sender = packet.target == sender
+        if self._visit < first_visit + self._faults.get((FaultKind.LOSS, *key), 0) and not is_sender:
             return [replace(packet, fault=FaultKind.LOSS)]
         delay = self._faults.pop((FaultKind.DELAY, *key), 0)
         copies = {delay: replace(packet, fault=FaultKind.DELAY) if delay else packet}

@@ -130,14 +130,26 @@ def _highlight_syntax(code: str) -> list[Line]:
 
 
 def _wrap(line: Line, width: int) -> Iterator[Line]:
-    """Wrap a line of code at word boundaries, with a hanging indent."""
+    """Wrap a line of code after spaces and opening brackets, with a hanging indent."""
     code = "".join(text for text, _ in line)
-    indent = " " * min(len(code) - len(code.lstrip()) + 4, width // 2)
+    indent = " " * min(len(code) - len(code.lstrip()) + 2, width // 2)
     row: Line = []
-    for text, tone in line:
-        for word in re.findall(r"\S+|\s+", text):
-            if word.strip() and measure_line(row) + len(word) > width:
-                yield row
-                row = [(indent, tone)]
-            row.append((word, tone))
+    for word in _split_words(line):
+        is_too_long = measure_line(row + word) - word[-1][0].endswith(" ") > width
+        if is_too_long and any(text.strip() for text, _ in row):
+            yield row[:-1] if row[-1][0] == " " else row
+            row = [(indent, Tone.TEXT)]
+        row += word
     yield row
+
+
+def _split_words(line: Line) -> Iterator[Line]:
+    word: Line = []
+    for text, tone in line:
+        for part in re.findall(r"[^ ]+| ", text):
+            word.append((part, tone))
+            if part in (" ", "(", "["):
+                yield word
+                word = []
+    if word:
+        yield word

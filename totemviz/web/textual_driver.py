@@ -97,6 +97,10 @@ class BrowserDriver(Driver):
         """Open the browser's file picker. The page handles the selected files like dropped files."""
         self._send_to_page({"chooseFiles": True})
 
+    def open_url(self, url: str, new_tab: bool = True) -> None:
+        """Go to a page of the website. It opens in the same tab, because browsers block a new tab without a click."""
+        self._send_to_page({"openPage": url})
+
     def _send_to_page(self, message: dict[str, Any]) -> None:
         self.write(f"\x1b]7378;{json.dumps(message)}\x07")
 

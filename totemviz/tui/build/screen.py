@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+from collections.abc import Callable
 from contextlib import aclosing
 
 from textual import events, on, work
@@ -35,6 +36,7 @@ POLL_INTERVAL_S = 0.15
 """How often the file is read. Unlike change notifications, polling also works on a Windows drive under WSL."""
 
 SLIDE_S = 1.2
+MIN_WIDTH_FOR_TWO_LISTINGS = 156
 
 _OWN_COMMANDS = (Command("build.edit", "Edit", "", "e"), Command("build.lesson", "Lesson", "", "l"))
 
@@ -80,12 +82,11 @@ class BuildScreen(Screen[str]):
         &.-ring.-wide #code { max-width: 92; }
         &.-tall #headline { margin-top: 1; padding: 0 3; }
         &.-tall #task { min-height: 5; margin-top: 1; padding: 1 3; }
-        &.-cards #stage, &.-phone #stage, &.-narrow.-comparing #stage { layout: vertical; }
+        &.-cards #stage, &.-phone #stage, &.-stacked #stage { layout: vertical; }
         &.-cards #task, &.-comparing #task { min-height: 2; }
         &.-cards #code { height: 36%; margin: 0 3; }
         &.-cards.-short #code { display: none; }
-        &.-narrow.-comparing #other-code { height: 2fr; }
-        &.-wide.-comparing #other-code { width: 1.5fr; margin-left: 1; }
+        #other-code { min-width: 58%; min-height: 58%; }
     }
     """
 
@@ -95,8 +96,8 @@ class BuildScreen(Screen[str]):
         "scroll the code. Press h for two hints and then the solution, l for the lesson, and Enter for the next "
         "exercise.\n\n"
         "The amber bar has the token's fields. Each node shows its aru, its copies, the words that it has delivered "
-        "(in green), and your own variables. ✕ marks a lost message, a refused delivery, or the line on which a rule was "
-        "broken. The cause can be in an earlier step. ▌ marks the lines that ran."
+        "(in green), and your own variables. ✕ marks a lost message, a refused delivery, or the line on which a rule "
+        "was broken. The cause can be in an earlier step. ▌ marks the lines that ran."
     )
 
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
@@ -117,7 +118,7 @@ class BuildScreen(Screen[str]):
         self._is_playing = False
         self._polled: tuple[str, str] | None = None
         self._handled: tuple[str, str] | None = None
-        self._commands = {
+        self._commands: dict[str, Callable[[], object]] = {
             "step.next": course.step_forward,
             "step.back": lambda: course.go_to(course.index - 1),
             "start": lambda: course.go_to(0),
@@ -202,6 +203,7 @@ class BuildScreen(Screen[str]):
         self.set_class(slide.ring is not None, "-ring")
         self.set_class(slide.cards is not None, "-cards")
         self.set_class(slide.other_code is not None, "-comparing")
+        self.set_class(slide.other_code is not None and self.size.width < MIN_WIDTH_FOR_TWO_LISTINGS, "-stacked")
 
     def _redraw_status(self) -> None:
         self._progress.update(draw_progress(self.course, self.size.width), layout=False)

@@ -114,6 +114,7 @@ function patchHtml(id, html) {
 /** The handlers for the messages from textual_driver.py, which sends only the values that have changed. */
 const pageStateHandlers = {
     chooseFiles: () => byId("files").click(),
+    openPage: path => location.assign(`./${path}`),
     headline: text => (byId("headline").textContent = text),
     lesson(html) {
         const readOpening = () => byId("lesson").querySelector("h2 + div > div")?.textContent;

@@ -1,0 +1,92 @@
+"""Tests of `totemviz build --headless`, of its child process, and of the promise that nothing else runs the file."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.commands import run_totemviz
+from tests.exercises.samples import WRONG
+from totemviz.build.exercises import STARTER, assemble_solution
+from totemviz.build.files import build_editor_command
+from totemviz.errors import UserError
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    return tmp_path / "mine.py"
+
+
+def test_missing_file_is_created_and_an_existing_one_is_kept(file: Path) -> None:
+    (file.parent / "random.py").write_text("raise SystemExit")  # The child must not import this.
+    result = run_totemviz("build", file, "--headless", cwd=file.parent)
+    assert (result.returncode, file.read_text()) == (1, STARTER)
+    assert "exercise 1" in result.stdout
+
+    file.write_bytes(b"x = 1\r\ndef (\r\n")
+    result = run_totemviz("build", file, "--headless")
+    assert (result.returncode, file.read_bytes()) == (1, b"x = 1\r\ndef (\r\n")
+    assert result.stdout.startswith(f"{file}:2: SyntaxError")
+
+
+@pytest.mark.parametrize("name", ["notes.txt", "missing/mine.py", "directory.py", "binary.py"])
+def test_unusable_path_gets_one_line(name: str, tmp_path: Path) -> None:
+    (tmp_path / "directory.py").mkdir()
+    (tmp_path / "binary.py").write_bytes(bytes(range(256)) * 8)
+    result = run_totemviz("build", name, "--headless", cwd=tmp_path)
+    assert (result.returncode, len(result.stderr.splitlines())) == (2, 1)
+    assert Path(name).name in result.stderr
+
+
+@pytest.mark.parametrize("command", [(), ("run", "--headless"), ("replay",), ("lesson",), ("explain",)])
+def test_no_other_command_runs_the_file(command: tuple[str, ...], file: Path) -> None:
+    file.write_text("open('ran', 'w')\n")
+    run_totemviz(*command, file, cwd=file.parent)
+    assert not (file.parent / "ran").exists()
+
+
+@pytest.mark.slow
+def test_solution_passes_after_the_full_search(file: Path) -> None:
+    file.write_text(assemble_solution())
+    result = run_totemviz("build", file, "--headless")
+    assert result.returncode == 0
+    assert re.search(r"passed \d,\d{3} tests", result.stdout)
+
+
+@pytest.mark.slow
+def test_failure_after_a_quick_pass_sets_the_exit_code(file: Path) -> None:
+    file.write_text(assemble_solution() + WRONG["sends-only-eight"].code.replace(":8", ":30"))
+    result = run_totemviz("build", file, "--headless")
+    assert result.returncode == 1
+    assert "without sending it" in result.stdout
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("code", "says"),
+    [
+        ("import time\ntime.sleep(999)", ":2: Your code has spent"),
+        ("import os\nos._exit(0)", "ended without a result"),
+        ("input()", ":1: EOFError"),
+        ("import os\nos.write(1, b'junk\\n' * 99_999)\n1 / 0", ":3: ZeroDivisionError"),
+    ],
+)
+def test_unruly_code_gets_one_message(code: str, says: str, file: Path) -> None:
+    file.write_text(code)
+    result = run_totemviz("build", file, "--headless")
+    assert (result.returncode, result.stderr) == (1, "")
+    assert says in result.stdout.splitlines()[-1]
+
+
+@pytest.mark.parametrize(
+    ("editor", "expected"), [("vim", "vim +7 FILE"), ("code --wait", "code --wait --goto FILE:7"), ("hx", "hx FILE:7")]
+)
+def test_editor_opens_at_the_line(editor: str, expected: str, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("VISUAL", editor)
+    monkeypatch.setattr("shutil.which", lambda name: None if " " in name else name)
+    assert " ".join(build_editor_command(file, 7)) == expected.replace("FILE", str(file))
+    monkeypatch.setattr("shutil.which", lambda _: None)
+    with pytest.raises(UserError):
+        build_editor_command(file, 7)

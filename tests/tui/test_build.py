@@ -1,0 +1,153 @@
+"""Tests of "Write your own Totem," through its keys and the learner's file."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, nullcontext
+from pathlib import Path
+
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from tests.exercises.samples import WRONG, check_quickly_in_child
+from tests.tui.harness import TIMEOUT_S, User, drive
+from tests.tui.snapshots import matches
+from totemviz.build.course import Course, Phase
+from totemviz.build.exercises import EXERCISES, FINALE_TEXTS, STARTER, assemble_solution
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.build import screen
+
+FILE = Path("my_totem.py")
+
+
+@pytest.fixture(autouse=True)
+def use_quick_checks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(screen, "check_in_child", check_quickly_in_child)
+
+
+@asynccontextmanager
+async def build(source: str, size: tuple[int, int] = (120, 40)) -> AsyncIterator[tuple[User, Course]]:
+    FILE.write_text(source)
+    async with drive(TotemvizApp(on_start=lambda app: app.open_build(FILE)), size) as user:
+        yield user, user.app.screen.course
+
+
+async def save(user: User, source: str) -> None:
+    FILE.write_text(source)
+    await user.wait_until(lambda: user.app.screen.course.source == source)
+    await user.settle()
+
+
+async def test_first_exercise(monkeypatch: pytest.MonkeyPatch) -> None:
+    edited: list[str] = []
+    monkeypatch.setattr(TotemvizApp, "suspend", lambda _: nullcontext())
+    monkeypatch.setattr(
+        screen, "build_editor_command", lambda path, line: path.read_text().split("\n")[line - 2 : line]
+    )
+    monkeypatch.setattr(screen, "_run_editor", edited.extend)
+    async with build(STARTER) as (user, course):
+        assert course.phase is Phase.TASK and "✕" not in user.text
+        await user.press("e")
+        assert "Exercise 1" in edited[0]
+
+        for shown in "Where is node.name", "follows the last", "% len(node.members)":
+            assert shown not in user.text
+            await user.press("h")
+            assert shown in user.text
+        assert FILE.read_text() == STARTER
+
+        await save(user, STARTER + WRONG["at-most-four-nodes"].code)
+        assert "D tries to pass" in user.text
+        assert "pass_token" in user.lines[user.find("✕")[1]]
+        await user.press("e")
+        assert "pass_token" in edited[-1]
+        await user.press("right", "right")
+        assert "A passes the token to B" in user.text and "✕" not in user.text
+
+        await save(user, STARTER + assemble_solution(1))
+        assert "✓1" in user.lines[0] and "passed 25 tests" in user.text
+        assert "A, B, C, D and E" in user.text  # This is the ring on which the code has failed.
+        await user.press("enter")
+        assert (course.exercise, course.phase, course.help_level) == (2, Phase.TASK, 0)
+
+        # A typo in finished code doesn't take the check mark away.
+        await save(user, STARTER + assemble_solution(1).replace(".name", ".nam"))
+        assert "✓1" in user.lines[0] and "Did you mean name?" in user.text
+        await save(user, "def (")
+        assert "✓1" in user.lines[0] and "SyntaxError" in user.text
+
+
+async def test_finale_shows_the_write_the_failure_and_our_code() -> None:
+    async with build(assemble_solution()) as (user, course):
+        await user.press("enter")
+        for headline, value, count in (
+            ("C requests", 4096, 2),
+            ("pmxcfs on C applies", 4096, 3),
+            ("C rejoins", 6144, 2),
+            (FINALE_TEXTS.success, 6144, 3),
+        ):
+            index = next(index for index, slide in enumerate(course.slides) if headline in slide.headline)
+            await user.press(*["right"] * (index - course.index))
+            assert headline in user.text
+            assert next(line for line in user.lines if "pmxcfs  " in line).count(f"memory: {value}") == count
+        await user.press("right")
+        assert "del node.copies[seq]" in user.text and "free_messages" in user.text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [(80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
+async def test_screens(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
+    async with build(STARTER, size) as (user, course):
+        assert matches(user, snapshot, "task"), user.text
+        for number in range(1, len(EXERCISES)):
+            await save(user, STARTER + assemble_solution(number))
+            assert (course.exercise, course.phase) == (number, Phase.PASSED)
+            await user.press("enter")
+            assert (course.exercise, course.phase) == (number + 1, Phase.TASK)
+        await user.press("end")
+        assert "last_aru" not in user.text  # The goal doesn't give the solution away.
+        await save(user, WRONG["one-reading"].source)
+        assert matches(user, snapshot, "failure"), user.text
+        await save(user, assemble_solution())
+        await user.press("enter", *["right"] * 9)
+        assert matches(user, snapshot, "finale"), user.text
+
+
+@pytest.mark.slow
+async def test_start_screen_asks_for_the_file_and_a_lesson_leads_back() -> None:
+    async with drive(TotemvizApp(start_screen=True)) as user:
+        await user.click_text("Write your own Totem")
+        assert not FILE.exists()
+        await user.press("enter")
+        assert FILE.read_text() == STARTER
+        await user.click_text("l lesson")
+        assert user.workspace.lesson is not None
+        await user.press("escape")
+        assert user.app.screen.course.phase is Phase.TASK
+        await user.press("?")
+        assert "any editor" in user.text
+        await user.press("escape", "escape")
+        assert "Step through the token" in user.text
+
+
+@pytest.mark.parametrize("ending", ["save", *(pytest.param(key, marks=pytest.mark.slow) for key in ("escape", "q"))])
+async def test_child_ends(ending: str) -> None:
+    loop = asyncio.get_running_loop()
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        server.setblocking(False)
+        async with build("def (") as (user, _), asyncio.timeout(TIMEOUT_S):
+            # The child would never stop itself, so the connection closes only if the app ends the child.
+            FILE.write_text(
+                "import socket, __main__\n__main__.MAX_TEST_S = 1e9\n"
+                f"socket.create_connection({server.getsockname()}).recv(1)\n"
+            )
+            connection, _ = await loop.sock_accept(server)
+            if ending == "save":
+                FILE.write_text("def (")
+            else:
+                user.send_keys(ending)
+            with connection:
+                assert await loop.sock_recv(connection, 1) == b""
