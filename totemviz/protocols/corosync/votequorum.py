@@ -366,11 +366,12 @@ class Votequorum(ServiceEngine):
         return quorum
 
     def _update_quorate(self) -> None:
-        """Decide whether the partition is quorate, and report any change (`are_we_quorate`)."""
+        """Decide whether the partition is quorate (`votequorum.c: are_we_quorate`)."""
         total = self.total_votes
         if self.options.wait_for_all and self.waiting_for_all:
             if total != self.us.expected_votes:
-                text = f"Current votes: {total} expected_votes: {self.us.expected_votes}"
+                expected = self.us.expected_votes
+                text = f"Current votes: {total} expected_votes: {expected}"
                 self._log(f"Waiting for all cluster members. {text}", LogLevel.NOTICE)
                 return
             self._set_waiting_for_all(False)
@@ -379,9 +380,15 @@ class Votequorum(ServiceEngine):
         quorate = total >= self.quorum or not self._core.ring.config.rules.quorum
         if quorate:
             self.table.record_lowest_and_highest()
+        self._set_quorate(self._wins_tie() or quorate)
+
+    def _wins_tie(self) -> bool:
         choice = self.options.auto_tie_breaker_node
-        if self._tie_breaker_applies() and self.table.wins_tie_breaker(choice, self._members, self._previous_members):
-            quorate = True
+        previous = self._previous_members
+        return self._tie_breaker_applies() and self.table.wins_tie_breaker(choice, self._members, previous)
+
+    def _set_quorate(self, quorate: bool) -> None:
+        """Store whether the partition is quorate, and report any change."""
         changed = quorate != self.quorate
         if changed:
             self._log("quorum regained, resuming activity" if quorate else "quorum lost, blocking activity")

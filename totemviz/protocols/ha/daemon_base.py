@@ -128,17 +128,20 @@ class HaDaemon:
             self.host.report_state_change("daemon", "", old, state)
 
     def acquire_lock(self) -> HaCoroutine[bool]:
-        """Acquire or renew the daemon's lock in up to six attempts, and return whether that succeeded.
+        """Acquire or renew the daemon's lock, and return whether that succeeded.
 
-        The attempts are one second apart, and stop once more than 5 seconds have passed. The watchdog is fed only after
-        a successful attempt.
+        There are up to six attempts, one second apart. They stop once more than
+        5 seconds have passed. Source: `LRM.pm: get_protected_ha_agent_lock`.
         """
         start_s = self.host.now_s
         for attempt in range(LOCK_RETRIES + 1):
             if (yield from self.fs.acquire_lock(self._lock)):
+                # A node that can't renew its lock doesn't get here, so it is fenced
+                # before another node can take the lock and start its guests.
                 yield from self.feed_watchdog()
                 return True
-            if attempt == LOCK_RETRIES or self.host.now_s - start_s > LOCK_RETRY_TIMEOUT_S:
+            waited_s = self.host.now_s - start_s
+            if attempt == LOCK_RETRIES or waited_s > LOCK_RETRY_TIMEOUT_S:
                 break
             yield SleepCall(1)
         return False

@@ -85,15 +85,18 @@ class NodeStatusTracker:
         return self._host.now_s - self._last_online_s.setdefault(node, self._host.now_s) >= delay_s
 
     def fence(self, node: str) -> HaCoroutine[bool]:
-        """Put the node with the name `node` into the fence state, and make one attempt to acquire its agent lock.
+        """Mark the node named `node` for fencing, and try once to take its agent lock.
+
+        Source: `NodeStatus.pm: fence_node`.
 
         Returns:
-            Whether the lock was acquired, which means that the node no longer runs HA-managed guests. The node's state
-            is then `unknown`.
+            Whether the lock was acquired, which means that the node no longer runs
+            HA-managed guests. The node's state is then `unknown`.
         """
         if self[node] is not HaNodeState.FENCE:
             self._set_state(node, HaNodeState.FENCE)
             self._host.notify(f"FENCE: Try to fence node '{node}'")
+        # The master can't reset the node, so it waits for the node's lock to expire.
         if not (yield from self._fs.acquire_lock(f"ha_agent_{node}_lock")):
             return False
         acknowledged = f"fencing: acknowledged - got agent lock for node '{node}'"

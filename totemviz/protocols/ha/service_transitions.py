@@ -247,22 +247,36 @@ def _next_state_error(manager: ManagerApi, context: ServiceContext) -> None:
         manager.change_service_state(context.sid, ServiceState.STOPPED)
 
 
-def _next_state_recovery(manager: ManagerApi, context: ServiceContext) -> HaCoroutine[None]:
-    """Recover a guest from a fenced node by moving its configuration to the selected node."""
+def _next_state_recovery(
+    manager: ManagerApi,
+    context: ServiceContext,
+) -> HaCoroutine[None]:
+    """Recover a guest from a fenced node by moving its configuration file.
+
+    Source: `Manager.pm: next_state_recovery`.
+    """
     sid, service, resource, _ = context
     log = manager.host.log
-    fenced_node = service.node
+    fenced = service.node
+    origin = f"fenced node '{fenced}'"
     node = manager.placement.select_node(service, resource, NodePreference.BEST)
     if node is None:
-        log("err", f"recovering service '{sid}' from fenced node '{fenced_node}' failed, no recovery node found")
-        _next_state_error(manager, context)  # An administrator can end the recovery by disabling the service.
+        problem = "no recovery node found"
+        log("err", f"recovering service '{sid}' from {origin} failed, {problem}")
+        # An administrator can end the recovery by disabling the service.
+        _next_state_error(manager, context)
         return
-    if node == fenced_node:
-        log("info", f"recover service '{sid}' to previous failed and fenced node '{fenced_node}' again")
+    if node == fenced:
+        log(
+            "info",
+            f"recover service '{sid}' to previous failed and {origin} again",
+        )
     else:
-        log("info", f"recover service '{sid}' from fenced node '{fenced_node}' to node '{node}'")
-    yield from _remove_config_lock(manager, sid, fenced_node)
-    yield FileOperationCall("rename", get_guest_config_path(sid, fenced_node), to=get_guest_config_path(sid, node))
+        log("info", f"recover service '{sid}' from {origin} to node '{node}'")
+    yield from _remove_config_lock(manager, sid, fenced)
+    # A guest belongs to the node whose directory has its configuration file.
+    old_path = get_guest_config_path(sid, fenced)
+    yield FileOperationCall("rename", old_path, to=get_guest_config_path(sid, node))
     yield from manager.fs.refresh()
     resource.node = service.node = node
     manager.change_service_state(sid, _requested_state(resource), node=node)

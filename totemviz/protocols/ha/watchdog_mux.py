@@ -79,18 +79,29 @@ class WatchdogMux:
         self._host.log("info", "exit watchdog-mux with active connections")
 
     def _check_client(self, pid: int, client: _WatchdogClient) -> None:
+        """Stop feeding the watchdog if an HA daemon has been silent for too long.
+
+        Source: `watchdog-mux.c: main`.
+        """
         silent_s = self._host.now_s - client.last_keepalive_s
         if client.warned and silent_s <= CLIENT_WARNING_S:
             client.warned = False
-            self._host.log("info", f"client (PID {pid}) watchdog was updated before expiring")
+            self._host.log(
+                "info",
+                f"client (PID {pid}) watchdog was updated before expiring",
+            )
         if not client.warned and silent_s > CLIENT_WARNING_S:
             client.warned = True
             self._host.report_state_change("client", str(pid), "heard", "silent")
             self._host.log("info", f"client (PID {pid}) watchdog is about to expire")
+        # The node must be reset before its lock expires, or a guest could run twice.
         if silent_s > CLIENT_TIMEOUT_S:
             self.feeding = False
             self._host.report_state_change("client", str(pid), "silent", "expired")
-            self._host.log("info", f"client (PID {pid}) watchdog expired - disable watchdog updates")
+            self._host.log(
+                "info",
+                f"client (PID {pid}) watchdog expired - disable watchdog updates",
+            )
 
     def _handle_client_event(self, event: WatchdogClientEvent) -> None:
         pid, kind = event

@@ -184,15 +184,23 @@ class Dcdb(DfsmCallbacks):
         return self.store(outcome)
 
     def apply_operation(
-        self, operation: DcdbMessageType, fuse: FuseMessage, writer: int, time_s: int
+        self,
+        operation: DcdbMessageType,
+        fuse: FuseMessage,
+        writer: int,
+        time_s: int,
     ) -> OperationResult:
         """Apply a file operation to the tree in memory, and update the lock timers.
 
-        `operation` can't be `UNLOCK_REQUEST` or `UNLOCK`, and `fuse` holds its arguments. To write the change to
-        config.db, pass the result to `store`. `writer` is the sender's node ID, and `time_s` is the sender's Unix time.
+        `operation` can't be `UNLOCK_REQUEST` or `UNLOCK`, and `fuse` has its arguments.
+        `writer` is the sender's node ID, and `time_s` is the sender's Unix time. To
+        write the change to config.db, pass the result to `store`.
+
+        Source: `dcdb.c: dcdb_deliver`.
         """
         memdb = self.memdb
         path = fuse.path
+        # Every node uses the sender's time, so that the trees stay identical.
         outcome = _OPERATIONS[operation](memdb, path, fuse, writer, time_s)
         if outcome.result == 0 and is_lock_path(path):
             if operation is DcdbMessageType.DELETE:
@@ -299,8 +307,16 @@ class Dcdb(DfsmCallbacks):
             index for member, index in zip(sync.members, indices, strict=True) if member is sync.local
         )
 
-    def _send_updates(self, master: TreeIndex, indices: list[TreeIndex], send: SendState) -> Blocking[None]:
-        """Multicast, in inode order, each of the leader's entries that is missing or differs on any member."""
+    def _send_updates(
+        self,
+        master: TreeIndex,
+        indices: list[TreeIndex],
+        send: SendState,
+    ) -> Blocking[None]:
+        """Multicast each of the leader's entries that is missing or differs anywhere.
+
+        Source: `dcdb.c: dcdb_process_state_update`.
+        """
         outdated = [
             inode
             for inode, digest in sorted(master.digests.items())
@@ -310,10 +326,14 @@ class Dcdb(DfsmCallbacks):
         self._notice("start sending inode updates")
         for entry in updates:
             if entry.hole:
-                self._process.crash("SIGSEGV")  # pmxcfs passes libcpg a length with a null pointer.
+                # pmxcfs passes libcpg a length with a null pointer.
+                self._process.crash("SIGSEGV")
             error = yield from send(DfsmMessageType.UPDATE, encode_inode_update(entry))
             if error is not CpgError.OK:
-                self._process.critical(DOMAIN, f"sending update inode failed {entry.inode:016X}")
+                self._process.critical(
+                    DOMAIN,
+                    f"sending update inode failed {entry.inode:016X}",
+                )
         self._notice(f"sent all ({len(updates)}) updates")
         error = yield from send(DfsmMessageType.UPDATE_COMPLETE, b"")
         if error is not CpgError.OK:
@@ -328,32 +348,35 @@ class Dcdb(DfsmCallbacks):
         self._updates.append(decode_inode_update(payload))
 
     def commit(self) -> None:
-        """Apply the entries from the leader to config.db in one transaction, and reload the tree (`dcdb_commit`).
+        """Write the leader's entries in one transaction, and reload the tree.
 
-        This happens even without quorum.
+        This happens even without quorum. Source: `dcdb.c: dcdb_commit`.
 
         Raises:
             LeaveGroupError: The transaction failed, or the new tree is invalid.
         """
         updates = self._updates
         self._updates = []
-        self._notice(f"update complete - trying to commit (got {len(updates)} inode updates)")
-        assert self._own_index is not None, "the states must arrive before the commit"
+        count = len(updates)
+        self._notice(f"update complete - trying to commit (got {count} inode updates)")
+        own = self._own_index
+        assert own is not None, "the states must arrive before the commit"
         try:
-            entries = self._database.commit_update(self._leader_index, self._own_index, updates)
+            entries = self._database.commit_update(self._leader_index, own, updates)
             self._emit_io()
             self.memdb.replace_tree(entries)
         except (DatabaseError, DuplicateVmidError) as error:
             self._emit_io()
-            # As in pmxcfs, the error flag stays set, but the node only leaves the group. It rejoins, might even
-            # synchronize, and then stops permanently at the first regular message.
+            # As in pmxcfs, the error flag stays set. The node leaves the group,
+            # rejoins, and then stops permanently at the first regular message.
             self.memdb.errors = True
             log_database_failure(self._process, error)
             if isinstance(error, DuplicateVmidError):
                 self._process.critical("database", "memdb_recreate_vmlist failed")
             raise LeaveGroupError from error
         self.locks.rebuild(self.memdb, self._process.wall_s)
-        self._process.emit(ChangeCommitted(self.memdb.version, tuple(self.memdb.entries.values())))
+        rows = tuple(self.memdb.entries.values())
+        self._process.emit(ChangeCommitted(self.memdb.version, rows))
         copy_to_host(self._process, self.memdb, self._host_conf)
 
     def cleanup(self) -> None:
@@ -385,10 +408,17 @@ def _require_state(member: SyncMember) -> bytes:
     return member.state
 
 
-def select_leader(members: list[SyncMember], indices: list[TreeIndex]) -> tuple[SyncMember, TreeIndex]:
-    """Return the member whose tree the others adopt in a sync, with its index (`dcdb.c: dcdb_select_leader`).
+def select_leader(
+    members: list[SyncMember],
+    indices: list[TreeIndex],
+) -> tuple[SyncMember, TreeIndex]:
+    """Return the member whose tree the others adopt in a sync, with its index.
 
-    The highest version wins, then the latest mtime, and then the lowest node ID and PID. The number of nodes that share
-    a version doesn't matter. `members` must be sorted, and `indices` must be in the same order.
+    The highest version wins, then the latest mtime, and then the lowest node ID and
+    PID. The number of nodes that share a version doesn't matter. `members` must be
+    sorted, and `indices` must be in the same order.
+
+    Source: `dcdb.c: dcdb_select_leader`.
     """
-    return max(zip(members, indices, strict=True), key=lambda pair: (pair[1].version, pair[1].mtime))
+    candidates = zip(members, indices, strict=True)
+    return max(candidates, key=lambda pair: (pair[1].version, pair[1].mtime))

@@ -1,14 +1,33 @@
 """The distributed finite state machine (DFSM), which replicates data over a CPG group (`dfsm.c`).
 
-    START ──> START_SYNC ──> SYNCED
-                   │            ▲
-                   └──> UPDATE ─┘
+The problem: nodes that apply the same changes in the same order stay identical only if they started out identical.
+Totem supplies the order, but it doesn't resend what a node missed while it wasn't a member. That node has to catch up,
+although clients keep writing and the membership can change again.
 
-In START_SYNC, the members exchange their states and choose the same leader. An outdated member then waits in UPDATE for
-the leader's entries. In SYNCED, messages are applied as they are delivered.
+Each membership change that leaves at least two members therefore starts a state exchange. For /etc/pve, a member's
+*state* is the version of its tree and a checksum of each entry (see `dcdb`).
 
-Each membership change that leaves at least two members starts a new state exchange, which is identified by an *epoch*.
-Until the exchange ends, messages are queued and their writers block.
+    START, or a membership change
+        │
+        ▼
+    START_SYNC ───────────┐    Each member multicasts its state, and the newest one leads.
+        │ same state      │ different state
+        │ as the leader   ▼
+        │               UPDATE    The leader multicasts the entries that differ.
+        ▼                 │
+    SYNCED ◄──────────────┘    Changes are applied as they are delivered.
+
+Why it works:
+
+- No election is needed. Each member waits for all states (`_handle_state`) and applies the same rule to them
+  (`dcdb.select_leader`), so all choose the same leader.
+- The states stay valid. While a member compares states or waits for updates, it queues changes instead of applying
+  them (`_on_normal`), and its writers block.
+- An outdated member misses nothing in the meantime. After the updates, it first applies the changes that the synced
+  members have already applied (`_deliver_sync_queue`).
+- Two exchanges can't mix. Each has an ID, its *epoch*, and states and updates from another epoch are ignored.
+
+Nothing is merged. A change that the leader doesn't have is lost, which is why a node without quorum refuses writes.
 
 Code that detects a problem raises `LeaveGroupError`. The state machine then enters LEAVE, leaves the group, rejoins,
 and synchronizes again. In the error modes (128 and above), it ignores all input.
@@ -218,14 +237,28 @@ class Dfsm:
         if stopped and call is not None and not self._process.quirks.writers_hang_in_error_mode:
             self._process.emit(FuseReply(call.call_id, -Errno.EIO))
             return
+        yield from self._send_change(subtype, payload, call)
+
+    def _send_change(
+        self,
+        subtype: int,
+        payload: bytes,
+        call: PendingFuseCall | None,
+    ) -> Blocking[None]:
+        """Multicast a change, and make its client wait until it is delivered.
+
+        Source: `dfsm.c: dfsm_send_message_sync`.
+        """
         self._count += 1
         count = self._count
         if call is not None:
             self._waiting[count] = call
-            self._process.emit(ChangeQueued(call.call_id, count, call.operation, call.path))
+            queued = ChangeQueued(call.call_id, count, call.operation, call.path)
+            self._process.emit(queued)
         # The sender also waits for delivery. If it applied the change now,
         # it could apply changes in a different order than the other nodes.
-        message = NormalMessage(subtype, self._protocol_version, self._process.wall_s, count, payload)
+        now_s = self._process.wall_s
+        message = NormalMessage(subtype, self._protocol_version, now_s, count, payload)
         error = yield from self.connection.mcast(encode_message(message))
         if error is not CpgError.OK:
             self._critical(f"cpg_send_message failed: {format_cpg_error(error)}")
@@ -333,6 +366,10 @@ class Dfsm:
         yield from self._on_state_message(self.sync, sender, message)
 
     def _on_normal(self, sync: SyncInfo, queued: QueuedMessage) -> Blocking[None]:
+        """Apply a delivered change, or queue it during a synchronization.
+
+        Source: `dfsm.c: dfsm_cpg_deliver_callback`.
+        """
         member = sync.member(queued.sender)
         if self.mode is DfsmMode.SYNCED:
             held_back = member is not None and not member.synced
@@ -346,19 +383,28 @@ class Dfsm:
         if self.mode is DfsmMode.UPDATE and member.synced:
             self._sync_queue.append(queued)
         else:
-            insort_right(self._message_queue, queued, key=lambda entry: entry.message.count)
+            insort_right(
+                self._message_queue,
+                queued,
+                key=lambda entry: entry.message.count,
+            )
 
     def _apply(self, queued: QueuedMessage) -> Blocking[None]:
-        """Pass a message to the `deliver` callback, and reply to the client if this process sent it."""
+        """Apply a change, and reply to the client if this process sent the change.
+
+        Source: `dfsm.c: dfsm_cpg_deliver_callback`.
+        """
         own = queued.sender == self._identity
         try:
             result = yield from self._callbacks.deliver(queued.sender, queued.message)
         except (LeaveGroupError, MalformedMessageError, FatalDfsmError) as error:
             if own:
-                # pmxcfs sets no result here, so the client gets the initial value of -1, which is EPERM.
-                recorded_result = error.result if isinstance(error, FatalDfsmError) else None
-                self._record_result(queued.message.count, -Errno.EPERM if recorded_result is None else recorded_result)
+                # Without a result, the client gets the initial value of -1 (EPERM).
+                known = error.result if isinstance(error, FatalDfsmError) else None
+                result = -Errno.EPERM if known is None else known
+                self._record_result(queued.message.count, result)
             raise
+        # The reply doesn't wait for any other node (puzzle `break-lost-ok`).
         if own:
             self._record_result(queued.message.count, result)
 
@@ -393,15 +439,25 @@ class Dfsm:
                 length = len(message.payload)
                 raise LeaveGroupError(f"received unknown state message type (type = {message.type}, {length} bytes)")
 
-    def _handle_sync_start(self, sync: SyncInfo, sender: ProcessId, message: StateMessage) -> Blocking[None]:
-        """Adopt the epoch of a SYNC_START message, and send this node's state."""
+    def _handle_sync_start(
+        self,
+        sync: SyncInfo,
+        sender: ProcessId,
+        message: StateMessage,
+    ) -> Blocking[None]:
+        """Adopt the epoch of a SYNC_START message, and send this node's state.
+
+        Source: `dfsm.c: dfsm_cpg_deliver_callback`.
+        """
         if sender.nodeid != self._lowest_nodeid:
             # pmxcfs logs that it ignores the request, but then processes it anyway.
             self._critical(f"ignore sync request from wrong member {sender}")
         self._notice(f"received sync request (epoch {message.epoch})")
         self._epoch = message.epoch
         sync.release_states()
-        error = yield from self._send_state(DfsmMessageType.STATE, self._callbacks.get_state())
+        # Every member gets every state, so each can work out who leads.
+        state = self._callbacks.get_state()
+        error = yield from self._send_state(DfsmMessageType.STATE, state)
         if error is not CpgError.OK:
             raise LeaveGroupError
 

@@ -83,14 +83,21 @@ class LockTimers:
         timer = self._timers.get(path)
         return timer is not None and timer.checksum == checksum and now_s - timer.since_s <= LOCK_TIMEOUT_S
 
-    def check_expired(self, path: str, checksum: bytes, now_s: int) -> tuple[bool, bool]:
-        """Check whether a lock has had `checksum` for more than 120 seconds (`memdb.c: memdb_lock_expired`).
+    def check_expired(
+        self,
+        path: str,
+        checksum: bytes,
+        now_s: int,
+    ) -> tuple[bool, bool]:
+        """Check whether a lock has had `checksum` for more than 120 seconds.
 
-        `checksum` comes from `compute_entry_checksum`, and changes with each renewal of the lock at `path`. `now_s` is
-        a Unix time. If the lock has no timer for this checksum, a new timer is started.
+        `checksum` changes with each renewal of the lock at `path`. `now_s` is a Unix
+        time. If the lock has no timer for this checksum, a new timer is started.
+
+        Source: `memdb.c: memdb_lock_expired`.
 
         Returns:
-            A tuple (whether the lock has expired, whether a timer for a different checksum was replaced).
+            A tuple (whether the lock has expired, whether a timer was replaced).
         """
         timer = self._timers.get(path)
         if timer is not None and timer.checksum == checksum:

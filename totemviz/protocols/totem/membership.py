@@ -1,8 +1,38 @@
 """The GATHER and COMMIT states, in which nodes agree on a membership (`totemsrp.c: memb_*`).
 
-Each node multicasts join messages with two lists: the nodes that it knows (proc) and the nodes that it considers
-failed. When all remaining candidates have sent identical lists, the node with the lowest ID sends a commit token around
-the new ring twice.
+The problem: when the token stops, no node knows why. Another node might be off, slow, or unreachable, and each node
+might suspect a different one. There is no leader to ask, but a ring works only if its members have the same list.
+
+Each node therefore multicasts join messages with two lists: the nodes that it knows (`proc`), and those that it
+considers failed (`failed`). The known nodes that haven't failed are the *candidates*.
+
+    OPERATIONAL
+        │ The token times out, or a join or a message from another ring arrives.
+        ▼
+    GATHER ◄──┐ A join adds to the lists, or the consensus timeout
+        ├─────┘ marks the nodes that haven't agreed as failed.
+        │
+        │ All candidates have sent the same lists, so the lowest one creates the commit token.
+        ▼
+    COMMIT      The commit token's first lap collects what each node has received.
+        │
+        ▼
+    RECOVERY    Its second lap tells every node the result (see `recovery`).
+
+If the token is lost in COMMIT or RECOVERY, the node returns to GATHER.
+
+Why it works:
+
+- The members agree. A join counts only if both of its lists match (`process_join`), and a node forwards the commit
+  token only if it names exactly that node's candidates (`handle_commit_token_in_gather`).
+- GATHER ends. The lists grow instead of starting over, and the number of nodes is finite. A node that doesn't agree in
+  time is marked as failed (`handle_consensus_timeout`). At worst, a node forms a ring by itself.
+- Rings can't be confused. Each ring gets a higher sequence number, which its members store on disk (`enter_commit`).
+
+A node that counts as failed might still be running, and each partition forms its own ring. Quorum, which isn't part of
+Totem, decides which of them can write.
+
+See section 6 of the Totem paper (Amir et al., 1995). Section 6.2.1 lists the events that change the membership.
 """
 
 from __future__ import annotations
@@ -74,9 +104,10 @@ def handle_join_timeout(node: TotemInstance) -> None:
 
 
 def handle_consensus_timeout(node: TotemInstance, text: str = "") -> None:
-    """Mark the nodes that haven't agreed on the membership in time as failed, and restart GATHER.
+    """Mark the nodes that haven't agreed in time as failed, and restart GATHER.
 
-    If all candidates have agreed, wait for the commit token instead. `text` is passed to `enter_gather`.
+    If all candidates have agreed, wait for the commit token instead. `text` is
+    passed to `enter_gather`.
 
     Source: `totemsrp.c: memb_state_consensus_timeout_expired`.
     """
@@ -86,7 +117,8 @@ def handle_consensus_timeout(node: TotemInstance, text: str = "") -> None:
         node.set_timer(TotemTimer.TOKEN_WARNING)
         return
     # A failed node never agrees, so the others would otherwise wait forever.
-    mark_failed(node, [nodeid for nodeid in node.proc if nodeid not in node.consensus])
+    overdue = [nodeid for nodeid in node.proc if nodeid not in node.consensus]
+    mark_failed(node, overdue)
     enter_gather(node, GatherReason.CONSENSUS_TIMEOUT, text)
 
 
@@ -108,7 +140,10 @@ def has_consensus(node: TotemInstance) -> bool:
 
 
 def handle_token_loss_in_operational(node: TotemInstance) -> None:
-    """Log "A processor failed" and enter GATHER. It isn't known yet which node failed."""
+    """Enter GATHER after the token timeout. It isn't known yet which node failed.
+
+    Source: `totemsrp.c: timer_function_orf_token_timeout`.
+    """
     config = node.config
     # Without this timeout, the ring would wait forever for a failed node,
     # and every write would hang (puzzle `break-freeze`).
@@ -117,30 +152,40 @@ def handle_token_loss_in_operational(node: TotemInstance) -> None:
     node.log(LogLevel.DEBUG, "The token was lost in the OPERATIONAL state.")
     node.log(
         LogLevel.NOTICE,
-        f"A processor failed, forming new configuration: token timed out ({config.token_ms}ms), "
+        "A processor failed, forming new configuration: "
+        f"token timed out ({config.token_ms}ms), "
         f"waiting {config.consensus_ms}ms for consensus.",
     )
     enter_gather(node, GatherReason.TOKEN_LOST_OPERATIONAL)
 
 
 def handle_token_loss_in_gather(node: TotemInstance) -> None:
-    """Restart GATHER, because the nodes agreed on a membership, but no commit token arrived in time.
+    """Restart GATHER, because the nodes agreed, but no commit token arrived.
 
     Nodes that haven't agreed again since then are marked as failed.
+
+    Source: `totemsrp.c: timer_function_orf_token_timeout`.
     """
-    node.log(LogLevel.DEBUG, f"The consensus timeout expired ({node.config.consensus_ms}ms).")
+    consensus_ms = node.config.consensus_ms
+    node.log(LogLevel.DEBUG, f"The consensus timeout expired ({consensus_ms}ms).")
     handle_consensus_timeout(node, GatherReason.CONSENSUS_EXPIRED.text)
     enter_gather(node, GatherReason.CONSENSUS_EXPIRED)
 
 
 def handle_token_loss_in_commit(node: TotemInstance) -> None:
-    """Enter GATHER because the commit token didn't return."""
+    """Enter GATHER because the commit token didn't return.
+
+    Source: `totemsrp.c: timer_function_orf_token_timeout`.
+    """
     node.log(LogLevel.DEBUG, "The token was lost in the COMMIT state.")
     enter_gather(node, GatherReason.TOKEN_LOST_COMMIT)
 
 
 def handle_token_loss_in_recovery(node: TotemInstance) -> None:
-    """Restore the old ring's state and enter GATHER because recovery didn't complete."""
+    """Restore the old ring's state and enter GATHER, because recovery has failed.
+
+    Source: `totemsrp.c: timer_function_orf_token_timeout`.
+    """
     node.log(LogLevel.DEBUG, "The token was lost in the RECOVERY state.")
     restore_old_ring(node)
     enter_gather(node, GatherReason.TOKEN_LOST_RECOVERY)
@@ -174,19 +219,31 @@ def handle_merge_detect_timeout(node: TotemInstance) -> None:
         node.multicast(MergeDetect(node.nodeid, 0, node.nodeid, node.ring_id))
 
 
-def handle_foreign_message_in_operational(node: TotemInstance, sender: int, reason: GatherReason) -> None:
-    """Enter GATHER to merge with another ring, after a message from its member with the node ID `sender`.
+def handle_foreign_message_in_operational(
+    node: TotemInstance,
+    sender: int,
+    reason: GatherReason,
+) -> None:
+    """Enter GATHER to merge with another ring, after a message from that ring.
 
-    The sender is added to the known nodes. `reason` is the cause that is logged for the state change.
+    `sender` is a node ID, and `reason` is logged for the state change.
+
+    Source: `totemsrp.c: message_handler_mcast, message_handler_memb_merge_detect`.
     """
     merge_node_ids([sender], node.proc)
     enter_gather(node, reason)
 
 
-def handle_foreign_message_in_gather(node: TotemInstance, sender: int, reason: GatherReason) -> None:
-    """Add the node with the ID `sender`, a member of another ring, to the known nodes, and restart GATHER.
+def handle_foreign_message_in_gather(
+    node: TotemInstance,
+    sender: int,
+    reason: GatherReason,
+) -> None:
+    """Restart GATHER if a message from another ring reveals an unknown node.
 
-    `reason` is the cause that is logged for the state change. Nothing happens if that node is already known.
+    `sender` is a node ID, and `reason` is logged for the state change.
+
+    Source: `totemsrp.c: message_handler_mcast, message_handler_memb_merge_detect`.
     """
     if sender not in node.proc:
         handle_foreign_message_in_operational(node, sender, reason)
@@ -213,22 +270,24 @@ def flush_after_pause(node: TotemInstance) -> bool:
 
 
 def handle_join_in_operational(node: TotemInstance, join: Join) -> None:
-    """Handle a join message in the OPERATIONAL state, which makes the node start to form a new ring.
+    """Start to form a new ring, because a join message has arrived.
 
-    The message is ignored if it lists this node as failed, or if a current member sent it before this ring was formed
-    (`ignore_join_under_operational`).
+    The message is ignored if it lists this node as failed, or if a current member
+    sent it before this ring was formed (`ignore_join_under_operational`).
     """
-    # Without this check, a delayed join would break up the ring that it helped to form.
+    # A delayed join must not break up the ring that it helped to form.
     stale = join.system_from in node.members and join.ring_seq < node.ring_id.seq
     if node.nodeid not in join.failed and not stale:
         process_join(node, join)
 
 
 def handle_join_in_commit(node: TotemInstance, join: Join) -> None:
-    """Handle a join message in the COMMIT state, by abandoning the proposed ring and returning to GATHER.
+    """Abandon the new ring and return to GATHER after a join message.
 
-    The message is ignored unless it comes from a member of the proposed ring, and its ring sequence number is at least
-    that of the proposed ring.
+    The message is ignored unless it comes from a member of the new ring, and its
+    ring sequence number is at least that of the new ring.
+
+    Source: `totemsrp.c: message_handler_memb_join`.
     """
     if _is_new_join_from_member(node, join):
         process_join(node, join)
@@ -236,10 +295,12 @@ def handle_join_in_commit(node: TotemInstance, join: Join) -> None:
 
 
 def handle_join_in_recovery(node: TotemInstance, join: Join) -> None:
-    """Handle a join message in the RECOVERY state, by aborting the recovery and returning to GATHER.
+    """Abort the recovery and return to GATHER after a join message.
 
-    The message is ignored unless it comes from a member of the new ring, and its ring sequence number is at least that
-    of the new ring.
+    The message is ignored unless it comes from a member of the new ring, and its
+    ring sequence number is at least that of the new ring.
+
+    Source: `totemsrp.c: message_handler_memb_join`.
     """
     if _is_new_join_from_member(node, join):
         process_join(node, join)
@@ -253,30 +314,22 @@ def _is_new_join_from_member(node: TotemInstance, join: Join) -> bool:
 
 
 def process_join(node: TotemInstance, join: Join) -> None:
-    """Compare the lists of known and failed nodes in a join message with those of `node`, and act on the result.
+    """Count a join toward consensus, or merge its lists and restart GATHER.
 
-    If the lists are identical, the sender counts toward consensus. Once all nodes agree, the one with the lowest ID
-    enters COMMIT. If the message has new information, it is merged, and GATHER restarts. A message that is outdated or
-    comes from a failed node changes neither list. An OPERATIONAL node enters GATHER in any case.
-
+    An OPERATIONAL node enters GATHER in any case.
     Source: `totemsrp.c: memb_join_process`.
     """
-    if join.is_leave and join.failed:
-        leaver = join.failed[-1]
-        node.log(LogLevel.DEBUG, f"Received LEAVE message from {leaver}")
-        merge_node_ids([leaver], node.announced_leave)
-    elif join.is_leave:
-        node.log(LogLevel.DEBUG, "Received LEAVE message from 0")
+    _record_leave(node, join)
     sender = join.system_from
     proc = set(join.proc)
     failed = set(join.failed)
     my_proc = set(node.proc)
     my_failed = set(node.failed)
-    # Only identical lists count. Otherwise, the nodes could commit to different rings.
+    # Only identical lists count, or the nodes could commit to different rings.
     if proc == my_proc and failed == my_failed:
         _record_agreement(node, join)
     elif (proc <= my_proc and failed <= my_failed) or sender in my_failed:
-        pass  # The sender is outdated or marked as failed. It catches up from this node's joins.
+        pass  # The sender is outdated or marked as failed.
     else:
         merge_node_ids(join.proc, node.proc)
         if node.nodeid in failed:
@@ -290,17 +343,32 @@ def process_join(node: TotemInstance, join: Join) -> None:
         enter_gather(node, GatherReason.JOIN_OPERATIONAL)
 
 
+def _record_leave(node: TotemInstance, join: Join) -> None:
+    """If a join is a leave message, note that its sender has shut down cleanly."""
+    if join.is_leave and join.failed:
+        leaver = join.failed[-1]
+        node.log(LogLevel.DEBUG, f"Received LEAVE message from {leaver}")
+        merge_node_ids([leaver], node.announced_leave)
+    elif join.is_leave:
+        node.log(LogLevel.DEBUG, "Received LEAVE message from 0")
+
+
 def _record_agreement(node: TotemInstance, join: Join) -> None:
-    """Count the sender toward consensus, and enter COMMIT if this node is the new representative."""
+    """Count the sender toward consensus, and start to commit once all nodes agree.
+
+    Source: `totemsrp.c: memb_join_process`.
+    """
     if not join.is_leave:
         node.consensus.add(join.system_from)
     if not has_consensus(node):
         return
     if node.failed_to_recv:
+        # This node can't receive messages, so it forms a ring by itself.
         node.failed_to_recv = False
         node.proc = [node.nodeid]
         node.failed = []
     elif min(get_membership_candidates(node), default=-1) != node.nodeid:
+        # Only the lowest node creates the commit token, so there is just one.
         return
     _create_commit_token(node)
     enter_commit(node)

@@ -82,13 +82,15 @@ def _deliver_past_gaps(node: TotemInstance) -> None:
             node.out += make_delivery(slot.mcast, seq)
 
 
-def deliver_messages(node: TotemInstance, end: int, *, skip_holes: bool = False) -> None:
-    """Deliver the undelivered messages in order, up to and including the sequence number `end`.
+def deliver_messages(
+    node: TotemInstance,
+    end: int,
+    *,
+    skip_holes: bool = False,
+) -> None:
+    """Deliver messages in order, up to the number `end` or the first gap.
 
-    Each delivery appends a `PacketDelivered` and a `DeliverPacket` to `node.out`. Delivery stops at the first missing
-    message, unless `skip_holes` is true. In that case, missing messages are skipped, and so are those whose sender
-    isn't in `node.deliver_members`. This is used while a new ring is installed.
-
+    With `skip_holes`, skip gaps and senders that aren't in `node.deliver_members`.
     Source: `totemsrp.c: messages_deliver_to_app`.
     """
     slots = node.regular.slots

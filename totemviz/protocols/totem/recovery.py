@@ -1,8 +1,34 @@
 """The RECOVERY state and the installation of a new ring (extended virtual synchrony).
 
-In RECOVERY, the members that come from the same old ring exchange the old messages that any of them missed,
-encapsulated in messages of the new ring. Each member then delivers the remaining old messages, the transitional
-configuration, and the regular configuration, and becomes OPERATIONAL.
+The problem: a ring can break while a message has reached only some members. If the survivors simply continued, one of
+them would have applied a write that another never sees. The sender can't help, because it might be the failed node.
+
+The survivors therefore resend the old ring's messages to each other, encapsulated in messages of the new ring. In this
+example, C fails after its message 8 has reached only A:
+
+         old ring    commit token    RECOVERY      delivered
+    A    7  8        "aru is 8"      resends 8     7  8  "C left"  new messages
+    B    7  -        "aru is 7"      receives 8    7  8  "C left"  new messages
+    C    7  8  fails
+
+Why it works:
+
+- A copy still exists. A node keeps each message until the token shows that all members have it
+  (`ordering.free_messages`).
+- The survivors know what to resend. The commit token has each member's old ring and aru ("all received up to"), so
+  they resend everything above the lowest aru (`_queue_old_messages`).
+- The resent messages arrive. The new ring repairs losses as usual, and isn't installed until no member has anything
+  left to resend and the token's aru covers all of it (`advance_recovery`).
+- The change has the same place in each survivor's order. Each delivers the old messages up to the first gap, the
+  *transitional configuration* (the survivors), the survivors' messages after the gap, and the *regular configuration*
+  (all new members). See `_switch_membership`.
+
+This covers only nodes that move together from the same old ring. A message that reached no survivor is lost, and a node
+that joins gets no old messages, so pmxcfs needs its own synchronization (see `totemviz.protocols.pmxcfs.dfsm`). For the
+cases in which corosync breaks these guarantees, see `config.Quirks`.
+
+See sections 7.1 (the end of the exchange) and 7.2 (the transitional configuration) of the Totem paper (Amir et al.,
+1995).
 """
 
 from __future__ import annotations
@@ -15,7 +41,7 @@ from totemviz.protocols.totem.seq import U32_MASK, seq_lt, seq_lte
 from totemviz.protocols.totem.sort_queue import StoredMessage
 from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
 from totemviz.protocols.totem.totempg import QueuedPacket
-from totemviz.protocols.totem.wire import ENCAPSULATED, CommitToken, Mcast, Token, WireError, decode
+from totemviz.protocols.totem.wire import ENCAPSULATED, CommitEntry, CommitToken, Mcast, Token, WireError, decode
 
 
 def handle_commit_token_in_commit(node: TotemInstance, token: CommitToken) -> None:
@@ -44,23 +70,8 @@ def enter_recovery(node: TotemInstance, token: CommitToken) -> None:
     for nodeid in node.trans_members:
         if seq_lt(node.high_ring_delivered, entries[nodeid].high_delivered):
             node.high_ring_delivered = entries[nodeid].high_delivered
-    for i, nodeid in enumerate(node.trans_members):
-        node.log(LogLevel.DEBUG, f"TRANS [{i}] member {nodeid}:")
-    for i, (nodeid, entry) in enumerate(entries.items()):
-        node.log(LogLevel.DEBUG, f"position [{i}] member {nodeid}:")
-        node.log(LogLevel.DEBUG, f"previous ringid ({entry.ring_id})")
-        node.log(
-            LogLevel.DEBUG,
-            f"aru {entry.aru:x} high delivered {entry.high_delivered:x} received flag {entry.received_flg}",
-        )
-    if all(entries[nodeid].received_flg for nodeid in node.trans_members):
-        node.log(LogLevel.DEBUG, "Did not need to originate any messages in recovery.")
-    else:
-        node.deliver_members = node.trans_members
-        # Without this exchange, a failed node's last write could reach
-        # only some of the survivors (puzzle `break-recovery`).
-        if node.config.rules.recovery:
-            _queue_old_messages(node, [entries[nodeid].aru for nodeid in node.trans_members])
+    _log_commit_entries(node, entries)
+    _plan_recovery(node, [entries[nodeid] for nodeid in node.trans_members])
     if not node.config.quirks.recovery_counters_survive:
         node.retrans_flg_count = node.rotation_counter = 0
         node.set_retrans_flg = False
@@ -73,10 +84,42 @@ def enter_recovery(node: TotemInstance, token: CommitToken) -> None:
     node.emit_state_entered(RECOVERY, -1, "the members exchange missing messages from the old ring")
 
 
+def _log_commit_entries(node: TotemInstance, entries: dict[int, CommitEntry]) -> None:
+    for i, nodeid in enumerate(node.trans_members):
+        node.log(LogLevel.DEBUG, f"TRANS [{i}] member {nodeid}:")
+    for i, (nodeid, entry) in enumerate(entries.items()):
+        node.log(LogLevel.DEBUG, f"position [{i}] member {nodeid}:")
+        node.log(LogLevel.DEBUG, f"previous ringid ({entry.ring_id})")
+        node.log(
+            LogLevel.DEBUG,
+            f"aru {entry.aru:x} high delivered {entry.high_delivered:x} received flag {entry.received_flg}",
+        )
+
+
+def _plan_recovery(node: TotemInstance, survivors: list[CommitEntry]) -> None:
+    """Queue the old ring's messages for resending if any survivor lacks one.
+
+    `survivors` has the commit token's entries for the members that come from this
+    node's old ring. Source: `totemsrp.c: memb_state_recovery_enter`.
+    """
+    if all(entry.received_flg for entry in survivors):
+        node.log(
+            LogLevel.DEBUG,
+            "Did not need to originate any messages in recovery.",
+        )
+    else:
+        node.deliver_members = node.trans_members
+        # Without this exchange, a failed node's last write could reach
+        # only some of the survivors (puzzle `break-recovery`).
+        if node.config.rules.recovery:
+            _queue_old_messages(node, [entry.aru for entry in survivors])
+
+
 def _queue_old_messages(node: TotemInstance, arus: list[int]) -> None:
-    """Encapsulate and queue every stored message of the old ring above the lowest of `arus`.
+    """Queue every stored message of the old ring above the lowest of `arus`.
 
     Each node sends all that it has, and the receivers drop duplicates.
+    Source: `totemsrp.c: memb_state_recovery_enter`.
     """
     high = node.old_ring_high_seq_received
     low = high
@@ -84,16 +127,24 @@ def _queue_old_messages(node: TotemInstance, arus: list[int]) -> None:
         if seq_lt(aru, low):
             low = aru
     if low == high:
-        node.log(LogLevel.DEBUG, "Did not need to originate any messages in recovery.")
+        node.log(
+            LogLevel.DEBUG,
+            "Did not need to originate any messages in recovery.",
+        )
         return
-    node.log(LogLevel.DEBUG, f"copying all old ring messages from {(low + 1) & U32_MASK:x}-{high:x}.")
+    node.log(
+        LogLevel.DEBUG,
+        f"copying all old ring messages from {(low + 1) & U32_MASK:x}-{high:x}.",
+    )
     seq = low
     while seq != high:
         seq = (seq + 1) & U32_MASK
         slot = node.regular.slots.get(seq)
         if slot is not None:
-            node.retrans_queue.append(QueuedPacket(slot.datagram, encapsulated=ENCAPSULATED))
-    node.log(LogLevel.DEBUG, f"Originated {len(node.retrans_queue)} messages in RECOVERY.")
+            packet = QueuedPacket(slot.datagram, encapsulated=ENCAPSULATED)
+            node.retrans_queue.append(packet)
+    count = len(node.retrans_queue)
+    node.log(LogLevel.DEBUG, f"Originated {count} messages in RECOVERY.")
 
 
 def advance_recovery(node: TotemInstance, token: Token) -> None:
@@ -155,26 +206,9 @@ def enter_operational(node: TotemInstance) -> None:
     node.old_ring_saved = False
     node.log(LogLevel.DEBUG, "Resetting old ring state")
     _unwrap_recovered(node)
-    recovery_aru = node.aru
-    node.aru = node.old_ring_aru
-    # The old messages come first. Otherwise, the survivors could disagree
-    # about what happened before the change (puzzle `break-recovery`).
-    agreed_only = node.config.quirks.only_agreed_delivery
-    ordering.deliver_messages(node, node.old_ring_high_seq_received if agreed_only else node.high_ring_delivered)
-
     left = tuple(nodeid for nodeid in node.members if nodeid not in node.trans_members)
     joined = tuple(nodeid for nodeid in node.new_members if nodeid not in node.trans_members)
-    node.members = node.new_members
-    node.set_retrans_flg = False
-    node.out.append(ConfigurationChange(True, node.ring_id, node.trans_members, left, ()))
-    # Hold client messages so that they don't arrive before CPG has its new members.
-    node.waiting_trans_ack = True
-    node.log(LogLevel.DEBUG, "waiting_trans_ack changed to 1")
-    if not agreed_only:  # The messages before the first gap weren't safe in the old ring, but they are now.
-        ordering.deliver_messages(node, node.old_ring_high_seq_received)
-    ordering.deliver_messages(node, node.old_ring_high_seq_received, skip_holes=True)
-    node.aru = recovery_aru
-    node.out.append(ConfigurationChange(False, node.ring_id, node.new_members, (), joined))
+    _switch_membership(node, left, joined)
 
     node.regular.copy_from(node.recovery)
     node.last_aru = node.config.seqno_start_msg
@@ -195,6 +229,39 @@ def enter_operational(node: TotemInstance) -> None:
     node.old_ring_id = node.ring_id
     node.emit_state_entered(OPERATIONAL, -1, "the ring is up")
     node.out.append(MembershipInstalled(node.ring_id, node.new_members, joined, left, unannounced))
+
+
+def _switch_membership(
+    node: TotemInstance,
+    left: tuple[int, ...],
+    joined: tuple[int, ...],
+) -> None:
+    """Deliver the old ring's last messages, and report who left and who joined.
+
+    Source: `totemsrp.c: memb_state_operational_enter`.
+    """
+    ring_id = node.ring_id
+    last = node.old_ring_high_seq_received
+    recovery_aru = node.aru
+    node.aru = node.old_ring_aru
+    # The old messages come first. Otherwise, the survivors could disagree
+    # about what happened before the change (puzzle `break-recovery`).
+    agreed_only = node.config.quirks.only_agreed_delivery
+    end = last if agreed_only else node.high_ring_delivered
+    ordering.deliver_messages(node, end)
+
+    node.members = node.new_members
+    node.set_retrans_flg = False
+    survivors = node.trans_members
+    node.out.append(ConfigurationChange(True, ring_id, survivors, left, ()))
+    # Client messages must not arrive before CPG has its new members.
+    node.waiting_trans_ack = True
+    node.log(LogLevel.DEBUG, "waiting_trans_ack changed to 1")
+    if not agreed_only:  # The messages before the first gap have now become safe.
+        ordering.deliver_messages(node, last)
+    ordering.deliver_messages(node, last, skip_holes=True)
+    node.aru = recovery_aru
+    node.out.append(ConfigurationChange(False, ring_id, node.members, (), joined))
 
 
 def _format_node_list(label: str, nodeids: tuple[int, ...]) -> str:

@@ -82,10 +82,10 @@ class TotemStateMachine(TotemInstance):
         return self._drain_outputs()
 
     def submit(self, now_ns: int, *parts: bytes) -> list[Output]:
-        """Queue a message for multicast at the virtual time `now_ns`, and return the effects for the caller.
+        """Queue a message until the token arrives, and return the effects.
 
-        The message is the concatenation of `parts`, and starts with its totempg group address. It is sent when the node
-        next has the token (`totempg.c: mcast_msg`).
+        The message is the concatenation of `parts`, and starts with its totempg group
+        address. `now_ns` is the virtual time. Source: `totempg.c: mcast_msg`.
 
         Raises:
             OverflowError: The message doesn't fit in the send queue.
@@ -97,6 +97,7 @@ class TotemStateMachine(TotemInstance):
         token.send_hold_cancel(self)
         self.submitted += 1
         self.out.append(MessageSubmitted(self.submitted, length))
+        # Only the token holder can send, so the message has to wait.
         queue = self.new_trans_queue if self.waiting_trans_ack else self.new_queue
         queue += self.packer.add(self.submitted, parts)
         return self._drain_outputs()

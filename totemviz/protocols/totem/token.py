@@ -27,10 +27,13 @@ RetransmitChecked = lru_cache(maxsize=256)(totem.RetransmitChecked)
 
 
 def handle_token(node: TotemInstance, token: Token) -> None:
-    """Process a token visit: retransmit and send messages, and pass the token on (`message_handler_orf_token`).
+    """Process a token visit: resend and send messages, and pass the token on.
 
-    `token` is modified in place and becomes the outgoing token. A duplicate, a token of another ring, and any token in
-    the GATHER or COMMIT state are ignored. The effects are appended to `node.out`.
+    `token` is modified in place and becomes the outgoing token. A duplicate, a
+    token of another ring, and any token in the GATHER or COMMIT state are ignored.
+    The effects are appended to `node.out`.
+
+    Source: `totemsrp.c: message_handler_orf_token`.
     """
     if not accept_token(node, token):
         return
@@ -108,7 +111,12 @@ def multicast(node: TotemInstance, token: Token, allowance: int) -> int:
     return count
 
 
-def update_and_pass(node: TotemInstance, token: Token, sent: int, previous_aru: int) -> None:
+def update_and_pass(
+    node: TotemInstance,
+    token: Token,
+    sent: int,
+    previous_aru: int,
+) -> None:
     """Update the token with this node's state, and pass the token on (stage 4).
 
     Source: `totemsrp.c: token_send`.
@@ -117,7 +125,8 @@ def update_and_pass(node: TotemInstance, token: Token, sent: int, previous_aru: 
     update_flow_control(node, token, sent)
 
     # A node that lacks a message lowers the aru so that others keep their copies.
-    if not _update_aru(node, token, previous_aru):
+    _update_aru(node, token)
+    if not _check_aru_progress(node, token, previous_aru):
         return
 
     pass_token(node, token, hold)
@@ -211,12 +220,20 @@ def calculate_allowance(node: TotemInstance, token: Token) -> int:
     return allowance
 
 
-def _resend_requested(node: TotemInstance, token: Token, allowance: int) -> tuple[int, ...]:
-    """Resend and remove up to `allowance` entries of the rtr list, and return their sequence numbers."""
+def _resend_requested(
+    node: TotemInstance,
+    token: Token,
+    allowance: int,
+) -> tuple[int, ...]:
+    """Resend up to `allowance` requested messages, and return their numbers.
+
+    Source: `totemsrp.c: orf_token_rtr`.
+    """
     if not token.rtr:
         return ()
     node.log(LogLevel.DEBUG, f"Retransmit List {len(token.rtr)}")
-    node.log(LogLevel.NOTICE, "Retransmit List: " + "".join(f"{seq:x} " for _, seq in token.rtr))
+    numbers = "".join(f"{seq:x} " for _, seq in token.rtr)
+    node.log(LogLevel.NOTICE, "Retransmit List: " + numbers)
     queue = node.get_active_sort_queue()
     resent: list[int] = []
     remaining = []
@@ -225,6 +242,7 @@ def _resend_requested(node: TotemInstance, token: Token, allowance: int) -> tupl
         can_resend = len(resent) < allowance and ring_id == node.ring_id
         if can_resend and not queue.in_range(seq):
             node.log(LogLevel.DEBUG, "sq not in range")
+        # Any node that has a copy answers, because the sender might have failed.
         slot = queue.slots.get(seq) if can_resend else None
         if slot is None:
             remaining.append(entry)
@@ -235,14 +253,18 @@ def _resend_requested(node: TotemInstance, token: Token, allowance: int) -> tupl
     return tuple(resent)
 
 
-def _request_missing(node: TotemInstance, token: Token) -> tuple[tuple[int, ...], tuple[tuple[int, int], ...]]:
-    """Add the messages that this node is missing to the rtr list.
+def _request_missing(
+    node: TotemInstance,
+    token: Token,
+) -> tuple[tuple[int, ...], tuple[tuple[int, int], ...]]:
+    """Add the messages that this node lacks to the rtr list (`orf_token_rtr`).
 
     Returns:
-        The added sequence numbers, and a (sequence number, miss count) pair for each message not yet requested.
+        The added numbers, and (number, miss count) pairs for those that must wait.
     """
     if node.aru == token.seq:
         return (), ()
+    config = node.config
     queue = node.get_active_sort_queue()
     entries = list(token.rtr)
     listed = {seq for _, seq in entries}
@@ -256,10 +278,10 @@ def _request_missing(node: TotemInstance, token: Token) -> tuple[tuple[int, ...]
         if seq in queue:
             continue
         count = queue.record_miss(seq)
-        # The token can overtake a message, so an immediate request would often be unnecessary.
-        if count < node.config.miss_count_const and node.config.quirks.delays_retransmit_request:
+        # The token can overtake a message, so a request has to wait a few visits.
+        if count < config.miss_count_const and config.quirks.delays_retransmit_request:
             missing.append((seq, count))
-        elif seq not in listed and node.config.rules.retransmit_list:
+        elif seq not in listed and config.rules.retransmit_list:
             entries.append((node.ring_id, seq))
             requested.append(seq)
     token.rtr = tuple(entries)
@@ -294,24 +316,35 @@ def update_flow_control(node: TotemInstance, token: Token, sent: int) -> None:
     node.pbl = node.cbl
 
 
-def _update_aru(node: TotemInstance, token: Token, previous_aru: int) -> bool:
-    """Update the token's aru, and return whether the token visit can continue.
+def _update_aru(node: TotemInstance, token: Token) -> None:
+    """Lower or raise the token's aru ("all received up to") to that of this node.
 
-    If the aru has been stuck for more than `fail_recv_const` visits, log "FAILED TO RECEIVE", enter GATHER, and return
-    False.
+    Source: `totemsrp.c: message_handler_orf_token`.
     """
-    # If no node has lowered the aru, any sender raises it. Otherwise, only that node can,
-    # because another node would hide the gap.
+    # Any node can lower the aru, and then puts its ID in `aru_addr`. Only that
+    # node can raise the aru again, because another node would hide the gap.
     if seq_lt(node.aru, token.aru) or token.aru_addr in (node.nodeid, 0):
         token.aru = node.aru
         token.aru_addr = 0 if token.aru == token.seq else node.nodeid
+
+
+def _check_aru_progress(
+    node: TotemInstance,
+    token: Token,
+    previous_aru: int,
+) -> bool:
+    """Enter GATHER if the aru is stuck, and return whether the visit can continue.
+
+    Source: `totemsrp.c: message_handler_orf_token`.
+    """
     if token.aru == previous_aru and token.aru_addr != 0:
         node.aru_count += 1
     else:
         node.aru_count = 0
-    # A node that gets the token but no messages would eventually stop the whole ring.
+    # A node that gets the token but no messages would eventually stop the ring.
     is_lagging = token.aru_addr == node.nodeid
-    if node.aru_count > node.config.fail_recv_const and is_lagging is node.config.quirks.failing_node_expels_itself:
+    is_stuck = node.aru_count > node.config.fail_recv_const
+    if is_stuck and is_lagging is node.config.quirks.failing_node_expels_itself:
         node.log(LogLevel.ERROR, "FAILED TO RECEIVE")
         node.failed_to_recv = is_lagging
         membership.mark_failed(node, [token.aru_addr])
@@ -367,8 +400,11 @@ def send_initial_token(node: TotemInstance) -> None:
     node.send_token(token, target)
 
 
-def retransmit_token(node: TotemInstance, reason: str = "retransmit timeout") -> None:
-    """Resend the saved token and restart the retransmit timer, unless the node is in GATHER.
+def retransmit_token(
+    node: TotemInstance,
+    reason: str = "retransmit timeout",
+) -> None:
+    """Resend the saved token and restart the retransmit timer, except in GATHER.
 
     Source: `totemsrp.c: timer_function_token_retransmit_timeout`.
 

@@ -63,19 +63,26 @@ class HostStorage:
             pmxcfs.DiskIo: self._handle_disk_io,
         }
 
-    def _store_ring_id(self, process: str, effect: totem.StoreRingId, cause: EventId) -> EventId:
-        """Rewrite the ring ID file on corosync's main thread (`main.c: corosync_ring_id_store`).
+    def _store_ring_id(
+        self,
+        process: str,
+        effect: totem.StoreRingId,
+        cause: EventId,
+    ) -> EventId:
+        """Rewrite the ring ID file on corosync's main thread.
 
-        Corosync exits if the write fails.
+        Corosync exits if the write fails. Source: `main.c: corosync_ring_id_store`.
         """
         disk = self.disk
         now_ns = self._processes.now_ns
         file = get_ring_id_filename(self._processes.info.nodeid)
+        content = effect.seq.to_bytes(8, "little")
         try:
-            ios = disk.write_file(file, effect.seq.to_bytes(8, "little"), sync=self._sync_ring_id)
+            ios = disk.write_file(file, content, sync=self._sync_ring_id)
         except OSError as error:
             exit_logs = _make_ring_id_failure_logs(effect.seq, error)
-            raise DaemonAbortError(*exit_logs, corosync.DaemonExited(corosync.RING_ID_WRITE_FAILED)) from error
+            exited = corosync.DaemonExited(corosync.RING_ID_WRITE_FAILED)
+            raise DaemonAbortError(*exit_logs, exited) from error
         event = self._processes.record(cause, ev.RingIdStored(effect.seq))
         cost_ns: int | None = 0
         for io in ios:
@@ -84,7 +91,8 @@ class HostStorage:
                 cost_ns = None if took_ns is None else cost_ns + took_ns
             disk.complete(io, now_ns)
         if cost_ns is None or cost_ns >= NOTICEABLE_BLOCK_NS:
-            self._block_process(process, ios[0], cost_ns, "writing the ring ID file", event)
+            reason = "writing the ring ID file"
+            self._block_process(process, ios[0], cost_ns, reason, event)
             self._record_formation_stall()
         self._schedule_flusher()
         return event
@@ -98,7 +106,7 @@ class HostStorage:
     def _handle_disk_io(self, process: str, io: pmxcfs.DiskIo, cause: EventId) -> EventId:
         """Execute one SQLite I/O operation. A plain write can block only in the `measured` host model."""
         if io.op == "sync":
-            return self._sync(process, io, cause)
+            return self._fsync(process, io, cause)
         disk = self.disk
         now_ns = self._processes.scheduler.now_ns
         event = self._processes.record(cause, io)
@@ -113,16 +121,21 @@ class HostStorage:
             self._schedule_flusher()
         return event
 
-    def _sync(self, process: str, io: pmxcfs.DiskIo, cause: EventId) -> EventId:
-        disk = self.disk
-        began_ns = self._processes.now_ns
-        event = self._processes.record(self._get_slowness_cause(cause), ev.FsyncStarted(process, io.file))
+    def _fsync(self, process: str, io: pmxcfs.DiskIo, cause: EventId) -> EventId:
+        """Block a process until the disk has stored a file, as `fsync(2)` does."""
+        processes = self._processes
+        began_ns = processes.now_ns
+        cause = self._get_slowness_cause(cause)
+        event = processes.record(cause, ev.FsyncStarted(process, io.file))
 
         def done() -> None:
-            self.disk.complete(io, self._processes.now_ns)
-            self._processes.record(event, ev.FsyncFinished(process, io.file, self._processes.now_ns - began_ns))
+            self.disk.complete(io, processes.now_ns)
+            took_ns = processes.now_ns - began_ns
+            processes.record(event, ev.FsyncFinished(process, io.file, took_ns))
 
-        self._block_process(process, io, disk.start_io(io, began_ns), f"fsync of {io.file}", event, done)
+        # An fsync has no timeout, so the process waits for as long as the disk takes.
+        cost_ns = self.disk.start_io(io, began_ns)
+        self._block_process(process, io, cost_ns, f"fsync of {io.file}", event, done)
         return event
 
     def _block_process(

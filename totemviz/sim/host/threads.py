@@ -54,8 +54,12 @@ class HostModel(StrEnum):
 
     @property
     def threads(self) -> tuple[tuple[str, ...], ...]:
-        """The names of the processes that run on each thread, with one tuple for each thread."""
-        return ((COROSYNC, PMXCFS),) if self is HostModel.ARTICLE else ((COROSYNC,), (PMXCFS,))
+        """The names of the processes on each thread, with one tuple for each thread."""
+        if self is HostModel.ARTICLE:
+            # While pmxcfs waits for the disk, corosync can't pass the token on.
+            return ((COROSYNC, PMXCFS),)
+        # On a real node, corosync keeps running while pmxcfs waits for the disk.
+        return ((COROSYNC,), (PMXCFS,))
 
     @property
     def synchronous(self) -> Literal["FULL", "NORMAL"]:

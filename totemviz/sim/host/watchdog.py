@@ -131,14 +131,19 @@ class WatchdogDevice:
         return ev.WatchdogChanged("armed", min(resets_ns.values()))
 
     def _check_timeout(self) -> None:
-        """Expire if the timeout has passed since the last ping, or schedule the next check."""
+        """Reset the node if the watchdog wasn't fed in time, or check again later."""
         if self._pinged_ns < 0:
             return
         left_ns = self._pinged_ns + TIMEOUT_NS - self._processes.now_ns
         if left_ns > 0:
             self._processes.scheduler.after(left_ns, self._check_timeout)
             return
+        # This needs no network and no daemon, so other nodes can rely on it.
         self._pinged_ns = -1
+        self._fire()
+
+    def _fire(self) -> None:
+        """Reset the node now or, if it is frozen, as soon as it resumes."""
         mux = self._processes.threads.get(WATCHDOG_MUX)
         cause = mux.blocked_event if mux is not None and mux.blocked_event >= 0 else self.reset_cause
         if mux is not None and mux.paused and self._processes.threads[COROSYNC].paused:

@@ -153,10 +153,10 @@ class Disk:
         return drained
 
     def start_io(self, io: DiskIo, now_ns: int) -> int | None:
-        """Start `io` at `now_ns`, and return for how many nanoseconds it blocks its process.
+        """Start `io`, and return for how many nanoseconds it blocks its process.
 
-        A sync joins the device queue and consumes random numbers. Other operations run at memory speed, unless they
-        must wait for the journal.
+        A sync joins the device queue and consumes random numbers. Other operations run
+        at memory speed, unless they must wait for the journal.
 
         The result is None if the operation must wait for a device that is stuck.
         """
@@ -166,7 +166,11 @@ class Disk:
             return device.enqueue(now_ns, self.profile.sample_sync_ns(self._rng))
         creates = io.op != "write"
         if device.is_unresponsive(now_ns):
-            waits = self.journal.must_wait(creates=creates, silent_since_ns=device.silent_since_ns, now_ns=now_ns)
+            waits = self.journal.must_wait(
+                creates=creates,
+                silent_since_ns=device.silent_since_ns,
+                now_ns=now_ns,
+            )
         else:
             waits = creates and device.is_saturated(now_ns)
         if waits:
