@@ -13,6 +13,7 @@ from tests.stories.runner import compare_output, run_command, wrap
 from tests.stories.script import Line, parse_story
 from tests.stories.statements import list_false_statements
 from tests.tui.harness import User, drive
+from tests.tui.source_panel import read_source_panel
 from totemviz.model.narration.formatting import list_node_labels
 from totemviz.model.steps.step import StepKind
 from totemviz.tui.app import TotemvizApp
@@ -46,6 +47,13 @@ class Traveler:
                 await self._finish(line)
             case ["rewind"]:
                 await self._rewind()
+            case ["resize", width, height]:
+                await self._user.resize(int(width), int(height))
+            case ["source", function, *texts]:
+                rows = read_source_panel(self._user)
+                assert rows[0] == function
+                for text in texts:
+                    assert any(text in row for row in rows), (text, rows)
 
     def _note(self, key: str) -> list[str]:
         """Check the screen, and return its lines for the journey. A menu has none."""
@@ -59,6 +67,8 @@ class Traveler:
         nodes = "".join(list_node_labels(user.workspace.state, frame.highlighted))
         is_outcome = frame.step is not None and frame.step.kind is StepKind.OUTCOME
         text = " ".join(sentences if is_outcome else sentences[:2])
+        if rows := read_source_panel(user):
+            text = f"[{rows[0]}] {sentences[0]}"
         return wrap(f"{key:5} {frame.moment.time_ns / SECOND:6.1f} s  {nodes or '-':4} {text}")
 
     async def _finish(self, line: Line) -> None:
@@ -102,7 +112,7 @@ async def test_journey(path: Path, update_snapshots: bool, monkeypatch: pytest.M
     async with drive(TotemvizApp(player.session), (80, 24)) as user:
         traveler = Traveler(user)
         for line in commands[len(faults) :]:
-            if line.words[0] in ("press", "click", "finish", "rewind"):
+            if line.words[0] in ("press", "click", "finish", "rewind", "resize", "source"):
                 await traveler.run(line)
                 problems += list_false_statements(player)
             elif problem := run_command(player, line):

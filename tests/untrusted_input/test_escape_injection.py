@@ -25,7 +25,7 @@ PAGE_TEXTS = {
     "3": "more lap",
     "4": "event ",
     "\x10show the packet\r": "target_nodeid",
-    "\x10source code\r": "sim/host/host.py",
+    "\x10source code\r": "no source code for",
     "\x10show the files\r": "to_syslog: yes",
     "\x10node's details\r": "send queue",
     "\x10show the log\r": "Unknown source",

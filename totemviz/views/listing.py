@@ -53,6 +53,7 @@ class Listing(NamedTuple):
         values: The values to list below the code.
         executed_lines: The numbers of the lines to mark because they ran.
         faulty_line: The number of the line to mark as an error, or 0.
+        starts_at_end: Whether code that doesn't fit is first scrolled to its end, regardless of the marks.
     """
 
     title: str
@@ -61,6 +62,7 @@ class Listing(NamedTuple):
     values: tuple[Value, ...] = ()
     executed_lines: frozenset[int] = frozenset()
     faulty_line: int = 0
+    starts_at_end: bool = False
 
 
 class Row(NamedTuple):

@@ -69,7 +69,7 @@ MUTANTS = (
     Mutant("fcc only grows", token.update_flow_control, "- node.trc", "", scenarios.large_messages),
     Mutant("backlog only grows", token.update_flow_control, "node.cbl - node.pbl", "node.cbl", scenarios.large_messages),
     # Token: retransmission
-    Mutant("a missing message is requested immediately", token._request_missing, "if count < config.miss_count_const and ", "if False and ", scenarios.node_misses_messages),
+    Mutant("a missing message is requested immediately", token._request_missing, "if count < node.config.miss_count_const and ", "if False and ", scenarios.node_misses_messages),
     Mutant("a missing message is never requested", token._request_missing, "seq not in listed", "False", scenarios.node_misses_messages),
     Mutant("a missing message is requested twice", token._request_missing, "seq not in listed", "True", scenarios.heavy_load),
     Mutant("nothing is retransmitted", token._resend_requested, "if slot is None:", "if True:", scenarios.node_misses_messages),

@@ -51,10 +51,15 @@ class TotemInstance:
         self.now_ns = 0
         """The virtual time of the current input."""
 
-        # Membership
+        self._set_up_membership(stored_ring_seq)
+        self._set_up_ordering()
+        self._set_up_token()
+        self._set_up_send_side()
+
+    def _set_up_membership(self, stored_ring_seq: int) -> None:
         self.state = OPERATIONAL
         """The state of the membership protocol, which selects the handler for each input."""
-        self.ring_id = RingId(nodeid, stored_ring_seq)
+        self.ring_id = RingId(self.nodeid, stored_ring_seq)
         """The ID of the newest ring that this node has committed to, even if that ring isn't operational yet."""
         self.old_ring_id = RingId(0, 0)
         """The ID of the last operational ring, whose messages a recovery resends."""
@@ -95,7 +100,8 @@ class TotemInstance:
         self.datagrams_waiting = 0
         """The number of packets that wait in the socket behind the current one. The caller sets it."""
 
-        # Ordering
+    def _set_up_ordering(self) -> None:
+        config = self.config
         self.aru = config.seqno_start_msg
         """The sequence number up to which this node has received all messages ("all received up to")."""
         self.high_seq_received = config.seqno_start_msg
@@ -120,9 +126,6 @@ class TotemInstance:
         """The stored messages of the new ring during RECOVERY, which encapsulate messages of old rings."""
         self.delivered_early: set[tuple[RingId, int]] = set()
         """The messages that were delivered ahead of a gap. It stays empty unless the `total_order` rule is off."""
-
-        self._set_up_token()
-        self._set_up_send_side()
 
     def _set_up_token(self) -> None:
         self.token_seq = (self.config.seqno_start_token - 1) & U32_MASK

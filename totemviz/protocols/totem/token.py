@@ -264,7 +264,7 @@ def _request_missing(
     """
     if node.aru == token.seq:
         return (), ()
-    config = node.config
+    is_delayed = node.config.quirks.delays_retransmit_request
     queue = node.get_active_sort_queue()
     entries = list(token.rtr)
     listed = {seq for _, seq in entries}
@@ -279,9 +279,9 @@ def _request_missing(
             continue
         count = queue.record_miss(seq)
         # The token can overtake a message, so a request has to wait a few visits.
-        if count < config.miss_count_const and config.quirks.delays_retransmit_request:
+        if count < node.config.miss_count_const and is_delayed:
             missing.append((seq, count))
-        elif seq not in listed and config.rules.retransmit_list:
+        elif seq not in listed and node.config.rules.retransmit_list:
             entries.append((node.ring_id, seq))
             requested.append(seq)
     token.rtr = tuple(entries)

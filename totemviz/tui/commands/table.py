@@ -161,7 +161,7 @@ COMMANDS = (
         Command("tab.source", "Show the source code", "show('source')", description="The code behind this step"),
         Command(
             "source.beside",
-            "Show or hide the code beside the ring",
+            "Show or hide the code beside the cluster",
             "toggle('wants_source')",
             description="Needs 170 columns",
         ),

@@ -8,7 +8,7 @@ from textual.reactive import var
 from textual.widget import Widget
 from textual.widgets import ContentSwitcher
 
-from totemviz.model.steps.layers import ALL_LAYERS, Layer
+from totemviz.model.steps.layers import ALL_LAYERS, Layer, Picture
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 from totemviz.views.drawing.context import RenderContext
@@ -16,15 +16,16 @@ from totemviz.views.drawing.palette import Palette
 from totemviz.views.names import Page
 
 if TYPE_CHECKING:
-    from totemviz.tui.pages.details.source_code_page import SourceCodePage
+    from totemviz.tui.pages.details.source_code_page import SourcePanel
     from totemviz.tui.pages.sequence import SequenceDiagramView
     from totemviz.tui.pages.timeline import TimelineView
 
 SOURCE_WIDTH = 90
-"""The width, in columns, of the source code panel beside the ring."""
+"""The width, in columns, of the source code panel beside the Cluster view."""
 
-MIN_RING_WIDTH = 80
-RING_WIDTH_PER_NODE = 15
+MIN_PICTURE_WIDTH = 80
+WIDTH_PER_NODE = {Picture.RING: 15, Picture.CARDS: 26}
+"""The columns that each node keeps beside the source code panel."""
 
 
 def _create_timeline(*, explains: bool = False) -> TimelineView:
@@ -77,7 +78,7 @@ class ViewSwitcher(ContentSwitcher):
         view = _create_view(Page.CLUSTER)
         view.id = _get_view_id(Page.CLUSTER)
         super().__init__(view, initial=view.id)
-        self.source: SourceCodePage | None = None
+        self.source: SourcePanel | None = None
 
     @property
     def timeline(self) -> TimelineView | None:
@@ -119,18 +120,18 @@ class ViewSwitcher(ContentSwitcher):
             view.palette = palette
             view.render_context = context
 
-    def show_source(self, context: RenderContext, palette: Palette, *, is_wanted: bool) -> None:
+    def show_source(self, context: RenderContext, palette: Palette, picture: Picture, *, is_wanted: bool) -> None:
         """Show the source code panel beside the Cluster view if the panel is enabled and fits. Otherwise, hide it."""
-        ring_width = max(MIN_RING_WIDTH, RING_WIDTH_PER_NODE * len(context.state.nodes))
-        has_room = self.is_mounted and self.app.size.width >= ring_width + SOURCE_WIDTH
+        picture_width = max(MIN_PICTURE_WIDTH, WIDTH_PER_NODE[picture] * len(context.state.nodes))
+        has_room = self.is_mounted and self.app.size.width >= picture_width + SOURCE_WIDTH
         if not (is_wanted and has_room and self.page is Page.CLUSTER):
             if self.source is not None:
                 self.source.display = False
             return
         if self.source is None:
-            from totemviz.tui.pages.details.source_code_page import SourceCodePage
+            from totemviz.tui.pages.details.source_code_page import SourcePanel
 
-            self.source = SourceCodePage(id="source-beside")
+            self.source = SourcePanel(id="source-beside")
             self.source.styles.width = SOURCE_WIDTH
             self.mount(self.source)
         self.source.display = True

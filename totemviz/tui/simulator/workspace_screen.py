@@ -16,7 +16,7 @@ from textual.screen import Screen
 from textual.widgets import Input, Static
 
 from totemviz.events.events import Event
-from totemviz.model.steps.layers import ALL_LAYERS, PICTURE_LAYERS, Layer, Picture, resolve_layers
+from totemviz.model.steps.layers import ALL_LAYERS, PICTURE_LAYERS, Layer, resolve_layers
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.stages import VISIT_STAGE_TYPES
 from totemviz.session.session import Session
@@ -81,7 +81,7 @@ class WorkspaceScreen(Screen[None]):
     """The ID of the node that dialogs and the Details view refer to, or 0 for none."""
 
     wants_source = var(True, init=False)
-    """Whether a wide terminal shows the source code beside the ring."""
+    """Whether a wide terminal shows the source code beside the Cluster view."""
 
     event_filter: var[Callable[[Event], bool] | None] = var(None, init=False)
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
@@ -295,8 +295,8 @@ class WorkspaceScreen(Screen[None]):
         self._update_comparison()
         layers = revealed if context.in_lesson else PICTURE_LAYERS[workspace.picture]
         self.views.show(context, self.palette, layers, time.monotonic() if context.playing else 0.0)
-        shows_ring = workspace.picture is Picture.RING and not context.in_lesson
-        self.views.show_source(context, self.palette, is_wanted=shows_ring and self.wants_source)
+        wants_source = self.wants_source and not context.in_lesson
+        self.views.show_source(context, self.palette, workspace.picture, is_wanted=wants_source)
         self.footer.hints = self._choose_key_hints(context)
 
     def _update_comparison(self) -> None:

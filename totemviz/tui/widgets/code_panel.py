@@ -46,6 +46,8 @@ class CodePanel(ScrollingPage):
 
 def _choose_top_row(listing: Listing, rows: list[Row], height: int) -> int:
     """Return the first row to show, so that the faulty line is visible, or else the last line that ran."""
+    if listing.starts_at_end:
+        return len(rows) - height
     line = listing.faulty_line or max(listing.executed_lines, default=-1)
     last = max((index for index, row in enumerate(rows) if row.number == line), default=0)
     return last + 1 - height

@@ -1,0 +1,171 @@
+"""Looks up the function that decides the current step, and the event that has its values."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from itertools import takewhile
+from typing import NamedTuple
+
+from totemviz.events import events as ev
+from totemviz.events.events import Event
+from totemviz.events.status import State
+from totemviz.model.state.spans import Span
+from totemviz.model.steps.resync import ResyncStage, find_resync_stage
+from totemviz.model.steps.step import StepKind
+from totemviz.protocols.corosync.effects import QuorumChanged
+from totemviz.protocols.pmxcfs import effects as pmxcfs
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.states import GATHER, RECOVERY, TOKEN_LOSS_REASONS, GatherReason
+from totemviz.units import MS
+from totemviz.views.drawing.context import RenderContext
+from totemviz.views.listing import Listing, Value, read_function
+from totemviz.views.source import functions
+from totemviz.views.source.functions import BY_CASE, Case, Function
+from totemviz.views.source.values import get_incoming_token, list_event_values, list_resync_values
+
+_MAX_FORMATION_NS = 200 * MS
+"""How soon a new membership must follow a consensus timeout to count as its result."""
+
+_TIMEOUTS_BEHIND_STATES: dict[State, Container[int]] = {
+    State.TOKEN_TIMEOUT: TOKEN_LOSS_REASONS,
+    State.REMOVED: {GatherReason.CONSENSUS_TIMEOUT},
+    State.SEPARATED: {GatherReason.CONSENSUS_TIMEOUT},
+}
+
+_EVENTS_BEHIND_STATES: dict[State, type] = {
+    State.MESSAGE_RESENT: totem.RetransmitChecked,
+    State.REMOVED: totem.MembershipInstalled,
+    State.SEPARATED: totem.MembershipInstalled,
+    State.JOINED: totem.MembershipInstalled,
+    State.NO_QUORUM: QuorumChanged,
+    State.AWAITING_QUORUM: QuorumChanged,
+    State.QUORUM_FORCED: QuorumChanged,
+    State.CAUGHT_UP: pmxcfs.ChangeCommitted,
+    State.LOCK_EXPIRED: pmxcfs.LockExpired,
+    State.WATCHDOG_EXPIRED: ev.WatchdogExpired,
+    State.FSYNC_STALLED: ev.FsyncStarted,
+    State.FENCED: ev.NodeFenced,
+}
+
+_EVENTS_BEHIND_PACKETS: dict[str, type] = {"memb_join": totem.StateEntered, "orf_token": totem.TokenReleased}
+
+
+class Decision(NamedTuple):
+    """The function that decides a step, or None if there is no such function, and the values of the step."""
+
+    function: Function | None = None
+    values: tuple[Value, ...] = ()
+
+
+def create_listing(context: RenderContext) -> Listing | None:
+    """Return the code and the values for the cursor's position, or None if no function decides what happens there."""
+    function, values = find_decision(context)
+    if function is None:
+        return None
+    note = function.__module__.replace(".", "/") + ".py"
+    if context.is_recording:
+        note += " (equivalent of the real code)"
+    return Listing(function.__qualname__, (read_function(function),), note, values, starts_at_end=True)
+
+
+def find_decision(context: RenderContext) -> Decision:
+    """Return what decides the current step or, between two steps, the event at the cursor."""
+    state = context.state
+    step = context.step
+    event = state.last_event
+    if step is None and context.is_time_lapse:  # The stages change too quickly for the user to read their code.
+        return Decision() if state.spans.list_problems(context.now_ns) else Decision(BY_CASE[Case.WHOLE_VISIT])
+    kind = StepKind.EVENT if step is None else step.kind
+    if event is None or kind in (StepKind.OUTCOME, StepKind.LATE_TOKEN):
+        return Decision()
+    if step is not None and step.spans:
+        return _explain_span(context, step.spans[0], kind)
+    if kind is StepKind.SYNC and (stage := find_resync_stage(state)):
+        return Decision(functions.BY_RESYNC_STAGE[stage], list_resync_values(state, event))
+    if kind in functions.BY_STEP_KIND:
+        return Decision(functions.BY_STEP_KIND[kind], list_event_values(state, event))
+    if isinstance(event.body, ev.DatagramSent):  # A step waits until the packet is visible.
+        event = _find_origin(context, event, _EVENTS_BEHIND_PACKETS.get(event.body.kind))
+    return Decision(_choose_function(context, event), list_event_values(state, event))
+
+
+def _explain_span(context: RenderContext, span: Span, kind: StepKind) -> Decision:
+    is_end = kind is StepKind.ENDS
+    report = context.timeline[span.end_id if is_end else span.id]
+    event = _find_origin(context, report, _EVENTS_BEHIND_STATES.get(span.state))
+    if is_end:
+        function = functions.BY_ENDED_STATE.get(span.state)
+    elif span.state in _TIMEOUTS_BEHIND_STATES and (timeout := _find_timeout(context, span)):
+        event = timeout
+        function = _choose_function(context, timeout)
+    elif context.is_recording:
+        function = functions.BY_STATE.get(span.state) or _choose_function(context, event)
+    elif span.state is State.COROSYNC_BLOCKED and span.status.peers:
+        function = BY_CASE[Case.SHARED_THREAD]
+    else:
+        function = functions.BY_SIMULATED_STATE.get(span.state) or _choose_function(context, event)
+    return Decision(function, list_event_values(context.state, event))
+
+
+def _find_timeout(context: RenderContext, span: Span) -> Event | None:
+    """Return the timeout that has just led to a span, or None if there was none, as after a clean shutdown."""
+    since_ns = span.start_ns - _MAX_FORMATION_NS
+    for event in takewhile(lambda other: other.time_ns >= since_ns, context.timeline.iter_before(span.id)):
+        match event.body:
+            case totem.StateEntered(reason=reason, failed=failed) if reason in _TIMEOUTS_BEHIND_STATES[span.state]:
+                if span.node in (event.node, *failed):
+                    return event
+    return None
+
+
+def _find_origin(context: RenderContext, event: Event, body_type: type | None) -> Event:
+    """Return the latest event of a type that precedes `event` in the same instant, or else `event` itself."""
+    instant = takewhile(lambda other: other.time_ns == event.time_ns, context.timeline.iter_before(event.id))
+    matches = [other for other in instant if type(other.body) is body_type]
+    # Another node counts only if the event's own node has no match, as when that node is removed.
+    return max(matches, key=lambda other: other.node == event.node, default=event)
+
+
+def _choose_function(context: RenderContext, event: Event) -> Function | None:
+    if case := _find_case(context, event):
+        return BY_CASE[case]
+    match event.body:
+        case totem.StateEntered(state=phase) if phase != GATHER:
+            return functions.BY_PHASE[phase]
+        case totem.StateEntered(reason=GatherReason.TOKEN_LOST_RECOVERY) if _follows_packet(context, event):
+            return functions.BY_GATHER_REASON[GatherReason.JOIN_RECOVERY]  # Corosync logs both reasons for a join.
+        case totem.StateEntered(reason=reason):
+            return functions.BY_GATHER_REASON.get(reason)
+        case pmxcfs.ChangeCommitted(rows=[_, *_]):
+            return functions.BY_RESYNC_STAGE[ResyncStage.ADOPTED]
+        case ev.DatagramSent(kind="mcast") if message := context.state.multicasts.find_by_event(event.id):
+            is_resent = len(message.send_event_ids) > 1
+            return BY_CASE[Case.RESEND] if is_resent else functions.BY_EVENT[totem.MessagesMulticast]
+    return functions.BY_EVENT.get(type(event.body))
+
+
+def _follows_packet(context: RenderContext, event: Event) -> bool:
+    """Return whether an event is the reaction to a packet rather than to a timer."""
+    packet = _find_origin(context, event, ev.DatagramReceived)
+    timer = _find_origin(context, event, ev.TimerExpired)
+    return packet is not event and not packet.id < timer.id < event.id
+
+
+def _find_case(context: RenderContext, event: Event) -> Case | None:
+    state = context.state
+    match event.body:
+        case totem.RetransmitChecked() as check if check.resent:
+            return Case.RESEND
+        case totem.RetransmitChecked() as check if check.requested or check.missing:
+            return Case.REQUEST
+        case totem.TokenPassed() as passed if passed.aru_addr or passed.aru != get_incoming_token(state, passed).aru:
+            return Case.ARU_UPDATE
+        case totem.TokenReleased(reason=totem.RETRANSMIT_TIMEOUT):
+            return Case.TOKEN_RESEND
+        case totem.MessagesMulticast() | ev.DatagramSent(kind="mcast") if state.nodes[event.node].state == RECOVERY:
+            return Case.RECOVERY_RESEND
+        case ev.WriteFinished(result=int(result)) if result >= 0:
+            return Case.WRITE_CONFIRMED
+        case ev.WatchdogExpired(silent_s=silent_s) if silent_s > 0:
+            return Case.SILENT_HA_DAEMON
+    return None

@@ -1,0 +1,152 @@
+"""The tables of the functions that decide steps.
+
+A step that isn't listed has no rule behind it, as with the user's action or a lost packet, or can have several. Each
+function must fit the source panel. The functions are only displayed and never called, so private ones are listed too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import Enum, auto
+from typing import TypeAlias
+
+from totemviz.events import events as ev
+from totemviz.events.status import State
+from totemviz.model.steps.resync import ResyncStage
+from totemviz.model.steps.step import StepKind
+from totemviz.protocols.corosync.votequorum import Votequorum
+from totemviz.protocols.ha import service_transitions
+from totemviz.protocols.ha.daemon_base import HaDaemon
+from totemviz.protocols.ha.node_status import NodeStatusTracker
+from totemviz.protocols.ha.watchdog_mux import WatchdogMux
+from totemviz.protocols.pmxcfs import effects as pmxcfs
+from totemviz.protocols.pmxcfs.database import Database
+from totemviz.protocols.pmxcfs.dcdb import Dcdb, select_leader
+from totemviz.protocols.pmxcfs.dfsm import Dfsm
+from totemviz.protocols.pmxcfs.lock_timeouts import LockTimers
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem import membership, ordering, recovery, token
+from totemviz.protocols.totem.state_machine import TotemStateMachine
+from totemviz.protocols.totem.states import GatherReason, MembershipState
+from totemviz.sim.host.disk_io import HostStorage
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.host.watchdog import WatchdogDevice
+from totemviz.sim.storage.disk import Disk
+
+Function: TypeAlias = Callable[..., object]
+
+
+class Case(Enum):
+    """A situation that the type of an event doesn't identify by itself."""
+
+    WHOLE_VISIT = auto()
+    REQUEST = auto()
+    RESEND = auto()
+    ARU_UPDATE = auto()
+    TOKEN_RESEND = auto()
+    RECOVERY_RESEND = auto()
+    WRITE_CONFIRMED = auto()
+    SHARED_THREAD = auto()
+    SILENT_HA_DAEMON = auto()
+
+
+_THREADS: Function = vars(HostModel)["threads"].fget
+
+BY_STEP_KIND: dict[StepKind, Function] = {
+    StepKind.ARRIVAL: ordering.deliver_messages,
+    StepKind.UNAFFECTED_TOKEN: _THREADS,
+}
+
+BY_EVENT: dict[type, Function] = {
+    totem.MessageSubmitted: TotemStateMachine.submit,
+    totem.TokenReceived: token.receive,
+    totem.RetransmitChecked: token.check_retransmits,
+    totem.MessagesMulticast: token.multicast,
+    totem.TokenPassed: token.update_and_pass,
+    totem.PacketDelivered: ordering.deliver_messages,
+    totem.MembershipInstalled: recovery._switch_membership,
+    pmxcfs.ChangeQueued: Dfsm._send_change,
+    pmxcfs.ChangeApplied: Dcdb.apply_operation,
+    pmxcfs.ChangeCommitted: Database.write,
+    ev.FsyncStarted: HostStorage._fsync,
+    ev.FsyncFinished: HostStorage._fsync,
+}
+
+BY_CASE: dict[Case, Function] = {
+    Case.WHOLE_VISIT: token.handle_token,
+    Case.REQUEST: token._request_missing,
+    Case.RESEND: token._resend_requested,
+    Case.ARU_UPDATE: token._update_aru,
+    Case.TOKEN_RESEND: token.retransmit_token,
+    Case.RECOVERY_RESEND: recovery._queue_old_messages,
+    Case.WRITE_CONFIRMED: Dfsm._apply,
+    Case.SHARED_THREAD: _THREADS,
+    Case.SILENT_HA_DAEMON: WatchdogMux._check_client,
+}
+
+BY_GATHER_REASON: dict[int, Function] = {
+    GatherReason.CONSENSUS_TIMEOUT: membership.handle_consensus_timeout,
+    GatherReason.TOKEN_LOST_OPERATIONAL: membership.handle_token_loss_in_operational,
+    GatherReason.CONSENSUS_EXPIRED: membership.handle_token_loss_in_gather,
+    GatherReason.TOKEN_LOST_COMMIT: membership.handle_token_loss_in_commit,
+    GatherReason.TOKEN_LOST_RECOVERY: membership.handle_token_loss_in_recovery,
+    GatherReason.FAILED_TO_RECEIVE: token._check_aru_progress,
+    GatherReason.FOREIGN_MESSAGE_OPERATIONAL: membership.handle_foreign_message_in_operational,
+    GatherReason.FOREIGN_MESSAGE_GATHER: membership.handle_foreign_message_in_gather,
+    GatherReason.MERGE_OPERATIONAL: membership.handle_foreign_message_in_operational,
+    GatherReason.MERGE_GATHER: membership.handle_foreign_message_in_gather,
+    GatherReason.MERGE_JOIN: membership.process_join,
+    GatherReason.JOIN_OPERATIONAL: membership.handle_join_in_operational,
+    GatherReason.JOIN_COMMIT: membership.handle_join_in_commit,
+    GatherReason.JOIN_RECOVERY: membership.handle_join_in_recovery,
+}
+
+BY_PHASE: dict[MembershipState, Function] = {
+    MembershipState.COMMIT: membership._record_agreement,
+    MembershipState.RECOVERY: recovery._plan_recovery,
+    MembershipState.OPERATIONAL: recovery._switch_membership,
+}
+
+BY_RESYNC_STAGE: dict[ResyncStage, Function] = {
+    ResyncStage.COMPARED: Dfsm._handle_sync_start,
+    ResyncStage.LEADER_CHOSEN: select_leader,
+    ResyncStage.SENT: Dcdb._send_updates,
+    ResyncStage.ADOPTED: Dcdb.commit,
+}
+
+BY_STATE: dict[State, Function] = {
+    State.TOKEN_RESENT: token.retransmit_token,
+    State.MESSAGE_RESENT: token._resend_requested,
+    State.WRITE_RECOVERED: recovery._queue_old_messages,
+    State.REMOVED: recovery._switch_membership,
+    State.SEPARATED: recovery._switch_membership,
+    State.JOINED: recovery._switch_membership,
+    State.NO_QUORUM: Votequorum._update_quorate,
+    State.AWAITING_QUORUM: Votequorum._update_quorate,
+    State.QUORUM_FORCED: Votequorum._update_quorate,
+    State.PMXCFS_SYNCING: Dfsm._on_normal,
+    State.CAUGHT_UP: Dcdb.commit,
+    State.TREE_REPLACED: select_leader,
+    State.LOCK_LOST: HaDaemon.acquire_lock,
+    State.WATCHDOG_OVERDUE: HaDaemon.acquire_lock,
+    State.AWAITING_LOCK: NodeStatusTracker.fence,
+    State.GUEST_REASSIGNED: service_transitions._next_state_recovery,
+}
+
+BY_SIMULATED_STATE: dict[State, Function] = {
+    **BY_STATE,
+    State.FSYNC_STALLED: HostStorage._fsync,
+    State.PMXCFS_BLOCKED: Disk.start_io,
+    State.COROSYNC_BLOCKED: HostStorage._store_ring_id,
+    State.LOCK_EXPIRED: LockTimers.check_expired,
+    State.FENCED: WatchdogDevice._check_timeout,
+}
+"""Adds the states whose exact cause only a simulation knows. In a recording, the function would be a guess."""
+
+BY_ENDED_STATE: dict[State, Function] = {
+    State.REMOVED: recovery._switch_membership,
+    State.SEPARATED: recovery._switch_membership,
+    State.NO_QUORUM: Votequorum._update_quorate,
+    State.AWAITING_QUORUM: Votequorum._update_quorate,
+    State.LOCK_LOST: HaDaemon.acquire_lock,
+}

@@ -1,0 +1,161 @@
+"""The values below the code, which are named as in the code where possible.
+
+A value that a recording doesn't show is left out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Any, NamedTuple, TypeAlias
+
+from totemviz.events import events as ev
+from totemviz.events.events import UNKNOWN, Event
+from totemviz.formatting import format_duration
+from totemviz.model.narration.formatting import format_node, get_miss_count, list_node_labels
+from totemviz.model.state.cluster import ClusterState
+from totemviz.protocols.corosync.effects import QuorumChanged
+from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
+from totemviz.protocols.pmxcfs import effects as pmxcfs
+from totemviz.protocols.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
+from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem.states import GATHER, RECOVERY
+from totemviz.sim.host.watchdog import TIMEOUT_NS
+from totemviz.views.listing import Value
+
+_Fields: TypeAlias = dict[str, object]
+
+
+class _Change(NamedTuple):
+    old: object
+    new: object
+
+
+def list_event_values(state: ClusterState, event: Event) -> tuple[Value, ...]:
+    """Return the node and the known values of an event at or shortly before the cursor, or () if it has no values."""
+    body = event.body
+    if type(body) in _READERS:
+        fields = _READERS[type(body)](state, event, body)
+    else:
+        fields = {name: getattr(body, field) for name, field in _FIELD_NAMES.get(type(body), {}).items()}
+    if not state.is_recorded:
+        fields |= _CONSTANTS.get(type(body), {})
+    values = _format_fields(fields)
+    return (Value("node", format_node(state, event.node)), *values) if values else ()
+
+
+def list_resync_values(state: ClusterState, event: Event) -> tuple[Value, ...]:
+    """Return the versions that the nodes have announced in the resync that `event` belongs to."""
+    sync = state.find_file_sync(event.node, state.time_ns)
+    assert sync is not None
+    trees = sorted(sync.versions.items())
+    return _format_fields({f"version on {format_node(state, nodeid)}": tree.version for nodeid, tree in trees})
+
+
+def get_incoming_token(state: ClusterState, passed: totem.TokenPassed) -> totem.TokenReceived | totem.TokenPassed:
+    """Return the token with which the visit that `passed` ends began, or `passed` if its arrival wasn't captured."""
+    visit = state.visit
+    return visit.received if visit and visit.received and visit.passed == passed else passed
+
+
+def _format_fields(fields: _Fields) -> tuple[Value, ...]:
+    values = []
+    for name, field in fields.items():
+        old, new = field if isinstance(field, _Change) else (field, field)
+        if new != UNKNOWN:
+            values.append(Value(name, str(new), "" if old == new else str(old)))
+    return tuple(values)
+
+
+def _format_nodes(state: ClusterState, nodeids: Iterable[int]) -> str:
+    return f"[{', '.join(list_node_labels(state, sorted(nodeids)))}]"
+
+
+def _read_check(state: ClusterState, event: Event, check: totem.RetransmitChecked) -> _Fields:
+    fields: _Fields = {"resent": list(check.resent), "requested": list(check.requested)}
+    visit = state.visit
+    if visit and visit.received and (visit.node, visit.started_ns) == (event.node, event.time_ns):
+        token = visit.received
+        rtr = _Change(list(token.rtr), list(visit.apply_stages(token).rtr))
+        fields = {"token.rtr": rtr, "token.seq": token.seq, "node.aru": token.my_aru}
+    if check.missing and not state.is_recorded:
+        fields |= {"missing": list(check.missing), "miss_count_const": get_miss_count(state)}
+    return fields
+
+
+def _read_multicast(state: ClusterState, event: Event, sent: totem.MessagesMulticast) -> _Fields:
+    node = state.nodes[event.node]
+    if node.state == RECOVERY:
+        return {"resent": list(state.multicasts.list_recovery_resends(event.node, node.ring_id))}
+    seq = sent.first_seq - 1
+    return {"count": sent.count, "token.seq": _Change(seq, seq + sent.count), "len(queue)": sent.queued}
+
+
+def _read_pass(state: ClusterState, event: Event, passed: totem.TokenPassed) -> _Fields:
+    incoming = get_incoming_token(state, passed)
+    owners = (token.aru_addr and format_node(state, token.aru_addr) for token in (incoming, passed))
+    return {
+        "node.aru": UNKNOWN if state.is_recorded else passed.my_aru,
+        "token.seq": passed.seq,
+        "token.aru": _Change(incoming.aru, passed.aru),
+        "token.aru_addr": _Change(*owners),
+    }
+
+
+def _read_phase(state: ClusterState, event: Event, entered: totem.StateEntered) -> _Fields:
+    if not entered.proc:  # A log doesn't have the lists.
+        return {}
+    if entered.state != GATHER:
+        return {"ring_id": entered.ring_id, "candidates": _format_nodes(state, {*entered.proc} - {*entered.failed})}
+    return {
+        "node.proc": _format_nodes(state, entered.proc),
+        "node.failed": _format_nodes(state, entered.failed),
+        "token_ms": state.get_timeout_ms(event.node, "token") or UNKNOWN,
+        "consensus_ms": state.get_timeout_ms(event.node, "consensus") or UNKNOWN,
+    }
+
+
+def _read_membership(state: ClusterState, event: Event, installed: totem.MembershipInstalled) -> _Fields:
+    if state.is_recorded:  # The lists might be inferred from earlier memberships.
+        return {"ring_id": installed.ring_id if installed.ring_id.seq > 0 else UNKNOWN}
+    return {
+        "ring_id": installed.ring_id,
+        "node.members": _format_nodes(state, installed.members),
+        "left": _format_nodes(state, installed.left),
+        "joined": _format_nodes(state, installed.joined),
+    }
+
+
+def _read_quorum(state: ClusterState, event: Event, change: QuorumChanged) -> _Fields:
+    return {} if event.inferred else {"total": change.votes, "self.quorum": change.quorum, "quorate": change.quorate}
+
+
+_READERS: dict[type, Callable[[ClusterState, Event, Any], _Fields]] = {
+    totem.RetransmitChecked: _read_check,
+    totem.MessagesMulticast: _read_multicast,
+    totem.TokenPassed: _read_pass,
+    totem.StateEntered: _read_phase,
+    totem.MembershipInstalled: _read_membership,
+    QuorumChanged: _read_quorum,
+}
+
+_FIELD_NAMES: dict[type, dict[str, str]] = {
+    totem.TokenReceived: {"token.seq": "seq", "token.aru": "aru", "node.aru": "my_aru", "freed": "freed"},
+    totem.TokenReleased: {"reason": "reason", "token_seq": "token_seq"},
+    totem.MessageSubmitted: {"length": "length"},
+    totem.PacketDelivered: {"seq": "seq"},
+    pmxcfs.ChangeQueued: {"call.operation": "operation", "call.path": "path", "count": "count"},
+    pmxcfs.ChangeApplied: {"operation": "operation", "path": "path", "memdb.version": "version"},
+    pmxcfs.ChangeCommitted: {"version": "version"},
+    pmxcfs.LockExpired: {"path": "path", "now_s - timer.since_s": "age_s"},
+    ev.FsyncStarted: {"process": "process", "io.file": "file"},
+    ev.FsyncFinished: {"process": "process", "io.file": "file", "took_ns": "took_ns"},
+    ev.WriteFinished: {"result": "result"},
+    ev.WatchdogExpired: {"silent_s": "silent_s"},
+}
+"""For events whose fields are shown unchanged, the event's field for each name in the code."""
+
+_CONSTANTS: dict[type, _Fields] = {
+    pmxcfs.LockExpired: {"LOCK_TIMEOUT_S": LOCK_TIMEOUT_S},
+    ev.WatchdogExpired: {"CLIENT_TIMEOUT_S": CLIENT_TIMEOUT_S},
+    ev.NodeFenced: {"TIMEOUT_NS": format_duration(TIMEOUT_NS)},
+}
