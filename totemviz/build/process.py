@@ -48,7 +48,7 @@ async def _start_child() -> Process:
     search_path = filter(None, (str(Path(totemviz.__file__).parent.parent), os.environ.get("PYTHONPATH")))
     # With a fixed hash seed, the order of the learner's sets is the same in every run.
     environment = os.environ | {"PYTHONHASHSEED": "0", "PYTHONPATH": os.pathsep.join(search_path)}
-    # Without -P, a file in the current directory, such as random.py, could be imported.
+    # Without -P, a file in the current directory could replace a standard module.
     command = sys.executable, "-P", "-m", "totemviz.build.child"
     return await asyncio.create_subprocess_exec(
         *command,

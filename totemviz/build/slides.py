@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import ast
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import NamedTuple
 
 import msgspec
@@ -16,14 +17,21 @@ from totemviz.events.status import State
 from totemviz.events.timeline import Timeline
 from totemviz.model.steps.layers import Layer, resolve_layers
 from totemviz.model.steps.step import Moment, Step
-from totemviz.protocols.totem import token
+from totemviz.protocols.totem import ordering, token
 from totemviz.session.session import Session
 from totemviz.session.stepper import Stepper
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.listing import Excerpt, Listing, Value, read_function
+from totemviz.views.source.functions import BY_CASE, Case, Function
 
 _CONTEXT_LINES = 8
-_OUR_STAGES = (token.receive, token.check_retransmits, token.multicast, token.update_and_pass)
+_OUR_STAGES: tuple[tuple[Function, ...], ...] = (
+    (ordering.free_messages, token.receive),
+    (BY_CASE[Case.REQUEST], BY_CASE[Case.RESEND]),
+    (token.multicast,),
+    (BY_CASE[Case.ARU_UPDATE], token.update_and_pass),
+)
+"""Our functions for each of `STAGES`, beginning with the one that is most like the learner's."""
 
 FINALE_LAYERS = resolve_layers(["client", "disk", "messages", "seq", "sync"])
 """The cards have no stages, because their labels would explain the built-in code."""
@@ -176,6 +184,16 @@ def _iter_comparisons(file: SourceFile) -> Iterator[Slide]:
         yield Slide(
             f"Compare your stage {number} with ours, which follows corosync.",
             code=Listing(f"Yours: {file.name}", file.quote(function)),
-            other_code=Listing("Ours: token.py", (read_function(ours),)),
+            other_code=Listing("Ours", tuple(chain.from_iterable(map(_quote_without_docstring, ours)))),
             text=FINALE_TEXTS.additions[function],
         )
+
+
+def _quote_without_docstring(function: Function) -> tuple[Excerpt, Excerpt]:
+    """Return the signature and the body of one of our functions. Its docstring would fill a small panel."""
+    code, first_line = read_function(function)
+    docstring = next(each for each in ast.walk(ast.parse(code)) if isinstance(each, ast.Expr))
+    end = docstring.end_lineno or docstring.lineno
+    lines = code.split("\n")
+    signature = Excerpt("\n".join(lines[: docstring.lineno - 1]), first_line)
+    return signature, Excerpt("\n".join(lines[end:]), first_line + end)
