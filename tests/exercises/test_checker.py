@@ -42,7 +42,7 @@ def test_wrong_answer_fails_with_a_short_run(name: str) -> None:
     assert sample.says in run.mistake.text
     assert ["", *sample.source.split("\n")][run.mistake.line].strip() == sample.marks
     assert run.frames[-1].lines
-    assert len(run.frames) <= 35
+    assert len(run.frames) <= (45 if len(run.attack.sends) > 20 else 35)
 
 
 @pytest.mark.slow

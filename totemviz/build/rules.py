@@ -144,9 +144,10 @@ class Referee:
 
     def _iter_message_duties(self) -> Iterator[Duty]:
         for name, member in self._members.items():
-            if member.unsent:
+            # Flow control and safe delivery are valid reasons to wait for a node that lacks a message.
+            if member.unsent and not self._lacking:
                 yield Duty(name, "multicast", f"{name} doesn't send its queued message.", self._send_counts[name])
-            if (seq := member.delivered_seq + 1) in member.undelivered:
+            if (seq := member.delivered_seq + 1) in member.undelivered and seq not in self._lacking:
                 yield Duty(name, "on_message", f"{name} has received message {seq}, but doesn't deliver it.")
             if self._exercise >= RESEND and (gap := self._find_gap(name)):
                 yield self._describe_gap(name, gap)
