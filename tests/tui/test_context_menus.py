@@ -266,3 +266,29 @@ async def test_node_menu_has_the_faults_if_a_lesson_leaves_the_choice_to_the_lea
         await click(user, Selection(3))
         await user.press("down", "down", "enter")
         assert [(type(each), each.node) for each in list_actions(user)][-1] == (do.StallDisk, 3)
+
+
+async def test_token_of_a_single_node_cannot_be_dropped() -> None:
+    async with drive(TotemvizApp(session := started(Scenario(cluster=ClusterSpec(nodes=1)))), (80, 24)) as user:
+        await user.press("d", "enter")
+        assert not session.world.applied
+
+
+async def test_menu_leaves_the_headline_visible() -> None:
+    async with drive(TotemvizApp(started(Scenario(cluster=ClusterSpec(nodes=5)))), (80, 24)) as user:
+        picture = user.simulator.query_one(ClusterView).region
+        await user.press("x")
+        for _ in user.workspace.nodes:
+            assert user.app.screen.query_one(".box").region.y >= picture.y
+            await user.press("tab")
+
+
+async def test_click_in_the_row_above_or_below_a_packet_selects_it() -> None:
+    async with drive(TotemvizApp(multicast_from_a()), (50, 40)) as user:
+        view = user.simulator.query_one(ClusterView)
+        packet = list_visible_packets(view.canvas)[1]
+        x, y = locate(user, packet).offset
+        for row in y - 1, y + 1:
+            await user.click(x, row)
+            assert view.selected_packet == packet
+            await user.press("escape")

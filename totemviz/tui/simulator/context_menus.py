@@ -144,7 +144,7 @@ class ContextMenuController:
             for each, region in locate_selections(self._view.canvas).items()
         }
         anchor = regions.get(selection, Region(*self._view.region.offset))
-        return Surroundings(anchor, [*filter(None, regions.values())])
+        return Surroundings(anchor, [*filter(None, regions.values())], self._view.region.y)
 
     # Nodes
 
@@ -208,6 +208,8 @@ class ContextMenuController:
 
     def _list_packet_entries(self, packet: InFlightPacket, heading: str, show_fields: Action) -> dict[str, Action]:
         inspect = {"Show its fields": show_fields}
+        if packet.source == packet.target:  # This packet doesn't cross the network.
+            return inspect
         cursor = self._workspace.session.cursor
         sent = packet.send_event_id
         if sent <= cursor.position and (sent, packet.target) not in cursor.state.packets_in_flight:

@@ -23,10 +23,12 @@ class Surroundings(NamedTuple):
     Attributes:
         anchor: The region beside which the menu opens.
         obstacles: The regions that the menu should cover as little as possible.
+        top: The first row below the headline. The menu opens higher only if it wouldn't fit otherwise.
     """
 
     anchor: Region
     obstacles: Sequence[Region]
+    top: int
 
     def measure_covered_share(self, place: Region) -> float:
         """Return the sum of the fractions of the obstacles that a menu in the region `place` would cover."""
@@ -83,7 +85,7 @@ class ContextMenu(Dialog[Action | None]):
         surroundings = self._locate()
         anchor = surroundings.anchor
         columns = anchor.right, anchor.x - width, anchor.x, anchor.right - width
-        rows = anchor.y - 1, anchor.bottom, anchor.y - height
+        rows = (max(y, surroundings.top) for y in (anchor.y - 1, anchor.bottom, anchor.y - height))
         places = (Region(x, y, width, height).translate_inside(self.app.size.region) for y in rows for x in columns)
         return min(places, key=lambda place: (place.overlaps(anchor), surroundings.measure_covered_share(place)))
 
