@@ -11,6 +11,7 @@ from tests.tui.lesson_player import finish_phase, open_lesson
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.disks import describe_verdict
 from totemviz.lessons.dials.experiment import Experiment
+from totemviz.lessons.dials.text import format_time_left
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.start_screen import StartScreen
@@ -102,3 +103,13 @@ async def test_lesson_continues_after_a_run_of_its_dial() -> None:
         await user.press("escape", "escape")
         assert user.workspace.lesson is lesson
         await finish_phase(user)
+
+
+def test_time_left_stays_in_its_column_on_a_phone() -> None:
+    experiment = Experiment(find_dial("fsync-stall"), run_count=1)
+    while chain := experiment.find_next_chain():
+        chain.advance()
+    picture = draw_dial(experiment, 40, 30)
+    column = picture.chains[0]
+    lines = [picture.canvas.get_text(y)[column.x : column.right] for y in column.line_range]
+    assert format_time_left(experiment.chain.next_limit) in "\n".join(lines)

@@ -96,7 +96,8 @@ class ChainPanel:
         line_count = max(len(self._dominoes), *map(len, self._chain.dial.chains.values()))
         limit = self._limit
         if limit is not None and inner.width < _MIN_WIDTH_WITH_TIMES:
-            self._canvas.put(inner.x, inner.y + line_count, f"▸ {format_margin(limit)}", self._limit_tone, bold=True)
+            margin = choose_fitting_wording(inner.width - len("▸ "), format_margin(limit), format_time_left(limit))
+            self._canvas.put(inner.x, inner.y + line_count, f"▸ {margin}", self._limit_tone, bold=True)
         rest = inner.shrink((line_count + 1, 0, 0, 0))
         self._draw_plot(rest.shrink((1, 0, 0, 0)) if rest.height > _MIN_PLOT_HEIGHT + 2 else rest)
 
