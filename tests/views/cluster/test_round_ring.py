@@ -11,6 +11,7 @@ import pytest
 
 from tests.model.state.test_multicasts import get_buffered_seqs
 from tests.recording.recordings import SHIPPED
+from tests.tui.sessions import started
 from tests.views.cluster.mechanism_situations import open_files
 from tests.views.cluster.situations import at, seek, simulate
 from totemviz.events.events import DatagramSent
@@ -22,7 +23,7 @@ from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVER
 from totemviz.session.session import Session
 from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
-from totemviz.sim.scenario import Scenario, build_cluster_conf
+from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
 from totemviz.units import MS, US
 from totemviz.views.cluster.highlight import MARKER
@@ -193,3 +194,10 @@ def test_capture_from_one_node_shows_its_gap_and_leaves_a_bystander_unknown():
     assert sender == [SlotStatus.DELIVERED] * 2
     assert bystander == [SlotStatus.UNKNOWN] * 2
     assert requester == [SlotStatus.MISSING, SlotStatus.HELD]
+
+
+@pytest.mark.parametrize(("nodes", "has_qdevice"), [(2, False), (2, True), (4, True)])
+def test_idle_ring_shows_whether_the_cluster_has_a_qdevice(nodes: int, has_qdevice: bool) -> None:
+    session = started(Scenario(cluster=ClusterSpec(nodes=nodes, qdevice=has_qdevice)))
+    for size in LARGE, SMALL:
+        assert any(hotspot.term == "QDevice" for hotspot in draw(session, size).hotspots) == has_qdevice

@@ -224,6 +224,8 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
         yield create_label("ring", Tone.TOKEN, "the ring might have more nodes", "members unknown", term="ring")
     elif not (is_split and votes):
         yield create_label("ring", Tone.TOKEN, "logical ring", "ring", term="ring")
+    if state.qdevice is not None and Layer.QUORUM not in layers:  # That layer draws the QDevice itself.
+        yield create_label("qdevice", Tone.DIM, "the QDevice is outside the ring", "QDevice outside", term="QDevice")
 
 
 def _label_window(state: ClusterState, ring: RingGroup, sent_count: int) -> Label:
