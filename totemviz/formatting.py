@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sized
 from datetime import UTC, datetime
 from textwrap import TextWrapper
 
-from totemviz.units import MS, SECOND, US
+from totemviz.units import MS, SECOND, US, Duration
 
 _NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
 
@@ -44,6 +44,12 @@ def format_duration(time_ns: int) -> str:
     if days:
         return f"{days} d {hours} h"
     return f"{hours} h {minutes} min" if hours else f"{minutes} min {seconds} s"
+
+
+def format_exact_duration(duration_ns: int) -> str:
+    """Format a duration without rounding it, such as `500 µs`, `1250 ms`, or `2 min`."""
+    count, unit = Duration(duration_ns).split()
+    return f"{count} {unit.replace('us', 'µs')}"
 
 
 def format_countdown(duration_ns: int) -> str:

@@ -40,11 +40,16 @@ class Duration(int):
         except OverflowError:
             raise ValueError(f"{text[:20]}… is too long. Use a duration such as 6s or 2min.") from None
 
-    def __str__(self) -> str:
+    def split(self) -> tuple[int, str]:
+        """Return the duration as a whole number of the largest possible unit, such as `(250, "ms")`."""
         for unit in ("h", "min", "s", "ms", "us"):
             if self and self % UNITS_NS[unit] == 0:
-                return f"{int(self) // UNITS_NS[unit]}{unit}"
-        return f"{int(self)}ns"
+                return int(self) // UNITS_NS[unit], unit
+        return int(self), "ns"
+
+    def __str__(self) -> str:
+        count, unit = self.split()
+        return f"{count}{unit}"
 
     __repr__ = __str__
 

@@ -12,9 +12,15 @@ import msgspec
 from totemviz.events.events import Intervened
 from totemviz.events.labels import DISK_FAULT_LABELS, PACKET_LABELS
 from totemviz.events.wordings import NodeFormatter
-from totemviz.formatting import format_clock_skew, format_count, format_duration, format_percent, join_with_and
+from totemviz.formatting import (
+    format_clock_skew,
+    format_count,
+    format_duration,
+    format_exact_duration,
+    format_percent,
+    join_with_and,
+)
 from totemviz.templating import TemplateEngine
-from totemviz.units import Duration
 
 
 class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -134,7 +140,7 @@ ENGINE = TemplateEngine(
         "clock_skew": format_clock_skew,
         "disk_fault": DISK_FAULT_LABELS.__getitem__,
         "duration": format_duration,
-        "exact_duration": Duration,
+        "exact_duration": format_exact_duration,
         "packet": PACKET_LABELS.__getitem__,
         "percent": format_percent,
         "quantity": format_count,
