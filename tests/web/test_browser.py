@@ -31,6 +31,8 @@ SWITCH_OUTAGE_LOG = TESTS / "session/explain/cases/log-switch-outage-two-fenced.
 MIN_TAP_SIZE_PX = 44
 MAX_STEPS = 25
 FREE_PLAY_SELECTOR = ".running:not(:has(#lesson > *)) #toolbar"
+RING_PART = re.compile(r"[\u2801-\u28ff]|pve\d|───")
+"""Matches the Braille dots of the loop, the name of a node, or its timeout bar."""
 
 USES_WEBGL_JS = """() => !document.querySelector(".xterm-rows") && [...document.querySelectorAll("#terminal canvas")]
     .some(canvas => canvas.getContext("webgl2")?.isContextLost() === false)"""
@@ -118,6 +120,41 @@ def test_lesson_can_be_read_before_python_has_loaded(site: Path) -> None:
         assert not page.is_visible("#preview")
 
 
+def test_menus_leave_the_ring_visible_on_a_small_phone(site: Path) -> None:
+    with open_site(site, (390, 664)) as user:
+        page = user.page
+        page.goto(".")
+        page.tap("text=Open the simulator")
+        user.wait_for_text("receives the token")
+        for target in "pve1", "◆":
+            check_menu_leaves_the_ring_visible(user, target)
+        page.goto("#lesson=token")
+        page.wait_for_selector("#lesson h2")
+        wait_until(lambda: page.evaluate("totemviz.terminal.rows") < 25, "the lesson didn't shrink the terminal")
+        check_menu_leaves_the_ring_visible(user, "pve3")
+
+
+def check_menu_leaves_the_ring_visible(user: BrowserUser, target: str) -> None:
+    """Tap a text in the terminal. Neither the page nor the terminal may then draw a menu over the ring."""
+    page = user.page
+    user.tap_terminal_text(target)
+    page.wait_for_selector("#dialog [data-option]")
+    assert page.is_visible("#terminal")
+    text = page.evaluate(READ_TERMINAL_JS)
+    assert page.inner_text("#dialog [data-option]") not in text
+    lines = text.split("\n")
+    ring_rows = [row for row, line in enumerate(lines) if RING_PART.search(line)]
+    screen = page.locator(".xterm-screen").bounding_box()
+    row_height_px = screen["height"] / len(lines)
+    ring_bottom_px = screen["y"] + (ring_rows[-1] + 1) * row_height_px
+    menu = page.locator("#dialog").bounding_box()
+    assert menu["y"] >= ring_bottom_px or menu["y"] + menu["height"] <= screen["y"]
+    check_buttons_fit_a_finger(user, "#dialog")
+    user.check_accessibility()
+    page.tap("#dialog [data-key=escape]")
+    page.wait_for_selector("#dialog", state="hidden")
+
+
 def check_download_size(message: str, sent_bytes: list[int]) -> None:
     """The message must give the size to the nearest megabyte. The margin allows for the small files of the page."""
     (stated_mb,) = re.findall(r"about (\d+) MB", message)
@@ -176,7 +213,6 @@ def check_lesson_on_a_phone(user: BrowserUser) -> None:
     page.wait_for_selector("#recording svg")
     assert not page.inner_text("#status"), "the loading message is gone"
     page.tap("text=Open the simulator")
-    page.tap("#menu >> text=Step through the token")
     page.wait_for_selector(FREE_PLAY_SELECTOR)
     assert page.locator("#toolbar").bounding_box()["y"] > 600, "the toolbar is at the bottom of the screen"
 

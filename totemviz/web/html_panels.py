@@ -29,6 +29,7 @@ from totemviz.tui.lesson.markup import CODE_STYLE, list_colored_spans, render_in
 from totemviz.tui.lesson.text import Paragraph
 from totemviz.tui.puzzle.screen import PuzzleScreen
 from totemviz.tui.start_screen import StartScreen
+from totemviz.tui.widgets.context_menu import ContextMenu
 from totemviz.tui.widgets.dialogs import Dialog, KeyButton
 
 if TYPE_CHECKING:
@@ -156,6 +157,8 @@ def _render_dialog(screen: Screen[Any]) -> str:
         widgets = (screen.query_one(Input), screen.query_one(OptionList))
         content = "".join(fragment for widget in widgets for fragment in _render_widget(widget))
         return f'<h2>Commands</h2>{content}<div class="buttons">{_render_button("key", "escape", "cancel")}</div>'
+    if isinstance(screen, ContextMenu):
+        return f'<div class="context-menu">{_render_container(screen)}</div>'
     return "".join(_render_widget(screen)) if isinstance(screen, Dialog) else ""
 
 

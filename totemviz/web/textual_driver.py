@@ -40,6 +40,8 @@ LEAVE_APPLICATION_MODE = "\x1b[?2004l\x1b[?25h\x1b[?1006l\x1b[?1003l\x1b[?1000l\
 
 HTML_LESSON_CLASS = "-outside"
 """The CSS class that hides the lesson panel in the terminal, because the page shows the lesson as HTML."""
+HTML_MENU_CLASS = "-touch"
+"""The CSS class that hides context menus in the terminal, because the page shows them as HTML."""
 
 POLL_INTERVAL_S = 0.04
 """How often the page state is checked for changes right after a frame."""
@@ -57,11 +59,13 @@ class BrowserDriver(Driver):
     Attributes:
         columns: The current width of the terminal.
         rows: The current height of the terminal.
+        has_touch_screen: Whether the main pointer is a finger. The page sets this before an application starts.
         active: The driver of the running application, or None between applications.
     """
 
     columns = 80
     rows = 24
+    has_touch_screen = False
     active: BrowserDriver | None = None
 
     def __init__(self, app: App[Any], **options: Any) -> None:
@@ -71,6 +75,7 @@ class BrowserDriver(Driver):
         self._sent_state: dict[str, Any] = {}
         self._polls_since_frame = 0
         app.add_class(HTML_LESSON_CLASS)
+        app.set_class(self.has_touch_screen, HTML_MENU_CLASS)
 
     def write(self, data: str) -> None:
         self._polls_since_frame = 0

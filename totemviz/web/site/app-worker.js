@@ -40,7 +40,7 @@ async function prepareFileSystem(fileSystem) {
     if (saveChanges) setInterval(saveChanges, 100);
 }
 
-async function initialize({ siteUrl, prefersLight }) {
+async function initialize({ siteUrl, prefersLight, hasTouchScreen }) {
     const env = {
         TEXTUAL_DRIVER: "totemviz.web.textual_driver:BrowserDriver",
         TOTEMVIZ_STATE_DIR: STATE_DIRECTORY,
@@ -62,6 +62,7 @@ async function initialize({ siteUrl, prefersLight }) {
     python.setStderr({ write, isatty: true });
     driver = python.pyimport("totemviz.web.textual_driver");
     driver.disable_threads();
+    driver.BrowserDriver.has_touch_screen = hasTouchScreen;
     driver.set_terminal_size(...terminalSize);
     if (colorScheme) driver.set_color_scheme(colorScheme);
     python.pyimport("totemviz.lessons.recordings").download_recording = downloadRecording;

@@ -32,6 +32,7 @@ let serviceWorkerTimer;
 
 const isVisible = () => body.classList.contains("running");
 const isNarrow = () => innerWidth < 600;
+const hasTouchScreen = () => matchMedia("(pointer: coarse)").matches;
 const prefersLight = () => document.documentElement.dataset.colorScheme === "light";
 const sendInput = (method, ...args) => worker.postMessage({ input: [method, ...args] });
 
@@ -92,7 +93,7 @@ function hide() {
 
 /** Focus the terminal, except on a touch screen, where that would open the on-screen keyboard. */
 function focusTerminal() {
-    if (!matchMedia("(pointer: coarse)").matches) terminal.focus();
+    if (!hasTouchScreen()) terminal.focus();
 }
 
 /** Replace the running command. The request is { command: [arguments] } or { files: [{ name, content }] }. */
@@ -317,7 +318,7 @@ export async function start(hash, command) {
     worker.onerror = event => workerHandlers.error(event.message ?? "A file couldn't be downloaded.");
     await mount();
     worker.postMessage({ resize: [terminal.cols, terminal.rows] });
-    worker.postMessage({ initialize: { siteUrl: SITE_URL, prefersLight: prefersLight() } });
+    worker.postMessage({ initialize: { siteUrl: SITE_URL, prefersLight: prefersLight(), hasTouchScreen: hasTouchScreen() } });
     addEventListener("colorschemechoice", ({ detail }) => {
         worker.postMessage({ colorScheme: detail });
         if (isVisible()) focusTerminal(); // Otherwise, the space bar would press the switch again.
