@@ -5,15 +5,13 @@ from __future__ import annotations
 from tests.manual.figures.story import UNCHANGED_VM_100, VM_100, A, B, C, Story, set_cores
 from totemviz.sim import interventions as do
 from totemviz.views.cluster.layout import LayoutRow
-from totemviz.views.cluster.panels.commit_token import MEMBERSHIP_CHANGE
 from totemviz.views.cluster.rows import pmxcfs
 from totemviz.views.cluster.rows.corosync import ACTIVITY, QUEUE
-from totemviz.views.cluster.rows.gather_sets import SETS
 
 
 def tell_membership(story: Story) -> None:
     story.start(VM_100)
-    story.show("membership", hide=[LayoutRow.TRAIL])
+    story.show("token")
     story.do(do.CutPower(node=C))
     story.wait(2)
     story.step(
@@ -21,36 +19,36 @@ def tell_membership(story: Story) -> None:
         "don't know why.",
         "token.lost and node(A).state == OPERATIONAL and node(B).state == OPERATIONAL",
     )
+    story.show("phases", "slots", "timers")
     story.run_until("node(A).state == GATHER")
     story.step(
         "**Token timeout.** After 3.125 seconds without the token, A gives up and logs `A processor failed, forming "
         "new configuration`.",
         round(story.elapsed_s, 3) == 3.125,
         story.has_logged(A, "A processor failed, forming new configuration"),
-        focus=[(SETS, A)],
+        focus=[("consensus", A)],
     )
     story.wait(2)
     story.step(
         "**Gather.** A and B multicast **join messages**, which list the nodes that they know (the proc set) and those "
-        "that have failed (the fail set). They wait for C to answer.",
+        "that have failed (the fail set). They wait for C to answer (?).",
         "node(A).state == GATHER and node(B).state == GATHER",
         not story.state.nodes[A].failed,
-        focus=[(SETS, A), (SETS, B)],
+        focus=["consensus"],
     )
     story.run_until("happened(state_entered, B)")
     story.step(
-        "After another 3.75 seconds, the **consensus timeout** expires. A and B add C to their fail sets. When they "
-        "have exchanged equal sets, they agree on the new members.",
+        "After another 3.75 seconds, the **consensus timeout** expires. A and B add C to their fail sets (✕). When "
+        "they have exchanged equal sets, they agree on the new members.",
         round(story.elapsed_s - 3.125, 2) == 3.75,
         story.state.nodes[A].failed == story.state.nodes[B].failed == (C,),
-        focus=[(SETS, A), (SETS, B)],
+        focus=["consensus"],
     )
     story.run_until("node(B).state == COMMIT")
     story.step(
         "**Commit.** A has the lowest ID, so it sends a **commit token** around the new ring twice. Each member adds "
         "the ID of its old ring, and its aru, which shows which of the old messages it has.",
         "node(A).state == COMMIT and node(A).aru == 42 and node(B).aru == 42",
-        focus=[MEMBERSHIP_CHANGE],
     )
     story.run_until("node(B).state == RECOVERY")
     story.step(

@@ -9,7 +9,6 @@ from totemviz.views.cluster.layout import LayoutRow
 from totemviz.views.cluster.panels.kept_copies import COPIES
 from totemviz.views.cluster.panels.order_log import ORDER_LOG
 from totemviz.views.cluster.rows import pmxcfs
-from totemviz.views.cluster.rows.corosync import QUEUE
 
 _MEMORY = VM_100 + 'watch = { file = "100.conf", line = "memory" }\n'
 """Scenario settings that show the memory of VM 100, as the lessons and puzzles about Totem do."""
@@ -97,7 +96,7 @@ def tell_token(story: Story) -> None:
 
 def tell_order(story: Story) -> None:
     story.start(_MEMORY)
-    story.show("pmxcfs", "order", hide=[pmxcfs.NOTE, pmxcfs.FUSE, LayoutRow.TRAIL])
+    story.show("order", "slots")
     story.run_until("happened(token_received, B)")
     story.do(_set_memory(A, 4096), _set_memory(B, 8192))
     story.run_until("happened(token_received, C)")
@@ -106,7 +105,7 @@ def tell_order(story: Story) -> None:
         "queue** for the token.",
         story.values == (2048, 2048, 2048),
         "node(A).queue == 1 and node(B).queue == 1",
-        focus=[(QUEUE, A), (QUEUE, B)],
+        focus=["send queue"],
     )
     story.run_until("happened(token_received, A)")
     story.step(
@@ -141,7 +140,7 @@ def tell_order(story: Story) -> None:
         "The late packet arrives, and B delivers 43 and then 44. All nodes have applied the changes in the **same "
         "order**, so their copies match.",
         story.values == (8192, 8192, 8192),
-        focus=[(pmxcfs.HEADER, A), (pmxcfs.HEADER, B), (pmxcfs.HEADER, C)],
+        focus=[ORDER_LOG],
     )
 
 
