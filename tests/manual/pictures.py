@@ -10,7 +10,7 @@ import asyncio
 import os
 import sys
 from collections.abc import Awaitable, Callable
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, NamedTuple
 from unittest.mock import patch
@@ -18,6 +18,7 @@ from unittest.mock import patch
 from tests.manual.figures.catalog import FIGURES, IMAGES, record_steps, render_figure_files
 from totemviz.api.scenario_builder import READY_TIME, ClusterOptions, build_scenario
 from totemviz.events.events import Event
+from totemviz.events.status import State
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.experiment import Experiment
@@ -33,10 +34,20 @@ from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import build_node_infos
 from totemviz.tui.headless.recorder import ScreenRecorder, record_app
+from totemviz.tui.pages.cluster import ClusterView
 from totemviz.units import SECOND
 from totemviz.web.manual import NARROW_SUFFIX
 
 PHONE_SIZE = (46, 34)
+
+STALL_CASCADE = (
+    State.FSYNC_STALLED,
+    State.PMXCFS_BLOCKED,
+    State.COROSYNC_BLOCKED,
+    State.TOKEN_STUCK,
+    State.TOKEN_TIMEOUT,
+)
+"""The states that follow a disk stall in the article model."""
 
 
 def start_ha_cluster() -> Simulation:
@@ -110,11 +121,21 @@ async def show_hung_disk_timeline(recorder: ScreenRecorder) -> None:
 
 
 async def show_recording(recorder: ScreenRecorder) -> None:
-    await recorder.press("end", "2", "c")
+    await recorder.press("end", "2")
 
 
 async def show_lesson(recorder: ScreenRecorder) -> None:
-    await recorder.refresh()
+    """Play the first lesson up to its last question, which is about the copies that now disagree."""
+    run = recorder.app.workspace.lesson
+    assert run is not None
+    for _ in range(40):
+        if run.step is run.lesson.steps[-1]:
+            return
+        if run.question is not None:
+            await recorder.press("a")
+        else:
+            await recorder.press("enter" if recorder.app.simulator.lessons.can_advance else "h")
+    raise AssertionError("The hints don't reach the last step")
 
 
 @cache
@@ -131,13 +152,26 @@ async def show_disks(recorder: ScreenRecorder) -> None:
     await recorder.refresh()
 
 
+def is_highlighted(recorder: ScreenRecorder, state: State, _event: Event) -> bool:
+    """Return whether a card marks a state as the change of the current step."""
+    scene = recorder.app.simulator.query_one(ClusterView).scene
+    assert scene is not None
+    return any(node.highlight.kind == state for node in scene.nodes.values())
+
+
 async def show_dominoes(recorder: ScreenRecorder) -> None:
+    """Turn the dial until the token times out, open that run, and follow the stall from the disk to the timeout."""
     experiment = finish_dial("fsync-stall")
     experiment.select(experiment.dial.file.values.index("1s"))
     recorder.app.call_later(recorder.app.dials.show, experiment)
     await recorder.refresh()
-    recorder.capture(2)
-    await recorder.step(count=7, duration_s=2)
+    recorder.capture(1.5)
+    await recorder.press("right")
+    await recorder.step(duration_s=2)
+    await recorder.step("enter", duration_s=2)
+    for state in STALL_CASCADE:
+        await step_to(recorder, partial(is_highlighted, recorder, state))
+        recorder.capture(2.5)
 
 
 def simulate_what_if(**options: Any) -> Callable[[], Simulation]:
@@ -179,10 +213,10 @@ PICTURES = {
     "overview": Picture("A message is sent, dropped, and resent", start_sandbox, show_overview, (96, 28), 2),
     "timeline": Picture("A hung disk in the Timeline view", start_ha_cluster, show_hung_disk_timeline, (120, 32)),
     "recording": Picture(
-        "A real recording and its simulation",
-        lambda: find_recording("hung-disk").open_session(),
+        "A real recording of a paused corosync",
+        lambda: find_recording("corosync-paused").open_session(),
         show_recording,
-        (120, 44),
+        (92, 24),
     ),
     "what-if-switch": Picture(
         "The switch is down for 30 seconds",
@@ -208,8 +242,10 @@ PICTURES = {
         show_timeline_after(75),
         (120, 32),
     ),
-    "lesson": Picture("A lesson", lambda: find_lesson("the-problem"), show_lesson, (96, 24)),
-    "dominoes": Picture("A longer disk stall topples more dominoes", lambda: None, show_dominoes, (104, 32)),
+    "lesson": Picture(
+        "A question about copies that disagree", lambda: find_lesson("the-problem"), show_lesson, (92, 24)
+    ),
+    "dominoes": Picture("A disk stall becomes a token timeout", lambda: None, show_dominoes, (92, 28)),
     "disks": Picture("Compare disks", lambda: None, show_disks, (100, 32)),
 }
 

@@ -1,0 +1,85 @@
+"""Tests that every key that the README names does what the README says.
+
+The key `c` is tested in `tests/tui/test_recordings.py`, with the same recording as in the README.
+"""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.manual.pictures import start_sandbox
+from tests.paths import ROOT
+from tests.tui.harness import drive
+from totemviz.lessons.dials.dial import find_dial
+from totemviz.lessons.dials.experiment import Experiment
+from totemviz.protocols.totem.effects import RetransmitChecked
+from totemviz.sim import interventions as do
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.help_screen import HelpDialog
+from totemviz.tui.widgets.context_menu import ContextMenu
+from totemviz.units import MS
+from totemviz.views.names import Page
+
+SIZE = (80, 24)
+MAX_STEPS = 20
+
+
+def test_readme_names_only_the_keys_that_are_tested() -> None:
+    text = (ROOT / "README.md").read_text(encoding="utf-8")
+    keys = re.findall(r"`([^`\s]|[A-Z][\w+]+)`", text)
+    assert set(keys) == {"m", "→", "d", "Enter", "←", "Space", "w", "x", "y", "?", "q", "c"}
+
+
+async def test_message_is_queued_multicast_dropped_and_resent() -> None:
+    async with drive(TotemvizApp(session := start_sandbox()), SIZE) as user:
+        await user.press("m")
+        assert sum(node.queue for node in user.workspace.nodes) == 1
+        for key, stage in ("right", 1), ("right", 2), ("right", 3), ("right", 4), ("left", 3):
+            await user.press(key)
+            assert user.workspace.state.visit.stage == stage
+        await user.press("d", "enter")
+        for _ in range(MAX_STEPS):
+            await user.press("right")
+            body = session.cursor.event.body
+            if isinstance(body, RetransmitChecked) and body.resent:
+                return
+        pytest.fail("The message wasn't resent.")
+
+
+async def test_other_keys_of_the_sandbox() -> None:
+    async with drive(TotemvizApp(session := start_sandbox()), SIZE) as user:
+        await user.click_text("pve1")
+        assert isinstance(user.app.screen, ContextMenu)
+
+        start = session.cursor.position
+        await user.press("escape", "space")
+        await user.wait_until(lambda: session.cursor.position > start)
+        await user.press("space")
+        assert not user.workspace.clock.playing
+
+        await user.press("w", "x", "enter")
+        assert [type(each.intervention) for each in session.world.applied] == [do.WriteInPlace, do.CutPower]
+
+        await user.press("y")
+        assert user.simulator.page is Page.WHY
+
+        await user.press("?")
+        assert isinstance(user.app.screen, HelpDialog)
+        await user.press("escape", "q")
+    assert user.app.return_code == 0
+
+
+@pytest.mark.slow
+async def test_arrows_vary_the_stall_and_enter_opens_its_run() -> None:
+    experiment = Experiment(find_dial("fsync-stall"), run_count=1)
+    async with drive(TotemvizApp(on_start=lambda app: app.dials.show(experiment)), SIZE) as user:
+        for key, value in ("right", "100s"), ("left", "1ms"):
+            await user.press(*[key] * len(experiment.results))
+            assert experiment.chain.position.value == value
+        await user.wait_until(lambda: experiment.chain.runs)
+        await user.press("enter")
+        await user.wait_until(lambda: not user.workspace.is_booting)
+        assert user.app.screen is user.simulator
+        assert user.workspace.simulation.world.applied[0].intervention.duration == MS
