@@ -12,11 +12,14 @@ import sys
 from collections.abc import Awaitable, Callable
 from functools import cache, partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
+from tests.exercises.samples import check_quickly_in_child
 from tests.manual.figures.catalog import FIGURES, IMAGES, record_steps, render_figure_files
 from totemviz.api.scenario_builder import READY_TIME, ClusterOptions, build_scenario
+from totemviz.build.exercises import ARU, DISCARD, EXERCISES, assemble_solution
 from totemviz.events.events import Event
 from totemviz.events.status import State
 from totemviz.lessons.catalog import find_lesson
@@ -174,6 +177,21 @@ async def show_dominoes(recorder: ScreenRecorder) -> None:
         recorder.capture(2.5)
 
 
+async def show_build(recorder: ScreenRecorder) -> None:
+    """Step through the test that catches code that trusts a single reading of the aru."""
+    exercise = EXERCISES[DISCARD].solution
+    mistake = exercise[exercise.index("def receive") : exercise.rindex("    node.last_aru")]
+    mistake = mistake.replace("min(token.aru, node.last_aru)", "token.aru")
+    with TemporaryDirectory() as directory, patch("totemviz.tui.build.screen.check_in_child", check_quickly_in_child):
+        file = Path(directory, "my_totem.py")
+        file.write_text(f"{assemble_solution(ARU)}\n\n{mistake}", encoding="utf-8")
+        recorder.app.call_later(recorder.app.open_build, file)
+        await recorder.refresh()
+        await recorder.press("home", "right")
+        while not recorder.app.screen.course.is_at_end:
+            await recorder.step(duration_s=2)
+
+
 def simulate_what_if(**options: Any) -> Callable[[], Simulation]:
     """Return a function that starts the cluster of a `totemviz run` command in the guide "What if?"."""
 
@@ -246,6 +264,7 @@ PICTURES = {
         "A question about copies that disagree", lambda: find_lesson("the-problem"), show_lesson, (92, 24)
     ),
     "dominoes": Picture("A disk stall becomes a token timeout", lambda: None, show_dominoes, (92, 28)),
+    "build": Picture("A lost packet breaks a learner's code", lambda: None, show_build, (100, 26)),
     "disks": Picture("Compare disks", lambda: None, show_disks, (100, 32)),
 }
 

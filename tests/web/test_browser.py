@@ -134,6 +134,14 @@ def test_menus_leave_the_ring_visible_on_a_small_phone(site: Path) -> None:
         check_menu_leaves_the_ring_visible(user, "pve3")
 
 
+def test_start_screen_links_to_the_exercises(site: Path) -> None:
+    with open_site(site, (390, 664)) as user:
+        user.page.goto("#play")
+        user.page.tap("#menu >> text=Write your own Totem")
+        user.page.wait_for_url("**/manual/guides/write-your-own-totem.html")
+        assert "totemviz build" in user.page.inner_text("article")
+
+
 def check_menu_leaves_the_ring_visible(user: BrowserUser, target: str) -> None:
     """Tap a text in the terminal. Neither the page nor the terminal may then draw a menu over the ring."""
     page = user.page
