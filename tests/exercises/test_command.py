@@ -60,7 +60,7 @@ def test_failure_after_a_quick_pass_sets_the_exit_code(file: Path) -> None:
     file.write_text(assemble_solution() + WRONG["sends-only-eight"].code.replace(":8", ":30"))
     result = run_totemviz("build", file, "--headless")
     assert result.returncode == 1
-    assert "without sending it" in result.stdout
+    assert "exercise 2" in result.stdout and "without sending it" in result.stdout
 
 
 @pytest.mark.slow
@@ -69,6 +69,7 @@ def test_failure_after_a_quick_pass_sets_the_exit_code(file: Path) -> None:
     [
         ("import time\ntime.sleep(999)", ":2: Your code has spent"),
         ("import os\nos._exit(0)", "ended without a result"),
+        ("import logging\nlogging.warning('x' * 400_000)\n1 / 0", ":3: ZeroDivisionError"),
         ("input()", ":1: EOFError"),
         ("import os\nos.write(1, b'junk\\n' * 99_999)\n1 / 0", ":3: ZeroDivisionError"),
     ],

@@ -73,11 +73,16 @@ async def test_first_exercise(monkeypatch: pytest.MonkeyPatch) -> None:
         await user.press("enter")
         assert (course.exercise, course.phase, course.help_level) == (2, Phase.TASK, 0)
 
+        await save(user, f"# A note\n{STARTER}{assemble_solution(1)}")
+        assert course.phase is Phase.TASK
+
         # A typo in finished code doesn't take the check mark away.
         await save(user, STARTER + assemble_solution(1).replace(".name", ".nam"))
         assert "✓1" in user.lines[0] and "Did you mean name?" in user.text
         await save(user, "def (")
         assert "✓1" in user.lines[0] and "SyntaxError" in user.text
+        await save(user, STARTER)
+        assert (course.exercise, course.phase) == (1, Phase.TASK)
 
 
 async def test_finale_shows_the_write_the_failure_and_our_code() -> None:
@@ -123,6 +128,8 @@ async def test_start_screen_asks_for_the_file_and_a_lesson_leads_back() -> None:
         assert not FILE.exists()
         await user.press("enter")
         assert FILE.read_text() == STARTER
+        await save(user, STARTER + assemble_solution(1))
+        await user.press("enter")
         await user.click_text("l lesson")
         assert user.workspace.lesson is not None
         await user.press("escape")

@@ -6,6 +6,7 @@ import ast
 from collections.abc import Iterable, Iterator
 from itertools import chain
 from types import CodeType
+from zlib import crc32
 
 from totemviz.build import attacks
 from totemviz.build.attacks import Attack, FaultKind
@@ -28,6 +29,13 @@ def _list_fault_kinds(exercise: int) -> list[FaultKind]:
     if exercise < ORDER:
         return []
     return [FaultKind.DELAY, FaultKind.DUPLICATE] if exercise == ORDER else list(FaultKind)
+
+
+def _belongs_to(exercise: int, attack: Attack) -> bool:
+    """Return whether an attack has only the kinds of traffic and faults that an exercise is about."""
+    if exercise == PASS:
+        return not attack.sends
+    return all(fault.kind in _list_fault_kinds(exercise) for fault in attack.faults)
 
 
 def _iter_quick_attacks(exercise: int) -> Iterator[Attack]:
@@ -86,25 +94,30 @@ class Checker:
             yield Abort(Mistake(text))
 
     def _search(self, code: CodeType, definitions: list[Definition]) -> Iterator[Update]:
-        report = self._search_quickly(code, definitions)
+        # A check mark stays unless the learner has emptied the exercise's function.
+        first = min(self._request.exercise, _find_unwritten_exercise(definitions))
+        report = self._search_quickly(code, definitions, first)
         yield Progress(self.test_count)
         yield report
         exercise = report.passed
         if report.success and (attack := self._find_failure(code, exercise, _iter_further_attacks(exercise))):
+            while exercise > first and _belongs_to(exercise - 1, attack) and Trial(code, exercise - 1, attack).run():
+                exercise -= 1
             yield Report(exercise - 1, definitions, failure=self._record_failure(code, exercise, attack))
         yield Progress(self.test_count, is_done=True)
 
-    def _search_quickly(self, code: CodeType, definitions: list[Definition]) -> Report:
+    def _search_quickly(self, code: CodeType, definitions: list[Definition], first: int) -> Report:
         request = self._request
-        earlier_attacks = [request.attack] if request.attack else []
         passed = DISCARD
         failed_attack = success = None
         # Each exercise includes the earlier ones, and a failure is found quickly, so only one search is complete.
-        while passed >= request.exercise:
+        while passed >= first:
+            earlier_attacks = [request.attack] if request.attack and passed >= request.exercise else []
             self.test_count = 0
             attack = self._find_failure(code, passed, chain(earlier_attacks, _iter_quick_attacks(passed)))
             if attack is None:
-                success = self._record(code, passed, request.attack or EXERCISES[passed].example, is_failure=False)
+                shown = request.attack if passed == request.exercise else None
+                success = self._record(code, passed, shown or EXERCISES[passed].example, is_failure=False)
                 break
             failed_attack = attack
             passed -= 1
@@ -159,11 +172,19 @@ class Checker:
 
 def _list_definitions(source: str) -> list[Definition]:
     """Return the functions and methods of a file, in order."""
-    definitions = []
-    for statement in ast.parse(source).body:
-        for function in statement.body if isinstance(statement, ast.ClassDef) else [statement]:
-            if isinstance(function, ast.FunctionDef):
-                attributes = frozenset(each.attr for each in ast.walk(function) if isinstance(each, ast.Attribute))
-                lines = function.lineno, function.body[0].lineno, function.end_lineno or function.lineno
-                definitions.append(Definition(function.name, *lines, attributes))
-    return definitions
+    blocks = (each.body if isinstance(each, ast.ClassDef) else [each] for each in ast.parse(source).body)
+    return [_describe_function(each) for each in chain.from_iterable(blocks) if isinstance(each, ast.FunctionDef)]
+
+
+def _describe_function(function: ast.FunctionDef) -> Definition:
+    parts = [part for statement in function.body for part in ast.walk(statement)]
+    names = {part.attr for part in parts if isinstance(part, ast.Attribute)}
+    names |= {part.id for part in parts if isinstance(part, ast.Name)}
+    lines = function.lineno, function.body[0].lineno, function.end_lineno or function.lineno
+    return Definition(function.name, *lines, frozenset(names), crc32(ast.dump(function).encode()))
+
+
+def _find_unwritten_exercise(definitions: list[Definition]) -> int:
+    """Return the first exercise whose function is empty, or else the last exercise."""
+    is_written = {definition.name: bool(definition.names) for definition in definitions}
+    return next((number for number, each in EXERCISES.items() if is_written.get(each.function) is False), DISCARD)

@@ -6,6 +6,7 @@ It reads one `Request` from standard input, and writes each `Update` to standard
 from __future__ import annotations
 
 import faulthandler
+import gc
 import os
 import sys
 import threading
@@ -75,6 +76,7 @@ def main() -> None:
     channel = _Channel(os.fdopen(os.dup(1), "wb"))
     os.dup2(2, 1)  # The learner's output must not get into the channel.
     _limit_memory()
+    gc.freeze()  # This speeds up the collections that the rules need.
     channel.send(Progress())
     threading.Thread(target=_watch, args=(checker, channel, threading.get_ident()), daemon=True).start()
     for update in checker.iter_updates():

@@ -131,13 +131,16 @@ class Course:
         self.is_stale = False
         if isinstance(update, Abort):
             self.progress = Progress(is_done=True)
-            self._file = SourceFile(self.path.name, source)
-            self._show(Phase.ERROR, [slides.create_error_slide(self._file, update.mistake)])
-        elif (source, update) != (self._file.source, self.report):  # After a lesson, the same file is checked again.
-            self._file = SourceFile(self.path.name, source, tuple(update.definitions))
-            self._apply_report(update)
+            self._show(Phase.ERROR, [slides.create_error_slide(SourceFile(self.path.name, source), update.mistake)])
+        elif (
+            self.phase is Phase.ERROR or not self.report or (source, update.passed) != (self._file.source, self.passed)
+        ):
+            # Otherwise, the same file has been checked again, as after a lesson.
+            self._apply_report(update, SourceFile(self.path.name, source, tuple(update.definitions)))
 
-    def _apply_report(self, report: Report) -> None:
+    def _apply_report(self, report: Report, file: SourceFile) -> None:
+        is_attempt = self.phase is Phase.FAILED or file.checksums != self._file.checksums
+        self._file = file
         previous = self.report
         self.report = report
         is_ahead = report.passed < DISCARD and self._file.is_started(report.passed + 1)
@@ -150,7 +153,9 @@ class Course:
             self.help_level = 0
             self._show(Phase.PASSED, slides.list_run_slides(self._file, report.success))
         else:
-            self._open_next_exercise(is_attempt=previous is not None)
+            self._open_next_exercise(
+                is_attempt=is_attempt and previous is not None and report.passed == previous.passed
+            )
 
     def _open_next_exercise(self, *, is_attempt: bool) -> None:
         report = self.report

@@ -8,9 +8,10 @@ import traceback
 from collections.abc import Callable
 from contextlib import suppress
 from difflib import get_close_matches
-from types import CodeType, FrameType, ModuleType
+from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any, NoReturn
 
+from totemviz.build.api import Node, Token
 from totemviz.build.reports import Mistake
 from totemviz.sanitize import escape_controls
 
@@ -30,19 +31,24 @@ def compile_source(source: str) -> CodeType:
 
 
 class _Output(io.TextIOBase):
-    """Collects what one call prints, and calls `on_flood` if that is too much."""
+    """Collects what the running call prints."""
 
-    def __init__(self, on_flood: Callable[[], NoReturn]) -> None:
+    def reset(self, stop: Callable[[str], NoReturn]) -> None:
+        """Begin a call, which `stop` ends if it prints too much."""
         self.parts: list[str] = []
         self.size = 0
-        self._on_flood = on_flood
+        self._stop = stop
 
     def write(self, text: str) -> int:
         self.size += len(text)
         if len(self.parts) >= MAX_WRITES or self.size > MAX_OUTPUT_CHARS:
-            self._on_flood()
+            self._stop("Your code prints too much in one call. Is print in a long loop?")
         self.parts.append(str(text))
         return len(text)
+
+
+_OUTPUT = _Output()
+"""All calls share one stream, because a logging handler keeps the first stream that it sees."""
 
 
 class Program:
@@ -60,7 +66,6 @@ class Program:
         self._on_line = on_line
         # A dataclass needs the name of a module that exists.
         self._globals: dict[str, Any] = {"__name__": "builtins", "__file__": FILENAME}
-        self._output = _Output(lambda: self.stop("Your code prints too much in one call. Is print in a long loop?"))
         self._mistake: Mistake | None = None
         self._lines_left = 0
         self._line = 0
@@ -68,7 +73,7 @@ class Program:
     @property
     def printed(self) -> str:
         """The output of the latest call."""
-        return "".join(self._output.parts)
+        return "".join(_OUTPUT.parts)
 
     @property
     def variables(self) -> dict[str, object]:
@@ -84,16 +89,15 @@ class Program:
         """Call one of the learner's functions, and return the error or the mistake that ended it, or None."""
         self._lines_left = self._max_lines
         self._line = 0
-        self._output.parts.clear()
-        self._output.size = 0
+        _OUTPUT.reset(self.stop)
         streams = sys.stdout, sys.stderr
         outer_tracer = sys.gettrace()
-        sys.stdout = sys.stderr = self._output
+        sys.stdout = sys.stderr = _OUTPUT
         sys.settrace(self._trace_call)
         try:
             self._find_function(function)(*arguments)
         except BaseException as error:  # Even `sys.exit()` is only a mistake.
-            self._mistake = self._mistake or _describe_error(error)
+            self._mistake = self._mistake or _describe_error(error, self._find_first_line(function))
         finally:
             sys.settrace(outer_tracer)
             sys.stdout, sys.stderr = streams
@@ -111,6 +115,11 @@ class Program:
         if name not in self._globals:
             self.stop(f"The file has no function named {name}. Add it, or check its spelling.")
         return self._globals[name]
+
+    def _find_first_line(self, name: str) -> int:
+        function = self._globals.get(name)
+        is_own = isinstance(function, FunctionType) and function.__code__.co_filename == FILENAME
+        return self._globals[name].__code__.co_firstlineno if is_own else 0
 
     def _trace_call(self, frame: FrameType, _event: str, _argument: object) -> Any:
         return self._trace_line if frame.f_code.co_filename == FILENAME else None
@@ -136,7 +145,7 @@ def find_line(frame: FrameType | None) -> int:
     return 0
 
 
-def _describe_error(error: BaseException) -> Mistake:
+def _describe_error(error: BaseException, default_line: int) -> Mistake:
     """Return Python's message for an exception, with the learner's line and a suggestion for a misspelled field."""
     lines = [line for frame, line in traceback.walk_tb(error.__traceback__) if frame.f_code.co_filename == FILENAME]
     text = type(error).__name__
@@ -144,7 +153,13 @@ def _describe_error(error: BaseException) -> Mistake:
         text = f"{text}: {error}".removesuffix(": ")
     text = escape_controls(text[:_MAX_ERROR_CHARS]).removesuffix(".") + "."
     if isinstance(error, AttributeError) and error.name:
-        fields = [name for name in dir(error.obj) if not name.startswith("_")]
-        for name in get_close_matches(error.name, fields, n=1, cutoff=0.5):
-            text += f" Did you mean {name}?"
-    return Mistake(text, lines[-1] if lines else 0)
+        text += _suggest_fix(error.obj, error.name)
+    return Mistake(text, lines[-1] if lines else default_line)
+
+
+def _suggest_fix(owner: object, missing_name: str) -> str:
+    names = [name for name in dir(owner) if not name.startswith("_")]
+    # Only the token has a fixed set of fields, so that even a remote match is probably the intended one.
+    for name in get_close_matches(missing_name, names, n=1, cutoff=0.5 if isinstance(owner, Token) else 0.75):
+        return f" Did you mean {name}?"
+    return " Set your own variables in start." if isinstance(owner, Node) else ""

@@ -121,14 +121,16 @@ class Definition(Struct, frozen=True):
     Attributes:
         first_line: The line of `def`, counted from 1.
         body_line: The line of the first statement.
-        attributes: The attributes that the function uses. An unwritten function has none.
+        names: The variables and attributes that the function uses. An unwritten function has none.
+        checksum: A number that changes with the code, but not with its comments or its position.
     """
 
     name: str
     first_line: int
     body_line: int
     last_line: int
-    attributes: frozenset[str]
+    names: frozenset[str]
+    checksum: int
 
 
 class Report(Struct, frozen=True, tag=True):
@@ -152,7 +154,7 @@ class Report(Struct, frozen=True, tag=True):
     def describe_unused_code(self) -> str:
         """Return a sentence that names the written stages that the next exercise doesn't call, or ""."""
         called = list_called_functions(self.passed + 1)
-        written = [definition.name for definition in self.definitions if definition.attributes]
+        written = [definition.name for definition in self.definitions if definition.names]
         unused = [name for name in STAGES if name in written and name not in called]
         return f"This exercise runs without your {join_with_and(unused)}." if unused else ""
 

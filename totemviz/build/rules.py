@@ -6,6 +6,7 @@ eventually. Each duty has its own deadline, so new messages can't postpone it.
 
 from __future__ import annotations
 
+import gc
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
@@ -14,6 +15,8 @@ from totemviz.build.attacks import PATIENCE_LAPS
 from totemviz.build.exercises import ARU, DISCARD, ORDER, RESEND
 from totemviz.build.member import Call, Member
 from totemviz.build.reports import Mistake, TokenState
+
+_MAX_LEFTOVERS = 10
 
 
 class Duty(NamedTuple):
@@ -108,6 +111,8 @@ class Referee:
         token = member.token
         if token.aru > token.seq:
             yield call.blame("token.aru", f"{name} passes aru {token.aru}, but the last message is {token.seq}.")
+        if token.lowered_by not in (None, name, member.arrived_token.lowered_by):
+            yield call.blame("token.lowered_by", f"{name} puts the name of another node in token.lowered_by.")
         gap = self._find_gap(name)
         if gap and token.aru >= gap:
             yield call.blame("token.aru", f"{name} passes aru {token.aru}, but hasn't received message {gap}.")
@@ -171,6 +176,10 @@ class Referee:
             return
         owner = token.lowered_by
         if token.aru < token.seq and token.aru + 1 not in self._lacking:
+            for name, member in self._members.items():
+                if member.node.aru == token.aru < member.delivered_seq:
+                    text = f"{name} has delivered message {token.aru + 1}, but node.aru stays at {token.aru}."
+                    yield Duty(name, "on_message", text)
             text = f"All nodes have message {token.aru + 1}, but token.aru doesn't catch up."
             yield Duty(owner or first, "update_and_pass", text)
         if token.aru == token.seq and owner:
@@ -182,7 +191,14 @@ class Referee:
             return
         complete_seq = min(token.aru, *(member.delivered_seq for member in self._members.values()))
         for name, member in self._members.items():
-            elsewhere = (seq for seq in self._stored_elsewhere[name] if seq in member.referenced)
-            seq = min((*member.node.copies, *elsewhere), default=complete_seq + 1)
+            seq = min((*member.node.copies, *self._list_other_copies(member)), default=complete_seq + 1)
             if seq <= complete_seq:
                 yield Duty(name, "receive", f"All nodes have message {seq}, but {name} keeps its copy.")
+
+    def _list_other_copies(self, member: Member) -> set[int]:
+        """Return the copies in the learner's own store. A few leftovers, such as the last message, don't count."""
+        stored = self._stored_elsewhere[member.name]
+        if len(stored) > _MAX_LEFTOVERS:
+            gc.collect()  # Otherwise, the result would depend on when Python frees reference cycles.
+            stored.intersection_update(member.referenced)
+        return stored if len(stored) > _MAX_LEFTOVERS else set()

@@ -74,6 +74,11 @@ class SourceFile:
     source: str = ""
     definitions: tuple[Definition, ...] = ()
 
+    @property
+    def checksums(self) -> list[int]:
+        """A value that changes whenever the code of a function does."""
+        return [definition.checksum for definition in self.definitions]
+
     def find(self, function: str) -> Definition | None:
         """Return the last definition of a function, or None if the file has none."""
         return next((each for each in reversed(self.definitions) if each.name == function), None)
@@ -82,8 +87,8 @@ class SourceFile:
         """Return whether the file has any code for an exercise."""
         task = EXERCISES[exercise]
         definition = self.find(task.function)
-        attributes = definition.attributes if definition else frozenset()
-        return task.attribute in attributes if task.attribute else bool(attributes)
+        names = definition.names if definition else frozenset()
+        return task.attribute in names if task.attribute else bool(names)
 
     def quote(self, function: str, lines: frozenset[int] = frozenset(), faulty_line: int = 0) -> tuple[Excerpt, ...]:
         """Return a function, and the others in which any of `lines` ran. The result includes any `faulty_line`."""

@@ -82,6 +82,8 @@ class BuildScreen(Screen[str]):
         &.-ring.-wide #code { max-width: 92; }
         &.-tall #headline { margin-top: 1; padding: 0 3; }
         &.-tall #task { min-height: 5; margin-top: 1; padding: 1 3; }
+        &.-phone #task, &.-phone #headline { margin: 0; padding: 0 1; }
+        &.-phone RingView { height: 1.8fr; }
         &.-cards #stage, &.-phone #stage, &.-stacked #stage { layout: vertical; }
         &.-cards #task, &.-comparing #task { min-height: 2; }
         &.-cards #code { height: 36%; margin: 0 3; }
