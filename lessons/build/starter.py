@@ -53,6 +53,7 @@ def multicast(node, token):
 
 # Stage 4
 def update_and_pass(node, token):
+    # Exercise 5 goes here later.
     # Exercise 1: Pass the token.
     pass
 

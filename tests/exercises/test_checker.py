@@ -22,6 +22,8 @@ from totemviz.lessons.catalog import find_lesson
 from totemviz.views.drawing.canvas import Canvas
 
 SOLUTION = compile_source(assemble_solution())
+COSTLY = ("discards-only-when-idle", "discards-after-three-laps", "remembers-seq", "hides-its-copies")
+"""Answers that take long to refute, and whose kind of test another answer covers."""
 
 
 def fail(name: str) -> Run:
@@ -34,7 +36,7 @@ def draw(run: Run, frame: Frame, size: tuple[int, int] = (70, 30)) -> str:
     return "\n".join(map(canvas.get_text, range(canvas.height)))
 
 
-@pytest.mark.parametrize("name", WRONG)
+@pytest.mark.parametrize("name", [pytest.param(name, marks=[pytest.mark.slow] * (name in COSTLY)) for name in WRONG])
 def test_wrong_answer_fails_with_a_short_run(name: str) -> None:
     sample = WRONG[name]
     run = fail(name)
@@ -72,6 +74,11 @@ def test_right_answer_passes_the_full_search(name: str) -> None:
     *updates, last = Checker(Request(RIGHT[name].source)).iter_updates()
     assert [update.failure for update in updates if isinstance(update, Report)] == [None]
     assert last.is_done
+
+
+def test_request_that_has_become_unnecessary_can_stay_unanswered() -> None:
+    attack = Attack(sends=(0,) * 40, faults=tuple(Fault(FaultKind.DELAY, message, "C", 2) for message in range(40)))
+    assert Trial(compile_source(RIGHT["resends-two-per-visit"].source), DISCARD, attack).run() is None
 
 
 def test_full_search_finds_what_the_quick_one_misses() -> None:
@@ -134,8 +141,8 @@ def test_repeated_laps_are_folded_but_the_faulty_call_is_not() -> None:
 def test_wrong_order_can_be_read() -> None:
     run = fail("delivers-on-arrival")
     picture = draw(run, run.frames[-1])
-    assert picture.count("delivered the quick") == 2
-    assert "delivered ✕quick" in picture
+    assert picture.count("delivered: the quick") == 2
+    assert "delivered: ✕quick" in picture
     assert "42 → C delayed" in picture
 
 
@@ -144,7 +151,7 @@ def test_picture_has_the_learners_values_even_if_they_are_wrong() -> None:
     assert "seq 41" in draw(run, run.frames[-1])
     run = fail("one-reading")
     assert run.frames[-1].values[0] == ("node.copies", "{}", "{42}")
-    assert [draw(run, frame).count("copies 42") for frame in run.frames[-2:]] == [2, 1]
+    assert [draw(run, frame).count("copies: 42") for frame in run.frames[-2:]] == [2, 1]
     assert draw(run, run.frames[-1]).count("last_aru 42") == 1
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -45,6 +46,11 @@ def test_no_other_command_runs_the_file(command: tuple[str, ...], file: Path) ->
     file.write_text("open('ran', 'w')\n")
     run_totemviz(*command, file, cwd=file.parent)
     assert not (file.parent / "ran").exists()
+
+
+def test_interrupt_has_no_traceback(file: Path) -> None:
+    with patch("totemviz.build.process.check_in_child", side_effect=KeyboardInterrupt):
+        assert run_totemviz("build", file, "--headless").returncode == 130
 
 
 @pytest.mark.slow

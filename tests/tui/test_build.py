@@ -117,7 +117,7 @@ async def test_screens(size: tuple[int, int], snapshot: SnapshotAssertion) -> No
         await save(user, WRONG["one-reading"].source)
         assert matches(user, snapshot, "failure"), user.text
         await save(user, assemble_solution())
-        await user.press("enter", *["right"] * 9)
+        await user.press("enter", *["right"] * 8)
         assert matches(user, snapshot, "finale"), user.text
 
 

@@ -185,6 +185,6 @@ def _describe_function(function: ast.FunctionDef) -> Definition:
 
 
 def _find_unwritten_exercise(definitions: list[Definition]) -> int:
-    """Return the first exercise whose function is empty, or else the last exercise."""
+    """Return the first exercise whose function is empty or missing, or else the last exercise."""
     is_written = {definition.name: bool(definition.names) for definition in definitions}
-    return next((number for number, each in EXERCISES.items() if is_written.get(each.function) is False), DISCARD)
+    return next((number for number, each in EXERCISES.items() if not is_written.get(each.function)), DISCARD)

@@ -56,7 +56,7 @@ def _watch(checker: Checker, channel: _Channel, thread_id: int) -> None:
         line = find_line(sys._current_frames().get(thread_id))
         samples[checker.run_count] += line > 0
         if samples[checker.run_count] * SAMPLE_INTERVAL_S >= MAX_TEST_S:
-            text = f"Your code has spent {MAX_TEST_S} s on one test. Does it wait, or loop forever?"
+            text = f"Your code has spent {MAX_TEST_S} s on one test. Look for a sleep or an endless loop."
             channel.send(Abort(Mistake(text, line)))
             os._exit(0)
         channel.send(Progress(checker.test_count))

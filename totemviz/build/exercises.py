@@ -45,6 +45,7 @@ class FinaleTexts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     title: str
     lesson: str
     opening: str
+    introduction: str
     write: str
     failure: str
     recovery: str

@@ -114,9 +114,6 @@ def run_finale(code: CodeType) -> Finale | Run:
 
 def _run_acts(cluster: _Cluster) -> Finale:
     cluster.run_until(2 * SECOND)
-    # The first write after a start includes an fsync, which would distract. The message clears it from the cards.
-    cluster.act(do.MakeDirectory(node=_WRITER, path="sdn"), 500 * MS)
-    cluster.act(do.SendMessage(node=_WRITER), 500 * MS)
 
     write_id = cluster.event_count
     cluster.write(4096, loses_packet=True)

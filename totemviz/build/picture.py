@@ -107,12 +107,12 @@ class RingPicture:
             return
         text = f"seq {token.seq}"
         if self._exercise >= ARU:
-            text += f"  aru {token.aru}  lowered_by {token.lowered_by}"
+            text += f"  aru {token.aru}" + (f" lowered by {token.lowered_by}" if token.lowered_by else "")
         if self._exercise >= RESEND:
             text += f"  rtr {list(token.rtr)}"
-        short = text.replace("lowered_by", "by")
+        short = text.replace("lowered by", "by")
         text = choose_fitting_wording(
-            self._area.width - 2, f"token  {text}", f"token  {short}", short, short.replace("  ", " ")
+            self._area.width - 2, f"token  {text}", f"token  {short}", f"token {short}".replace("  ", " "), short
         )
         self._canvas.put_chip((self._canvas.width - len(text)) // 2 - 1, self._area.y - 1, text, Tone.TOKEN)
 
@@ -151,10 +151,10 @@ class RingPicture:
     def _list_rows(self, node: NodeState, width: int) -> list[Line]:
         rows = []
         if self._exercise == NUMBER:
-            rows.append([(" queue ", Tone.DIM), (" ".join(node.queue), Tone.DATA)])
+            rows.append([(" queue: ", Tone.DIM), (" ".join(node.queue), Tone.DATA)])
         if self._exercise >= ORDER:
-            rows.append(_fit_end(" copies", self._list_copies(node), width))
-            rows.append(_fit_end(" delivered", self._list_words(node), width))
+            rows.append(_fit_end(" copies:", self._list_copies(node), width))
+            rows.append(_fit_end(" delivered:", self._list_words(node), width))
         for name, value in node.variables.items():
             label = truncate(name.removeprefix("node."), max(width // 3, width - len(value) - 2))
             rows.append([(f" {label} ", Tone.DIM), (value, Tone.TEXT)])

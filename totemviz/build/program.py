@@ -154,6 +154,8 @@ def _describe_error(error: BaseException, default_line: int) -> Mistake:
     text = escape_controls(text[:_MAX_ERROR_CHARS]).removesuffix(".") + "."
     if isinstance(error, AttributeError) and error.name:
         text += _suggest_fix(error.obj, error.name)
+    if isinstance(error, RuntimeError) and "during iteration" in text:
+        text += " Loop over a copy, such as list(node.copies)."
     return Mistake(text, lines[-1] if lines else default_line)
 
 

@@ -45,6 +45,8 @@ class Referee:
         """The nodes that lack each message. A message that has reached all nodes has no entry."""
         self._requests: set[int] = set()
         """The messages that have been requested since they were last sent."""
+        self._answered: set[int] = set()
+        """The requests that have been left in the token after a resend."""
         self._resend_counts = Counter[int]()
         self._send_counts = Counter[str]()
         self._reported_gap: tuple[str, int] | None = None
@@ -69,6 +71,8 @@ class Referee:
         for seq in call.resent:
             self._requests.discard(seq)
             self._resend_counts[seq] += seq in self._lacking
+        if call.function == "retransmit":
+            self._answered = self._answered.union(call.resent).intersection(self._members[call.node].token.rtr)
         if call.node in self._lacking.get(call.seq, ()):
             self._lacking[call.seq].remove(call.node)
             if not self._lacking[call.seq]:
@@ -169,7 +173,8 @@ class Referee:
 
     def _iter_token_duties(self, token: TokenState) -> Iterator[Duty]:
         first = next(iter(self._members))
-        if self._exercise >= RESEND and (stale := set(token.rtr).difference(self._lacking)):
+        # If a delayed packet fills the gap, all copies can be gone before a slow node answers, which does no harm.
+        if stale := self._answered.intersection(token.rtr).difference(self._lacking):
             text = f"All nodes have message {min(stale)}, but it stays in token.rtr."
             yield Duty(first, "retransmit", text, len(stale))
         if self._exercise < ARU:

@@ -112,8 +112,7 @@ def create_error_slide(file: SourceFile, mistake: Mistake) -> Slide:
 def list_goal_slides(file: SourceFile, run: Run) -> list[Slide]:
     """Return the sample solution's run, beside the function that the learner has to write."""
     exercise = EXERCISES[run.exercise]
-    reference = tuple(Value(*entry) for entry in exercise.reference.items())
-    code = Listing(f"Write this in {file.name}", file.quote(exercise.function), values=reference)
+    code = Listing("Complete this function", file.quote(exercise.function), values=_list_reference(run))
     opening = Slide(f"Exercise {run.exercise}: {exercise.title}", code=code, ring=(run, run.frames[0]))
     return [opening, *(Slide(f"Goal: {each.headline}", code=code, ring=(run, each)) for each in run.frames[1:])]
 
@@ -122,11 +121,16 @@ def list_run_slides(file: SourceFile, run: Run) -> list[Slide]:
     """Return a run of the learner's code, with the lines that ran in each step."""
     *earlier, last = run.frames
     function = last.function or EXERCISES[run.exercise].function
-    idle = Listing(file.name, file.quote(function))
+    idle = Listing(file.name, file.quote(function), values=_list_reference(run) if run.mistake else ())
     slides = [Slide(each.headline, code=_quote_call(file, each) or idle, ring=(run, each)) for each in earlier]
     if run.mistake:
         return [*slides, Slide(last.headline, Tone.PROBLEM, _quote_call(file, last, run.mistake.line), (run, last))]
     return [*slides, Slide(last.headline, Tone.SUCCESS, idle, (run, last))]
+
+
+def _list_reference(run: Run) -> tuple[Value, ...]:
+    reference = EXERCISES[run.exercise].reference if run.exercise in EXERCISES else {}
+    return tuple(Value(name, description) for name, description in reference.items())
 
 
 def _quote_call(file: SourceFile, frame: Frame, faulty_line: int = 0) -> Listing | None:
@@ -149,7 +153,7 @@ def list_finale_slides(file: SourceFile, finale: Finale) -> list[Slide]:
     for event in map(msgspec.json.Decoder(Event).decode, finale.events):
         timeline.append(event.time_ns, event.node, event.cause, event.body)
     session = Session(timeline)
-    slides = [Slide(texts.opening, cards=_locate(session, finale.act_ids[0] - 1), text=texts.write)]
+    slides = [Slide(texts.opening, cards=_locate(session, finale.act_ids[0] - 1), text=texts.introduction)]
     acts = pairwise((*finale.act_ids, len(timeline)))
     for (start, stop), text in zip(acts, (texts.write, texts.failure, texts.recovery), strict=True):
         slides += _list_act_slides(file, finale, session, range(start, stop), text)
@@ -179,7 +183,7 @@ def _list_act_slides(file: SourceFile, finale: Finale, session: Session, event_i
     for event_id, frame in finale.calls:
         if event_id in event_ids:
             cards = _locate(session, event_id)
-            headline = f"In your {frame.function}, {frame.headline}"
+            headline = f"Your code on {frame.headline}"
             slides[cards.moment] = Slide(headline, Tone.TOKEN, _quote_call(file, frame), cards=cards, text=text)
     return [slides[moment] for moment in sorted(slides)]
 

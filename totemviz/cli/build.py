@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 @click.command()
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option("--headless", is_flag=True, help="Run all tests once. The exit code is 0 for a pass and 1 for a failure.")
-def build(file: Path, *, headless: bool) -> Coroutine[None, None, int]:
+def build(file: Path, *, headless: bool) -> Coroutine[None, None, int] | int:
     """Write the four stages yourself, in Python.
 
     If FILE doesn't exist, it is created from a template. It is tested each time you save it. This command runs FILE
@@ -36,7 +36,9 @@ def build(file: Path, *, headless: bool) -> Coroutine[None, None, int]:
     from totemviz.build.files import prepare_file
 
     if headless:
-        return _check_once(prepare_file(file))
+        import asyncio
+
+        return asyncio.run(_check_once(prepare_file(file)))
     require_terminal(alternative="totemviz build FILE --headless")
     from totemviz.tui.app import run_build
 

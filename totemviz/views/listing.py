@@ -103,16 +103,14 @@ def draw_row(canvas: Canvas, y: int, end: int, row: Row, listing: Listing) -> No
         canvas.put(0, y, "▌", Tone.TOKEN)
 
 
-def draw_values(canvas: Canvas, top: int, end: int, values: tuple[Value, ...]) -> None:
-    """Draw one value in each row, starting at the row `top` and ending before the column `end`."""
+def list_value_rows(values: tuple[Value, ...], width: int) -> list[Line]:
+    """Return the names and the values as two columns, wrapped to `width` cells."""
     name_width = max((len(value.name) for value in values), default=0)
-    for y, value in enumerate(values, top):
-        name = (f"{value.name:{name_width}}  ", Tone.DIM)
-        if value.old:
-            canvas.put_line(1, y, [name, (f"{value.old} → ", Tone.TEXT), (value.new, Tone.TOKEN)], end)
-        else:
-            canvas.put_line(1, y, [name, (value.new, Tone.TEXT)], end)
-    canvas.shade(0, top, canvas.width, len(values), Tone.CARD)
+    rows: list[Line] = []
+    for name, new, old in values:
+        change = [(f"{old} → ", Tone.TEXT), (new, Tone.TOKEN)] if old else [(new, Tone.TEXT)]
+        rows += _wrap([(f"{name:{name_width}}  ", Tone.DIM), *change], width)
+    return rows
 
 
 def _highlight_syntax(code: str) -> list[Line]:

@@ -17,7 +17,7 @@ from totemviz.build.course import Course, Phase
 from totemviz.build.files import build_editor_command, read_source
 from totemviz.build.picture import RingPicture
 from totemviz.build.process import check_in_child
-from totemviz.build.reports import Frame, Progress, Request, Run
+from totemviz.build.reports import Frame, Progress, Report, Request, Run
 from totemviz.build.slides import FINALE_LAYERS, CardsPosition
 from totemviz.errors import UserError
 from totemviz.tui.build.text import draw_headline, draw_progress, draw_task, list_key_hints
@@ -83,8 +83,8 @@ class BuildScreen(Screen[str]):
         &.-tall #headline { margin-top: 1; padding: 0 3; }
         &.-tall #task { min-height: 5; margin-top: 1; padding: 1 3; }
         &.-phone #task, &.-phone #headline { margin: 0; padding: 0 1; }
-        &.-phone RingView { height: 1.8fr; }
-        &.-cards #stage, &.-phone #stage, &.-stacked #stage { layout: vertical; }
+        &.-phone.-tall RingView { height: 1.8fr; }
+        &.-cards #stage, &.-phone.-tall #stage, &.-stacked #stage { layout: vertical; }
         &.-cards #task, &.-comparing #task { min-height: 2; }
         &.-cards #code { height: 36%; margin: 0 3; }
         &.-cards.-short #code { display: none; }
@@ -167,6 +167,7 @@ class BuildScreen(Screen[str]):
         if previous not in (None, self._polled) or self._polled == self._handled:
             return
         source, problem = self._handled = self._polled
+        self.app.clear_notifications()
         if problem:
             self.notify(problem, severity="error", timeout=15)
         else:
@@ -179,6 +180,8 @@ class BuildScreen(Screen[str]):
         course = self.course
         async with aclosing(check_in_child(request)) as updates:
             async for update in updates:
+                if isinstance(update, Report) and not course.is_stale:
+                    self.notify(f"A longer search has found a failure in exercise {update.passed + 1}.", timeout=15)
                 old_slides = course.slides
                 course.apply(update)
                 if course.slides is not old_slides:
@@ -270,7 +273,9 @@ class BuildScreen(Screen[str]):
 def _run_editor(command: list[str]) -> str:
     """Run an editor, and return an error message or "". After an exception, Textual wouldn't resume the app."""
     try:
-        subprocess.run(command, check=False)
+        subprocess.run(command, check=True)
+    except subprocess.CalledProcessError as error:
+        return f"{command[0]} exited with the code {error.returncode}. Check that your file was saved."
     except OSError as error:
         return f"Can't start {command[0]}: {error.strerror}. Set EDITOR to another editor."
     return ""

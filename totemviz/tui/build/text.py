@@ -34,7 +34,7 @@ def draw_progress(course: Course, width: int) -> Content:
     marks.append(Content.styled(FINALE_TEXTS.title, "bold" if course.exercise == FINALE else _DIM))
     left = Content("  ").join(marks)
     status = Content.styled(_describe_check(course), _DIM)
-    return left.pad_right(max(1, width - 2 - left.cell_length - status.cell_length)) + status
+    return left.pad_right(max(3, width - 2 - left.cell_length - status.cell_length)) + status
 
 
 def _describe_check(course: Course) -> str:
@@ -50,7 +50,10 @@ def draw_headline(course: Course) -> Content:
     slide = course.slide
     has_steps = len(course.slides) > 1 and not course.shows_solution
     position = f"{course.index + 1}/{len(course.slides)}  " if has_steps else ""
-    return Content.assemble((position, _DIM), (escape_controls(slide.headline), f"bold {_TONE_STYLES[slide.tone]}"))
+    mark = "✖ " if slide.tone is Tone.PROBLEM else ""
+    return Content.assemble(
+        (position, _DIM), (mark + escape_controls(slide.headline), f"bold {_TONE_STYLES[slide.tone]}")
+    )
 
 
 def draw_task(course: Course, keymap: Keymap) -> Content:
@@ -101,7 +104,7 @@ def list_key_hints(course: Course, *, is_playing: bool) -> tuple[KeyHint, ...]:
         KeyHint("lesson.hint", _HELP_CAPTIONS[course.help_level]): course.has_hints,
         KeyHint("build.lesson"): True,
         KeyHint("down", "scroll"): course.slide.other_code is not None,
-        KeyHint("end", "mistake"): course.phase is Phase.FAILED and not course.is_at_end,
+        KeyHint("end", "go to error"): course.phase is Phase.FAILED and not course.is_at_end,
         KeyHint("play", "pause" if is_playing else "play"): has_steps,
         KeyHint("back"): True,
     }

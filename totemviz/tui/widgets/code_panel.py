@@ -7,7 +7,7 @@ from textual.reactive import var
 from totemviz.tui.widgets.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.listing import Listing, Row, draw_row, draw_values, list_rows
+from totemviz.views.listing import Listing, Row, draw_row, list_rows, list_value_rows
 
 
 class CodePanel(ScrollingPage):
@@ -35,12 +35,14 @@ class CodePanel(ScrollingPage):
         canvas.shade(0, 0, width, top, Tone.BLOCK)
 
         rows = list_rows(listing.excerpts, end)
-        values = listing.values[: max(height // 3, height - top - len(rows))]
+        values = list_value_rows(listing.values, end - 1)[: max(height // 3, height - top - len(rows))]
         code_height = max(1, height - top - len(values))
         window = self.place_window(len(rows), code_height, listing, _choose_top_row(listing, rows, code_height))
         for y, index in enumerate(window, top):
             draw_row(canvas, y, end, rows[index], listing)
-        draw_values(canvas, top + min(len(rows) + 1, code_height), end, values)
+        for y, line in enumerate(values, top + min(len(rows) + 1, code_height)):
+            canvas.put_line(1, y, line, end)
+            canvas.shade(0, y, width, 1, Tone.CARD)
         return canvas
 
 
