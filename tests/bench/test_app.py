@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from tests.bench.timed_process import TimedPtyProcess
-from totemviz.tui.workspace.state import BOOTING_NOTICE
+from totemviz.tui.workspace.notices import BOOTING_NOTICE
 
 SIZE = (120, 40)
 KEY_PRESSES = 100

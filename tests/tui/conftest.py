@@ -10,7 +10,7 @@ from textual.widgets import Input
 
 from totemviz.tui import start_screen as start
 from totemviz.tui.widgets import dialogs
-from totemviz.tui.workspace import state
+from totemviz.tui.workspace import playback
 
 
 @pytest.fixture(autouse=True)
@@ -27,7 +27,7 @@ def no_timing(monkeypatch: pytest.MonkeyPatch) -> None:
     """Stop the blinking cursor and the start screen's animation, and finish every job without a progress dialog."""
     monkeypatch.setattr(Input, "_toggle_cursor", lambda self: None)
     monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 3600.0)
-    monkeypatch.setattr(state, "PRESS_BUDGET_S", 3600.0)
+    monkeypatch.setattr(playback, "PRESS_BUDGET_S", 3600.0)
     monkeypatch.setattr(start, "FRAME_INTERVAL_S", 3600.0)
 
 

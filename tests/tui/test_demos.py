@@ -23,7 +23,7 @@ async def test_keys_that_the_screen_offers_show_the_cascade_in_both_models() -> 
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
         await user.press(*["down"] * START_MENU.index("menu.experiments"), "enter", "enter")
         await user.press("enter")
-        await user.wait_until(lambda: not user.workspace.is_booting)
+        await user.wait_until(lambda: not user.workspace.playback.is_booting)
         await user.settle()
         assert user.simulator.views.visible_content.scene.nodes[3].disk.state.kind == State.DISK_HUNG
         assert "c article model" in user.lines[-1]
@@ -31,9 +31,9 @@ async def test_keys_that_the_screen_offers_show_the_cascade_in_both_models() -> 
 
         await user.press("c")
         assert "Press Space" in user.text
-        user.workspace.clock.set_speed(1000)
+        user.workspace.playback.speed = 1000
         await user.press("space")
-        await user.wait_until(lambda: not user.workspace.clock.playing and user.simulator.comparison.update())
+        await user.wait_until(lambda: not user.workspace.playback.is_moving and user.simulator.comparison.update())
         user.simulator.redraw_now()
         await user.settle()
         assert "end of the demo" in user.text
@@ -46,7 +46,7 @@ async def test_keys_that_the_screen_offers_show_the_cascade_in_both_models() -> 
 async def test_later_step_shows_the_effect_of_its_fault_and_offers_the_comparison() -> None:
     scenario = Scenario(stop_after=at(9), interventions=(do.WriteFile(at=at(4), node=1), HANG))
     async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_demo(scenario))) as user:
-        await user.wait_until(lambda: user.workspace.has_session and not user.workspace.is_booting)
+        await user.wait_until(lambda: user.workspace.has_session and not user.workspace.playback.is_booting)
         await user.settle()
         while user.workspace.session.cursor_time_ns < HANG.at:  # The write has steps of its own.
             assert "article" not in user.text, "no disk has a fault yet"
@@ -93,10 +93,10 @@ async def test_header_explains_the_article_model() -> None:
 async def test_playback_says_when_a_recording_has_ended(end_ns: int, advice: str) -> None:
     async with drive(TotemvizApp(session := Session(recording().timeline))) as user:
         session.cursor.move_to(0)
-        user.workspace.start_demo(end_ns)
-        user.workspace.clock.set_speed(1000)
+        user.workspace.playback.start_demo(end_ns)
+        user.workspace.playback.speed = 1000
         await user.press("space")
-        await user.wait_until(lambda: not user.workspace.clock.playing)
+        await user.wait_until(lambda: not user.workspace.playback.is_moving)
         await user.settle()
         assert advice in user.workspace.notice
 
@@ -106,7 +106,7 @@ async def test_demo_qualifies_its_title_after_an_intervention_and_can_go_past_it
     faults = do.CutPower(at=at(3), node=3), do.CutPower(at=at(6), node=2)
     scenario = Scenario(title="Two nodes fail", stop_after=at(4), interventions=faults)
     async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_demo(scenario))) as user:
-        await user.wait_until(lambda: user.workspace.has_session and not user.workspace.is_booting)
+        await user.wait_until(lambda: user.workspace.has_session and not user.workspace.playback.is_booting)
         for second in (5, 8):
             await user.press("g", str(second), "enter")
             await user.wait_until(lambda: user.workspace.session.cursor_time_ns == at(second))  # noqa: B023

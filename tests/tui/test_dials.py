@@ -43,7 +43,7 @@ async def test_six_keys_show_the_whole_chain_without_color(monkeypatch: pytest.M
 
         run = experiment.chain.worst_run
         await user.press("enter")
-        await user.wait_until(lambda: not user.workspace.is_booting)
+        await user.wait_until(lambda: not user.workspace.playback.is_booting)
         assert user.workspace.session.cursor_time_ns == run.start_ns
         assert user.workspace.simulation.scenario.host_model is HostModel.ARTICLE
         await user.press("escape")
@@ -80,11 +80,11 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
         assert verdict in user.text
 
         await user.press("enter")
-        await user.wait_until(lambda: not user.workspace.is_booting)
+        await user.wait_until(lambda: not user.workspace.playback.is_booting)
         assert verdict not in user.text
-        user.workspace.clock.set_speed(1000)
+        user.workspace.playback.speed = 1000
         await user.press("space")
-        await user.wait_until(lambda: not user.workspace.clock.playing)
+        await user.wait_until(lambda: not user.workspace.playback.is_moving)
         await user.settle()
         assert verdict in user.text
 

@@ -17,7 +17,7 @@ from tests.tui.source_panel import read_source_panel
 from totemviz.model.narration.formatting import list_node_labels
 from totemviz.model.steps.step import StepKind
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.workspace import state
+from totemviz.tui.workspace import playback
 from totemviz.units import SECOND
 
 DIRECTORY = Path(__file__).with_name("journeys")
@@ -102,7 +102,7 @@ def list_journeys():
 
 @pytest.mark.parametrize("path", list(list_journeys()))
 async def test_journey(path: Path, update_snapshots: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(state, "MAX_UNPLAYED_WAIT_NS", 3600 * SECOND)
+    monkeypatch.setattr(playback, "MAX_UNPLAYED_WAIT_NS", 3600 * SECOND)
     lines = parse_story(path.read_text(encoding="utf-8"))
     source, *commands = (line for line in lines if line.words)
     faults = list(takewhile(lambda line: line.words[0] == "fault", commands))

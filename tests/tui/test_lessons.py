@@ -23,7 +23,7 @@ from totemviz.session.jobs import run_job
 from totemviz.session.stepper import Stepper
 from totemviz.tui.lesson.panel import wrap_paragraph
 from totemviz.tui.lesson.text import Paragraph, build_lesson_text
-from totemviz.tui.workspace.playback_clock import Motion
+from totemviz.tui.workspace.playback import Motion
 from totemviz.units import SECOND
 from totemviz.views.drawing.palette import Tone, create_palette
 from totemviz.views.drawing.theme import LIGHT
@@ -114,8 +114,8 @@ def assert_headline_names_a_result(user: User) -> None:
 async def step_without_waiting(user: User, key: str) -> None:
     user.send_keys(key)
     await user.wait_for_input()
-    if user.workspace.clock.motion is Motion.WAITING:
-        user.workspace.step_forward()
+    if user.workspace.playback.motion is Motion.WAITING:
+        user.workspace.playback.step_forward()
     await user.settle()
 
 
@@ -145,7 +145,7 @@ async def follow_instruction(user: User) -> None:
                 assert_picture_holds_still(user, places)
         last_check = run.lesson.steps[before[0][0]].check[-1:]
         if run.is_paused and any(check.event == "status" for check in last_check):
-            assert user.workspace.step is not None, "a task that waits for a domino ends on it"
+            assert user.workspace.playback.step is not None, "a task that waits for a domino ends on it"
     assert (run.progress_key, run.tasks) != before, user.text
 
 
@@ -234,7 +234,7 @@ async def test_playback_of_a_recording_pauses_when_the_task_is_complete() -> Non
     async with drive(open_lesson("real-recording")) as user:
         await user.press("space")
         await user.wait_until(lambda: user.workspace.lesson.phase is Phase.EXPLAIN)
-        assert not user.workspace.clock.playing
+        assert not user.workspace.playback.is_moving
 
 
 @pytest.mark.slow
@@ -400,9 +400,9 @@ def test_term_has_the_color_of_its_object() -> None:
 async def test_step_size_follows_the_open_task() -> None:
     async with drive(open_lesson("four-stages")) as user:
         await user.press("m")
-        assert user.workspace.step_size is StepSize.HOP
+        assert user.workspace.playback.step_size is StepSize.HOP
         await user.press("right", "enter")
-        assert user.workspace.step_size is StepSize.STEP
+        assert user.workspace.playback.step_size is StepSize.STEP
 
 
 @pytest.mark.slow

@@ -15,14 +15,12 @@ from tests.views.synthetic import recording
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import Job
-from totemviz.session.pacer import Pacer
 from totemviz.session.session import Session
-from totemviz.session.stepper import Arrival, Stepper
 from totemviz.sim.interventions import CutPower
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.widgets import dialogs
 from totemviz.tui.widgets.dialogs import PROGRESS_DELAY_S, ProgressDialog
-from totemviz.tui.workspace.playback_clock import Motion, PlaybackClock
+from totemviz.tui.workspace.playback import Playback
 from totemviz.units import MS, SECOND
 from totemviz.views.names import DETAILS_PAGES, Page
 
@@ -30,7 +28,7 @@ from totemviz.views.names import DETAILS_PAGES, Page
 async def test_arrow_keys_step_by_the_chosen_size() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("s", "down", "enter")
-        assert user.workspace.step_size is StepSize.HOP
+        assert user.workspace.playback.step_size is StepSize.HOP
         assert "s by hop" in user.text
         start = session.cursor.position
         holder = session.cursor.state.token.node
@@ -42,8 +40,7 @@ async def test_arrow_keys_step_by_the_chosen_size() -> None:
 
 @pytest.mark.slow
 async def test_going_to_a_distant_time_stops_at_the_event_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in ("workspace.state", "navigation.playback"):
-        monkeypatch.setattr(f"totemviz.tui.{module}.MAX_EVENTS_PER_PLAY", 3000)
+    monkeypatch.setattr("totemviz.tui.workspace.playback.MAX_EVENTS_PER_PLAY", 3000)
     async with drive(TotemvizApp(session := started())) as user:
         before = len(session.timeline)
         await user.press("g")
@@ -83,24 +80,29 @@ async def test_space_runs_and_pauses_and_no_frame_timer_remains() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("speed", "backward"), [(1.0, False), (0.001, False), (2.0, True)])
-def test_clock_moves_an_idle_ring_in_proportion_to_real_time(speed: float, backward: bool) -> None:
-    session = started()
-    real_s = [0.0]
-    clock = PlaybackClock(lambda: real_s[0], speed)
-    start_ns = session.cursor_time_ns
-    clock.start(*((Motion.REWINDING, None) if backward else (Motion.PLAYING, Pacer(Stepper(session)))))
-    for _ in range(4):
-        real_s[0] += 0.125
-        assert clock.advance_frame(Stepper(session)) is Arrival.LIMIT
-    assert session.cursor_time_ns - start_ns == (-1 if backward else 1) * round(speed * 500 * MS)
+async def test_playback_moves_an_idle_ring_in_proportion_to_real_time(speed: float, backward: bool) -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        real_s = [0.0]
+        playback = Playback(user.workspace, lambda: real_s[0])
+        playback.speed = speed
+        start_ns = session.cursor_time_ns
+        playback.play(backward=backward)
+        for _ in range(4):
+            real_s[0] += 0.125
+            playback.play_frame()
+            assert playback.is_moving
+        playback.pause()
+        assert session.cursor_time_ns - start_ns == (-1 if backward else 1) * round(speed * 500 * MS)
 
 
-def test_clock_reports_lag_instead_of_blocking_a_frame() -> None:
-    session = started()
-    clock = PlaybackClock(count(step=0.05).__next__, 1000.0)
-    clock.start(Motion.PLAYING, Pacer(Stepper(session)))
-    assert clock.advance_frame(Stepper(session)) is Arrival.LIMIT
-    assert clock.is_lagging
+async def test_playback_reports_lag_instead_of_blocking_a_frame() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        playback = Playback(user.workspace, count(step=0.05).__next__)
+        playback.speed = 1000
+        playback.play()
+        playback.play_frame()
+        assert playback.is_moving and playback.is_lagging
+        playback.pause()
 
 
 @pytest.mark.slow

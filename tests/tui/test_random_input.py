@@ -21,7 +21,7 @@ from totemviz.tui.commands.table import COMMANDS, CommandGroup
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.widgets import dialogs
 from totemviz.tui.widgets.messages import CommandRequested
-from totemviz.tui.workspace import state as workspace_state
+from totemviz.tui.workspace import playback
 from totemviz.views.cluster.selection import locate_selections
 
 SEED_COUNT, INPUT_COUNT = (5, 500) if IS_NIGHTLY else (1, 60)
@@ -79,9 +79,7 @@ def send_random_input(user: User, random: Random) -> None:
 @pytest.mark.slow
 async def test_random_input_does_not_crash_the_app(name: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 0.05)  # Long jobs get a dialog, which the input then cancels.
-    monkeypatch.setattr(
-        workspace_state, "FRAMES_PER_SECOND", 2
-    )  # On a busy computer, playback would take all the time.
+    monkeypatch.setattr(playback, "FRAMES_PER_SECOND", 2)  # On a busy computer, playback would take all the time.
     for action in "action_quit", "action_suspend_process":  # A click on the footer or in the palette can run these.
         monkeypatch.setattr(TotemvizApp, action, lambda self: None)
     random = Random(f"{name}/{seed}")

@@ -14,8 +14,8 @@ from totemviz.model.steps.step import StepKind
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import make_default_scenario
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.workspace import state
-from totemviz.tui.workspace.playback_clock import Motion
+from totemviz.tui.workspace import playback
+from totemviz.tui.workspace.playback import Motion
 from totemviz.units import MS
 
 pytestmark = pytest.mark.slow
@@ -25,7 +25,7 @@ HANG = do.InjectDiskFault(node=3, fault="stuck")
 
 @pytest.fixture(autouse=True)
 def fast_frames(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(state, "FRAMES_PER_SECOND", 200)
+    monkeypatch.setattr(playback, "FRAMES_PER_SECOND", 200)
 
 
 def open_sandbox() -> TotemvizApp:
@@ -46,7 +46,7 @@ async def list_states(user: User, key: str, count: int) -> list[State]:
     states = []
     for _ in range(count):
         await user.press(key)
-        states.append(user.workspace.step.spans[0].state)
+        states.append(user.workspace.playback.step.spans[0].state)
     return states
 
 
@@ -54,7 +54,7 @@ async def test_picture_changes_only_when_the_user_acts_or_asks() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
         await act(user, HANG, keeps_picture=True)
-        assert (workspace.picture, workspace.step.kind) == (Picture.CARDS, StepKind.ACTION)
+        assert (workspace.picture, workspace.playback.step.kind) == (Picture.CARDS, StepKind.ACTION)
         assert "v ring" in user.lines[-1]
         moment = workspace.session.moment
         await user.press("v")
@@ -75,7 +75,7 @@ async def test_ring_marks_a_change_that_it_does_not_draw() -> None:
         await act(user, do.CutPower(node=3), keeps_picture=True)
         await user.press("right")
         assert user.workspace.picture is Picture.RING
-        assert user.workspace.step.spans[0].state is State.GUEST_DOWN
+        assert user.workspace.playback.step.spans[0].state is State.GUEST_DOWN
         assert "» VM 130" in user.text
 
 
@@ -87,9 +87,9 @@ async def test_down_key_of_the_timeline_simulates_the_next_step() -> None:
 
 
 async def test_lap_that_includes_a_wait_ends_where_it_began(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(state, "MAX_UNPLAYED_WAIT_NS", MS)
+    monkeypatch.setattr(playback, "MAX_UNPLAYED_WAIT_NS", MS)
     async with drive(open_sandbox(), (80, 24)) as user:
-        user.workspace.step_size = StepSize.LAP
+        user.workspace.playback.step_size = StepSize.LAP
         node = user.workspace.state.visit.node
         await user.press("right")
         assert user.workspace.state.visit.node == node
@@ -105,7 +105,7 @@ async def test_end_of_a_demo_offers_the_comparison() -> None:
             if not workspace.session.is_demo_unfinished:
                 break
             await user.press("right")
-        assert workspace.step.kind is StepKind.OUTCOME
+        assert workspace.playback.step.kind is StepKind.OUTCOME
         assert workspace.suggested_model in workspace.notice
 
 
@@ -115,18 +115,18 @@ async def test_second_press_skips_a_wait_and_no_press_is_lost(monkeypatch: pytes
         await act(user, HANG)
         assert await list_states(user, "right", 1) == [State.PMXCFS_BLOCKED]
         await user.press("right")
-        assert workspace.step.kind is StepKind.UNAFFECTED_TOKEN
+        assert workspace.playback.step.kind is StepKind.UNAFFECTED_TOKEN
         assert await list_states(user, "right", 1) == [State.WATCHDOG_OVERDUE]
         headline = user.simulator.narration.sentences[0]
-        monkeypatch.setattr(state, "PRESS_BUDGET_S", 0.0)  # This computer is too slow to skip the wait at once.
+        monkeypatch.setattr(playback, "PRESS_BUDGET_S", 0.0)  # This computer is too slow to skip the wait at once.
         with user.app._context():
-            workspace.step_forward()
-            assert (workspace.clock.motion, workspace.headline) == (Motion.WAITING, headline)
-            workspace.step_forward()
-            assert workspace.clock.motion is Motion.SKIPPING
-            workspace.step_forward()
+            workspace.playback.step_forward()
+            assert (workspace.playback.motion, workspace.headline) == (Motion.WAITING, headline)
+            workspace.playback.step_forward()
+            assert workspace.playback.motion is Motion.SKIPPING
+            workspace.playback.step_forward()
         await user.settle()
-        assert workspace.step.spans[0].state is State.FENCED
+        assert workspace.playback.step.spans[0].state is State.FENCED
 
 
 async def test_recording_reaches_the_fence_and_the_timeline_has_the_same_steps() -> None:

@@ -17,7 +17,7 @@ from tests.untrusted_input.pty_process import LEAVE_ALTERNATE_SCREEN, PtyProcess
 from totemviz.session.autosave import list_autosaves
 from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.tui.shutdown import AUTOSAVE_INTERVAL_S
-from totemviz.tui.workspace.state import BOOTING_NOTICE
+from totemviz.tui.workspace.notices import BOOTING_NOTICE
 
 
 class EditingAppProcess(PtyProcess):

@@ -86,7 +86,7 @@ def _render_simulator(app: TotemvizApp) -> dict[str, Any]:
     is_simulator_visible = app.screen is app.simulator or app.screen.is_modal
     is_lesson_visible = run is not None and is_simulator_visible
     return {
-        "headline": "" if app.workspace.clock.playing else app.simulator.narration.text,
+        "headline": "" if app.workspace.playback.is_moving else app.simulator.narration.text,
         "lessonInfo": {"name": run.lesson.name, "summary": run.lesson.summary} if run is not None else {},
         "lesson": _render_lesson(app.simulator) if is_lesson_visible else "",
     }

@@ -41,15 +41,15 @@ async def test_selecting_a_step_moves_the_cursor_and_the_cluster_view_shows_that
         cards = session.history.cards
         timeout = next(card for card in cards if card.kind == "token_timeout")
         await user.click_text(f"+{(timeout.time_ns - cards[0].time_ns) / SECOND:.1f} s")
-        assert user.workspace.step.is_about(timeout.event_id)
-        step = user.workspace.step
+        assert user.workspace.playback.step.is_about(timeout.event_id)
+        step = user.workspace.playback.step
         for card in reversed(cards[: timeout.number - 1]):
             await user.press("up")
             if user.simulator.views.timeline.scene.selected_card is None:  # The demo's write has no card.
                 await user.press("up")
             assert user.simulator.views.timeline.scene.selected_card is card
         await user.press(*["down"] * timeout.number, "enter")
-        assert (user.simulator.page, user.workspace.step) == (Page.CLUSTER, step)
+        assert (user.simulator.page, user.workspace.playback.step) == (Page.CLUSTER, step)
 
 
 async def test_a_burst_of_keys_moves_by_as_many_steps_even_if_no_frame_is_drawn(monkeypatch):
@@ -207,9 +207,9 @@ async def test_why_explains_the_current_step_even_if_others_share_its_instant():
     async with drive(TotemvizApp(session)) as user:
         for _ in range(5):
             await user.press("1", "left")
-            while not user.workspace.step.spans:  # The cards also have steps that aren't links of the cascade.
+            while not user.workspace.playback.step.spans:  # The cards also have steps that aren't links of the cascade.
                 await user.press("left")
-            span_id = user.workspace.step.spans[0].id
+            span_id = user.workspace.playback.step.spans[0].id
             await user.press("y")
             card = next(card for card in session.history.cards if card.event_id == span_id)
             assert f"“{session.history.describe(card)}”" in user.text
@@ -226,7 +226,7 @@ async def test_the_notice_about_the_zoom_stays_in_its_view():
 async def test_why_pauses_playback_so_that_its_answer_appears():
     async with drive(TotemvizApp(started())) as user:
         await user.press("2", "space", "y")
-        assert not user.workspace.clock.playing
+        assert not user.workspace.playback.is_moving
         assert user.simulator.views.timeline.scene.explanation is not None
 
 

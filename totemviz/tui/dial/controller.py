@@ -13,6 +13,7 @@ from totemviz.lessons.dials.experiment import Chain, Experiment
 from totemviz.lessons.dials.text import describe_result
 from totemviz.tui.dial.screen import DialScreen
 from totemviz.tui.widgets.dialogs import TextDialog
+from totemviz.tui.workspace.notices import describe_demo_start
 
 if TYPE_CHECKING:
     from totemviz.lessons.runner import LessonRun
@@ -55,7 +56,7 @@ class DialController:
 
     def show(self, experiment: Experiment, lesson: LessonRun | None = None) -> None:
         """Show a dial. If it belongs to a lesson, it repeats the open question, and closing it returns there."""
-        self._workspace.pause()
+        self._workspace.playback.pause()
         if isinstance(self._app.screen, DialScreen):
             self._app.pop_screen()
         task = ""
@@ -72,8 +73,8 @@ class DialController:
             self._session_opener.open_demo(chain.create_scenario(chain.worst_run))
             workspace.conclusion = describe_result(chain)
             workspace.return_to_dial = partial(self.show, experiment, lesson)
-            if not workspace.is_booting:
-                workspace.show_notice(workspace.describe_demo_start())
+            if not workspace.playback.is_booting:
+                workspace.show_notice(describe_demo_start(workspace))
         elif lesson is not None and workspace.lesson is not lesson:
             workspace.open(lesson.session, lesson, boot=False)
         elif workspace.return_to_dial is not None or not workspace.has_session:

@@ -42,6 +42,7 @@ from totemviz.tui.faults.catalog import (
 from totemviz.tui.faults.menu import FaultMenu
 from totemviz.tui.faults.suggested_write import suggest_write
 from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
+from totemviz.tui.workspace.notices import describe_pause
 from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
 from totemviz.views.drawing.node_glyphs import get_node_letter
@@ -68,7 +69,7 @@ class InterventionController:
         session = self.workspace.session
         if workspace.lesson is not None:
             workspace.lesson.seek_for_intervention()
-        workspace.cancel_boot()
+        workspace.playback.cancel_boot()
         old_branch = session.branch
 
         def on_applied(actions: AppliedActions) -> None:
@@ -88,9 +89,15 @@ class InterventionController:
         write = state.writes[state.write_step.write] if state.write_step else None
         is_rejected = is_write and write is not None and write.failed
         has_failed = is_rejected or find_refusal(state.spans, state.time_ns) is not None
-        is_narrated = is_write or has_failed or workspace.step is not None or workspace.guiding_lesson is not None
+        is_narrated = (
+            is_write or has_failed or workspace.playback.step is not None or workspace.guiding_lesson is not None
+        )
         sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
-        if (step := workspace.step) is not None and step.kind is StepKind.ACTION and workspace.guiding_lesson is None:
+        if (
+            (step := workspace.playback.step) is not None
+            and step.kind is StepKind.ACTION
+            and workspace.guiding_lesson is None
+        ):
             # The notice takes the place of the second sentence.
             sentences = self._describe_passed_links(actions) or workspace.stepper.headline[1:2]
         if isinstance(applied[0], SendMessage) and state.nodes[applied[0].node].queue > 1:
@@ -99,11 +106,11 @@ class InterventionController:
             sentences = [f"{format_node(state, state.token.node)} has queued the message in time for this visit."]
         if is_new_branch:
             sentences.append("This is a new branch.")
-        if workspace.guiding_lesson is None and not (has_failed or workspace.clock.playing):
+        if workspace.guiding_lesson is None and not (has_failed or workspace.playback.is_moving):
             forward, play = map(workspace.keymap.describe, ("step.next", "play"))
-            sentences.append(workspace.describe_pause() or f"Press {forward} or {play} to see what happens.")
+            sentences.append(describe_pause(workspace) or f"Press {forward} or {play} to see what happens.")
         else:
-            sentences.append(workspace.describe_pause())
+            sentences.append(describe_pause(workspace))
         workspace.show_notice(" ".join(sentences).strip(), is_optional=is_narrated and not is_new_branch)
 
     def _describe_passed_links(self, actions: AppliedActions) -> list[str]:

@@ -27,5 +27,5 @@ def choose_rule(workspace: Workspace) -> None:
         MenuItem(rule, name.removeprefix("the ").capitalize(), "off" if rule in rules.missing else "on")
         for rule, name in RULE_NAMES.items()
     ]
-    workspace.pause()
+    workspace.playback.pause()
     workspace.show_dialog(MenuDialog("Rules of the protocols", items, {"enter": "switch"}), rerun)

@@ -44,7 +44,7 @@ def introduce_recording(workspace: Workspace) -> None:
     """
     session = workspace.session
     recording = find_recording(session.example_name)
-    workspace.start_demo(session.now_ns)
+    workspace.playback.start_demo(session.now_ns)
     workspace.show_notice(f"{recording.look_for} For caveats, press {workspace.keymap.describe('about')}.")
 
 

@@ -76,7 +76,7 @@ def export_animation(workspace: Workspace, screen: Screen[Any], redraw: Callable
         job = capture_keyframes_job(screen, workspace, choose_keyframes(workspace.stepper, choice[0]), redraw)
         workspace.run_job(job, save, "Recording the animation")
 
-    workspace.pause()
+    workspace.playback.pause()
     fields = [
         PromptField("From (a time such as 4.7s or 00:51:38, or a condition)", start_text),
         PromptField("Until", end_text),

@@ -126,7 +126,7 @@ def capture_keyframes_job(
     frames = list[Frame]()
 
     def show(moment: Moment, *, is_wait: bool = False) -> None:
-        workspace.pose(moment, is_wait=is_wait)
+        workspace.playback.pose(moment, is_wait=is_wait)
         redraw()
         screen.query("*").refresh()  # Some widgets would invalidate their rows only after this job has yielded.
 

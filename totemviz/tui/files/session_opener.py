@@ -150,7 +150,7 @@ class SessionOpener:
         )
         start_ns = min((int(each.at) for each in scripted if each.at >= WARM_UP_NS), default=WARM_UP_NS)
         self.workspace.open(Simulation(msgspec.structs.replace(scenario, interventions=scripted), conf), boot=False)
-        self.workspace.start_demo(int(scenario.stop_after), start_ns)
+        self.workspace.playback.start_demo(int(scenario.stop_after), start_ns)
 
     def choose_autosave(self) -> None:
         """Let the user continue an autosaved session other than the current session."""

@@ -44,7 +44,7 @@ class SaveAndShareController:
         workspace = self.workspace
         session = self.workspace.session
         if isinstance(session, Simulation):
-            workspace.pause()
+            workspace.playback.pause()
             workspace.refresh()
             scenario = serialize_session(session)
             if private := describe_private_data(scenario):

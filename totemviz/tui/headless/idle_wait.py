@@ -21,9 +21,9 @@ if TYPE_CHECKING:
 
 def _is_settled(app: TotemvizApp) -> bool:
     screen = app.screen
-    if not app.input_queue.is_idle or app.workspace.is_booting or screen.outer_size != app.size:
+    if not app.input_queue.is_idle or app.workspace.playback.is_booting or screen.outer_size != app.size:
         return False
-    is_stepping = app.workspace.clock.is_stepping and screen is app.simulator
+    is_stepping = app.workspace.playback.is_stepping and screen is app.simulator
     if is_stepping or any(not worker.is_finished for worker in app.workers):
         return False
     if is_waiting_for_refresh(screen) or app.simulator.message_queue_size:

@@ -224,7 +224,7 @@ class LessonController:
             advice = f"Follow the instruction marked ▸. For a hint, press {workspace.keymap.describe('lesson.hint')}."
             workspace.show_notice(self.get_freeze_reason() or advice)
             return
-        workspace.pause()
+        workspace.playback.pause()
         if run.finished and is_challenge(run.lesson):
             self._close_challenge(run)
         elif run.finished and run.lesson.name == PAPER_LESSON:
@@ -260,7 +260,7 @@ class LessonController:
         self.workspace.open(session)
         faults = variant.find_intervention_events(session.timeline)  # A repair can remove the fault.
         session.cursor.move_to(faults[0].id if faults else session.timeline.position_at(STARTUP_NS))
-        self.workspace.start_demo(end_ns)
+        self.workspace.playback.start_demo(end_ns)
 
     def show_hint(self) -> None:
         """Show the next hint for the lesson's task. If all hints have been shown, perform the task for the user.
@@ -274,7 +274,7 @@ class LessonController:
         elif run.reveal_hint():
             workspace.refresh()
         else:
-            workspace.pause()
+            workspace.playback.pause()
             workspace.run_job(solve_task_job(run), lambda _: workspace.show_notice(""), "Completing the task")
 
     def toggle_free_play(self) -> None:
@@ -284,7 +284,7 @@ class LessonController:
         """
         workspace = self.workspace
         run = self.run
-        workspace.pause()
+        workspace.playback.pause()
         if run.in_free_play:
             workspace.set_autosave(False)
             run.end_free_play()

@@ -41,7 +41,7 @@ class PaperDifferenceController:
             job = simulate_difference_job(choice.value, scenarios[choice.value], has_quirk=has_quirk)
             self.workspace.run_job(job, partial(self._open, has_quirk=has_quirk), "Simulating the scenario")
 
-        self.workspace.pause()
+        self.workspace.playback.pause()
         heading = f"{len(scenarios)} differences between corosync and the Totem paper"
         self.workspace.show_dialog(MenuDialog(heading, items, _KEYS, self._last_quirk), on_choice)
 

@@ -1,1 +1,1 @@
-"""Moving through time and between runs: `playback`, `branches`, and the `comparison_run`."""
+"""Moving through time and between runs: `go_to`, `breakpoints`, `branches`, and the `comparison_run`."""

@@ -48,7 +48,7 @@ class BranchController:
     def undo(self) -> None:
         """Undo the user's last fault or write by switching to a variant of the run without it, and show a notice."""
         workspace = self.workspace
-        workspace.pause()
+        workspace.playback.pause()
         if workspace.lesson is not None:
             workspace.lesson.seek_for_intervention()
         workspace.run_job(
@@ -58,7 +58,7 @@ class BranchController:
 
     def redo(self) -> None:
         """Return to the state before the last undo, or show a notice if there is nothing to redo."""
-        self.workspace.pause()
+        self.workspace.playback.pause()
         try:
             self.workspace.simulation.redo()
         except ValueError as error:
@@ -73,10 +73,14 @@ class BranchController:
         """
         workspace = self.workspace
         session = self.workspace.simulation
-        workspace.pause()
+        workspace.playback.pause()
         session.history.update(session.now_ns)
         topic = choose_topic(
-            session.history, session.cursor.position, session.cursor_time_ns, workspace.picked_event_id, workspace.step
+            session.history,
+            session.cursor.position,
+            session.cursor_time_ns,
+            workspace.picked_event_id,
+            workspace.playback.step,
         )
         cause = find_root_action(session.history, topic)
         if cause is None:
@@ -102,7 +106,7 @@ class BranchController:
         """
         workspace = self.workspace
         session = self.workspace.simulation
-        workspace.pause()
+        workspace.playback.pause()
         current = session.world.scenario.host_model
         other = HostModel.MEASURED if current is HostModel.ARTICLE else HostModel.ARTICLE
         original = session.branch
@@ -119,7 +123,7 @@ class BranchController:
     def show_branch_menu(self) -> None:
         """Pause playback, and open a menu in which the user can switch to, compare, or delete a branch."""
         session = self.workspace.simulation
-        self.workspace.pause()
+        self.workspace.playback.pause()
         items = []
         for depth, branch in session.branch_tree.walk():
             indent = "   " * (depth - 1) + "└─ " if depth else ""

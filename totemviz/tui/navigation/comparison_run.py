@@ -13,7 +13,7 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario, load_scenario
 from totemviz.tui.navigation.branches import HOST_MODEL_DESCRIPTIONS
 from totemviz.tui.widgets.dialogs import JobRunner, MenuDialog, MenuItem
-from totemviz.tui.workspace.playback_clock import FRAME_BUDGET_S
+from totemviz.tui.workspace.playback import FRAME_BUDGET_S
 from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
 from totemviz.views.names import Page
@@ -86,7 +86,7 @@ class ComparisonRunController:
         if self._comparison is None:
             return True
         until_ns = min(max(session.now_ns, session.cursor_time_ns), session.cursor_time_ns + LOOKAHEAD_NS)
-        budget_s = FRAME_BUDGET_S if self.workspace.clock.playing else PAUSED_BUDGET_S
+        budget_s = FRAME_BUDGET_S if self.workspace.playback.is_moving else PAUSED_BUDGET_S
         return JobRunner(self._comparison.advance_job(until_ns)).run_for(budget_s)
 
     def _start(self, option: _Option | None) -> None:
@@ -177,7 +177,7 @@ class ComparisonRunController:
             for scenario, conf in map(load_scenario, list_demo_paths()):
                 create = partial(compare.compare_with_scenario, scenario, conf, session.cursor_time_ns)
                 items.append(MenuItem(_Option(f"The demo “{scenario.title}”", create), scenario.title))
-        self.workspace.pause()
+        self.workspace.playback.pause()
         menu = MenuDialog("Compare this run with", items, {"enter": "compare"})
         self.workspace.show_dialog(menu, lambda choice: self._show(choice.value))
 
@@ -191,7 +191,7 @@ class ComparisonRunController:
         model = self._comparison.world.scenario.host_model
         is_other_model = isinstance(workspace.session, Simulation) and workspace.simulation.scenario.host_model != model
         remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else ""
-        if workspace.session.is_demo_unfinished and not workspace.clock.playing:
+        if workspace.session.is_demo_unfinished and not workspace.playback.is_moving:
             remark = f"Press {workspace.keymap.describe('play')} to run both to the end."
         place = "upper" if is_other_model and model is HostModel.ARTICLE else "lower"
         self._notice = f"The {place} timeline shows {option.title[0].lower()}{option.title[1:]}. {remark}".strip()

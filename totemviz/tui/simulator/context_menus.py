@@ -92,7 +92,7 @@ class ContextMenuController:
             self._show_node_menu(selection.nodeid, {}, lambda nodeid: self.select(Selection(nodeid)))
 
     def _pause(self) -> None:
-        self._workspace.pause()
+        self._workspace.playback.pause()
         self._screen.redraw_now()
 
     @property

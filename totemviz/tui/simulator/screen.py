@@ -13,6 +13,8 @@ from totemviz.model.steps.focus import get_focus
 from totemviz.model.steps.sizes import STEP_DESCRIPTIONS, StepSize
 from totemviz.session.jobs import Job
 from totemviz.tui.commands.table import build_bindings
+from totemviz.tui.navigation.breakpoints import show_breakpoints
+from totemviz.tui.navigation.go_to import prompt_for_target, seek_to_problem
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.simulator.workspace_screen import WorkspaceScreen
 from totemviz.tui.widgets.canvas_widget import Navigable
@@ -136,19 +138,19 @@ class SimulatorScreen(WorkspaceScreen):
         if backward:
             self.playback.step_back()
         else:
-            self.workspace.step_forward()
+            self.playback.step_forward()
 
     def action_choose_step_size(self) -> None:
         def on_result(choice: MenuChoice[StepSize]) -> None:
-            self.workspace.step_size = choice.value
+            self.playback.step_size = choice.value
             self.redraw()
 
         items = [MenuItem(size, size.value, description) for size, description in STEP_DESCRIPTIONS.items()]
-        menu = MenuDialog("Step size", items, {"enter": "choose"}, self.workspace.step_size)
+        menu = MenuDialog("Step size", items, {"enter": "choose"}, self.playback.step_size)
         self.workspace.show_dialog(menu, on_result)
 
     def action_play(self, backward: bool = False) -> None:
-        if self.workspace.clock.playing or self._can_move(-1 if backward else 1):
+        if self.playback.is_moving or self._can_move(-1 if backward else 1):
             self.playback.toggle_play(backward=backward)
 
     def action_change_speed(self, steps: int) -> None:
@@ -164,14 +166,16 @@ class SimulatorScreen(WorkspaceScreen):
 
     def action_go_to(self) -> None:
         if self._can_move(-1):
-            self.playback.prompt_for_target()
+            prompt_for_target(self.workspace)
 
     def action_go_to_problem(self, direction: int) -> None:
         if self._can_move(direction) and self._can_inspect():
-            self.playback.seek_to_problem(self.scrubber.list_problem_times(self.workspace.session.timeline), direction)
+            seek_to_problem(
+                self.workspace, self.scrubber.list_problem_times(self.workspace.session.timeline), direction
+            )
 
     def action_breakpoints(self) -> None:
-        self.playback.show_breakpoints()
+        show_breakpoints(self.workspace)
 
     # Looking around
 
@@ -293,7 +297,7 @@ class SimulatorScreen(WorkspaceScreen):
     def action_explain(self) -> None:
         """Show the causes of the current topic. For a packet on the ring, show the Sequence view instead."""
         workspace = self.workspace
-        workspace.pause()
+        workspace.playback.pause()
         is_on_ring = get_focus(workspace.layers).has_visits and self.page.view != Page.TIMELINE
         if is_on_ring and not workspace.state.is_from_logs and workspace.session.cursor.position >= 0:
             workspace.run_job(self._find_packet_job(), self._show_explanation, "Reading the events")
@@ -308,7 +312,7 @@ class SimulatorScreen(WorkspaceScreen):
         while not session.history.update(session.now_ns, EVENTS_PER_SLICE):
             yield session.history.end_ns / max(1, session.now_ns)
         time_ns, event_id = session.moment
-        topic = choose_topic(session.history, event_id, time_ns, self.workspace.picked_event_id, self.workspace.step)
+        topic = choose_topic(session.history, event_id, time_ns, self.workspace.picked_event_id, self.playback.step)
         return find_packet_event(topic)
 
     def _show_explanation(self, packet_id: int | None) -> None:

@@ -21,7 +21,6 @@ from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.stages import VISIT_STAGE_TYPES
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
-from totemviz.tui.navigation.playback import PlaybackController
 from totemviz.tui.pages.view_switcher import ViewSwitcher
 from totemviz.tui.settings import Settings
 from totemviz.tui.simulator.key_hints import choose_footer_hints, choose_lesson_footer_hints
@@ -31,7 +30,7 @@ from totemviz.tui.widgets.header import Header, PageTabs
 from totemviz.tui.widgets.messages import LessonOverflowChanged
 from totemviz.tui.widgets.narration_bar import NarrationBar
 from totemviz.tui.widgets.scrubber import Scrubber
-from totemviz.tui.workspace.playback_clock import Motion
+from totemviz.tui.workspace.playback import Motion
 from totemviz.tui.workspace.state import Workspace
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette, create_palette
@@ -92,7 +91,7 @@ class WorkspaceScreen(Screen[None]):
     def __init__(self, session: Session, settings: Settings, throttle: FrameThrottle) -> None:
         super().__init__()
         self.workspace = Workspace(self, session, settings)
-        self.playback = PlaybackController(self.workspace)
+        self.playback = self.workspace.playback
         self.header = Header(self.workspace.keymap)
         self.footer = KeyFooter(self.workspace.keymap)
         self.narration = NarrationBar()
@@ -205,14 +204,14 @@ class WorkspaceScreen(Screen[None]):
         self.lesson_panel.text = self.lessons.text
         if self._lesson_step != (run, run.index, run.session):
             self._lesson_step = run, run.index, run.session
-            if self.workspace.clock.motion is Motion.PLAYING:
-                self.workspace.play()  # The new step might have a different speed.
+            if self.playback.motion is Motion.PLAYING:
+                self.playback.play()  # The new step might have a different speed.
             if run.step is not None and any(step.compare for step in run.lesson.steps):
                 self.comparison.set_visible(run.step.compare)
             pages = (PAGES_BY_NAME[name] for name in self.lessons.shown_names if name in PAGES_BY_NAME)
             self.page = next(pages, Page.LOG if run.hides_cause else Page.CLUSTER)
         if self._lesson_step_size != (size := self.lessons.step_size):
-            self.workspace.step_size = self._lesson_step_size = size
+            self.playback.step_size = self._lesson_step_size = size
 
     def redraw(self) -> None:
         """Update all visible widgets from the workspace, as soon as the terminal has displayed the previous frame."""
@@ -230,7 +229,11 @@ class WorkspaceScreen(Screen[None]):
     @property
     def _is_untouched_sandbox(self) -> bool:
         workspace = self.workspace
-        if not isinstance(workspace.session, Simulation) or workspace.lesson is not None or workspace.is_booting:
+        if (
+            not isinstance(workspace.session, Simulation)
+            or workspace.lesson is not None
+            or workspace.playback.is_booting
+        ):
             return False
         return not workspace.simulation.to_scenario().interventions
 
@@ -241,20 +244,20 @@ class WorkspaceScreen(Screen[None]):
     def redraw_now(self, *, is_clickable: bool = True) -> None:
         """Update all visible widgets from the workspace immediately, without waiting for the terminal."""
         workspace = self.workspace
-        clock = self.workspace.clock
-        if not clock.is_stepping:
+        playback = self.playback
+        if not playback.is_stepping:
             self._wait_start_ns = workspace.session.cursor_time_ns
         # Otherwise, the token would seem to circle during a step's wait, although a node holds it the whole time.
-        is_token_resting = clock.is_stepping and workspace.state.token.since_ns <= self._wait_start_ns
+        is_token_resting = playback.is_stepping and workspace.state.token.since_ns <= self._wait_start_ns
         context = RenderContext(
             workspace.session,
             workspace.session.cursor_time_ns,
             self.selected_node if self.selected_node in workspace.state.nodes else 0,
-            playing=clock.playing,
-            speed=clock.speed,
-            step=workspace.step,
-            is_time_lapse=clock.is_time_lapse and not is_token_resting,
-            is_lagging=clock.is_lagging and not clock.is_stepping,
+            playing=playback.is_moving,
+            speed=playback.speed,
+            step=workspace.playback.step,
+            is_time_lapse=playback.is_time_lapse and not is_token_resting,
+            is_lagging=playback.is_lagging and not playback.is_stepping,
             hides_cause=self.hides_cause,
             in_lesson=workspace.guiding_lesson is not None,
             invites_click=is_clickable and self._is_untouched_sandbox,
@@ -312,7 +315,7 @@ class WorkspaceScreen(Screen[None]):
             return choose_footer_hints(
                 context,
                 self.page,
-                self.workspace.step_size,
+                self.playback.step_size,
                 self.workspace.picture,
                 has_lesson=self.workspace.lesson is not None,
                 suggested_model=self.workspace.suggested_model,

@@ -1,1 +1,1 @@
-"""The `state` that all features work on, and the `playback_clock` that advances it."""
+"""The `state` that all features work on, the `playback` that advances it, and the `notices` about where it stops."""

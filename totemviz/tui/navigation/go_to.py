@@ -1,0 +1,87 @@
+"""The commands that find a place in the run: a time, an event, or the next problem."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from functools import partial
+
+from totemviz.session.simulation import Simulation
+from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
+from totemviz.tui.workspace.state import Workspace
+from totemviz.units import TIME_OF_DAY_PATTERN, Duration, parse_time_of_day
+
+GO_TO_HELP = """\
+Enter a time (12.3s or 00:51:38), an offset (+2s or -500ms), an event number (#1204), or words to search for. To \
+search backward, prefix the text with a minus sign."""
+
+
+def seek_to_problem(workspace: Workspace, times_ns: Iterable[int], direction: int) -> None:
+    """Move the cursor to the next or previous problem, or show a notice if there is none.
+
+    Args:
+        workspace: The workspace whose cursor moves.
+        times_ns: The virtual times at which problems begin, in any order.
+        direction: 1 to search after the cursor, or -1 to search before it.
+    """
+    now_ns = workspace.session.cursor_time_ns
+    if candidates := [time_ns for time_ns in times_ns if (time_ns - now_ns) * direction > 0]:
+        workspace.playback.seek_to_time(min(candidates) if direction > 0 else max(candidates))
+    elif direction > 0 and workspace.session.can_intervene:
+        workspace.show_notice("No later problem has been simulated yet. Press Space to run the simulation.")
+    else:
+        workspace.show_notice(f"No problems were found {'after' if direction > 0 else 'before'} this point.")
+
+
+def prompt_for_target(workspace: Workspace) -> None:
+    """Ask the user for a time, an offset, an event number, or search words, and move the cursor there."""
+    workspace.show_dialog(
+        PromptDialog("Go to", [PromptField(GO_TO_HELP)], partial(_parse_target, workspace), "go"), lambda go: go()
+    )
+
+
+def _parse_target(workspace: Workspace, target: str) -> Callable[[], None]:
+    """Parse the text of the "Go to" prompt, and return a function that moves the cursor there.
+
+    `target` is a time (`12.3s` or `00:51:38`), an offset (`+2s` or `-500ms`), an event number that counts from 1
+    (`#1204`), or words to search for. A minus sign in front of the words searches backward. In a simulation,
+    `1:03` means 63 seconds.
+
+    Raises:
+        ValueError: The target is invalid, or no event matches it.
+    """
+    session = workspace.session
+    run = workspace.state.run
+    if workspace.state.is_simulated and (match := re.fullmatch(r"(\d+):([0-5]\d)(\.\d+)?", target)):
+        target = f"{60 * int(match[1]) + int(match[2])}{match[3] or ''}s"
+    if re.fullmatch(TIME_OF_DAY_PATTERN, target) and run is not None:
+        time_ns = session.resolve_time_of_day_ns(run.to_run_time_ns(parse_time_of_day(target)))
+        return partial(workspace.playback.seek_by, time_ns - session.cursor_time_ns)
+    if re.fullmatch(r"[+-]?\d.*", target):
+        duration = target.lstrip("+-")
+        duration_ns = int(Duration.parse(f"{duration}s" if re.fullmatch(r"\d+(\.\d+)?", duration) else duration))
+        delta_ns = {"+": duration_ns, "-": -duration_ns}.get(target[0], duration_ns - session.cursor_time_ns)
+        return partial(workspace.playback.seek_by, delta_ns)
+    if re.fullmatch(r"#\d+", target):
+        if not 1 <= int(target[1:]) <= len(session.timeline):
+            raise ValueError(f"There is no event {target}. The last event is #{len(session.timeline)}.")
+        return partial(workspace.playback.seek_to_event, int(target[1:]) - 1)
+    return partial(workspace.playback.seek_to_event, _search(workspace, target))
+
+
+def _search(workspace: Workspace, target: str) -> int:
+    """Return the ID of the nearest event that contains the words of `target`, or raise `ValueError`."""
+    from totemviz.tui.pages.details.events_page import (  # noqa: PLC0415 - not needed for the first frame
+        compile_event_filter,
+    )
+
+    session = workspace.session
+    backward = target.startswith("-")
+    query = target.removeprefix("-").strip()
+    if (matches := compile_event_filter(query, workspace.session)) is None:
+        raise ValueError("Enter a time, an event number, or words to search for.")
+    if (event_id := session.cursor.find_event(matches, backward=backward)) is None:
+        side, opposite = ("earlier", query) if backward else ("later", f"-{query}")
+        scope = " that has been simulated so far" if isinstance(session, Simulation) and not backward else ""
+        raise ValueError(f"No {side} event{scope} contains “{query}”. To search the other way, enter {opposite}.")
+    return event_id

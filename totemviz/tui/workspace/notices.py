@@ -1,0 +1,98 @@
+"""The notices that say why the cursor has stopped, and which key to press next."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from totemviz.model.narration.formatting import format_nodes
+from totemviz.model.state.cluster import ClusterState
+from totemviz.session.simulation import Simulation
+from totemviz.views.drawing.host_model_labels import list_model_labels
+
+if TYPE_CHECKING:
+    from totemviz.tui.workspace.state import Workspace
+
+BOOTING_NOTICE = "The cluster is starting."
+
+NOTICE_MARGIN = 4
+"""The columns of the screen that a notice can't use."""
+
+_LESSON_ADVICE = "Follow the instruction marked ▸."
+
+
+def describe_demo_start(workspace: Workspace) -> str:
+    """Return the notice that says how to watch a demo, or "" if no demo lies ahead."""
+    if not workspace.session.is_demo_unfinished:
+        return ""
+    step, play, back = map(workspace.keymap.describe, ("step.next", "play", "back"))
+    if workspace.return_to_dial is not None:
+        return f"Press {step} to step, {play} to run, or {back} to return to the dial."
+    return f"Press {step} to step or {play} to run."
+
+
+def describe_pause(workspace: Workspace) -> str:
+    """Return a notice that explains why a lesson or a breakpoint paused the session, or "" if none is needed."""
+    reason = workspace.session.pause_reason
+    if reason is None or (workspace.lesson is not None and workspace.lesson.is_paused):
+        return ""
+    if workspace.lesson is not None and workspace.lesson.awaited_intervention:
+        return ""
+    if workspace.lesson is not None and workspace.lesson.has_failed:
+        return "The task can't be completed from here. Follow the advice marked ✗."
+    paused = f"Paused: {reason.text.removesuffix('.')}."
+    return _offer_comparison(workspace, f"{paused} ") or paused
+
+
+def describe_idle(workspace: Workspace) -> str:
+    """Return the notice that no further step is expected until the user acts."""
+    if workspace.guiding_lesson is not None:
+        return f"The steps end here. {_LESSON_ADVICE}"
+    fault, play = map(workspace.keymap.describe, ("fault", "play"))
+    return f"No experiment is running. Press {fault} to inject a fault, or {play} to play."
+
+
+def describe_end(workspace: Workspace) -> str:
+    """Return the notice for the end of a demo, a dial's run, or a recording."""
+    end = f"This is the end of the {_name_demo(workspace)}."
+    if workspace.guiding_lesson is not None:
+        return f"{end} {_LESSON_ADVICE}"
+    describe = workspace.keymap.describe
+    why = f"{describe('tab.why')} to see why it happened."
+    advice = f"Press {describe('start')} to rewind." if workspace.session.demo_end_ns < 0 else f"Press {why}"
+    return _offer_comparison(workspace, f"{end} ", f", or {why}") or f"{end} {advice}"
+
+
+def describe_event_limit(workspace: Workspace, event_count: int) -> str:
+    """Return the notice that the simulation has paused because it has produced `event_count` events."""
+    key = workspace.keymap.describe("play")
+    return f"Paused after {event_count:,} events to limit memory use. Press {key} to continue."
+
+
+def describe_partial_capture(state: ClusterState) -> str:
+    """Return a notice that lists the nodes with captured token visits if a full lap omits any node, or ""."""
+    seen = [nodeid for nodeid, node in state.nodes.items() if node.last_token_ns >= 0]
+    has_made_lap = sum(state.multicasts.hops.values()) > len(seen)
+    if not (state.is_recorded and has_made_lap and len(seen) < len(state.nodes)):
+        return ""
+    return f"This capture shows the token's visits only at {format_nodes(state, seen)}."
+
+
+def _offer_comparison(workspace: Workspace, beginning: str, ending: str = ".") -> str:
+    """Return a notice that offers `suggested_model`, or "" if there is none.
+
+    The offer comes between `beginning` and `ending`. It explains the model as fully as one line allows, and
+    leaves out `ending` if that makes room for a short explanation.
+    """
+    if not workspace.suggested_model:
+        return ""
+    offer = f"{beginning}Press {workspace.keymap.describe('compare.next')} to compare with the"
+    long, short, name = list_model_labels(workspace.suggested_model)
+    endings = long + ending, short + ending, f"{short}.", name + ending, f"{name}."
+    notices = [f"{offer} {rest}" for rest in endings]
+    return next((text for text in notices if len(text) <= workspace.screen.size.width - NOTICE_MARGIN), notices[-1])
+
+
+def _name_demo(workspace: Workspace) -> str:
+    if workspace.return_to_dial is not None:
+        return "run"
+    return "demo" if isinstance(workspace.session, Simulation) else "recording"
