@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import time
+
 import pytest
+from textual import events
 
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
@@ -127,6 +130,29 @@ async def test_second_press_skips_a_wait_and_no_press_is_lost(monkeypatch: pytes
             workspace.playback.step_forward()
         await user.settle()
         assert workspace.playback.step.spans[0].state is State.FENCED
+
+
+@pytest.mark.parametrize(("interval_s", "is_held"), [(0.0, False), (0.03, True), (0.2, False)])
+async def test_only_a_held_key_loses_its_presses_during_a_wait(monkeypatch, interval_s: float, is_held: bool) -> None:
+    async with drive(open_sandbox(), (80, 24)) as user:
+        await act(user, HANG)
+        for _ in range(3):  # After these steps, the long wait for the watchdog begins.
+            await user.press("right")
+        monkeypatch.setattr(playback, "FRAMES_PER_SECOND", 1 / 3600)  # No frame passes until all keys have arrived.
+        monkeypatch.setattr(playback, "PRESS_BUDGET_S", 0.0)
+        stepper = user.workspace.stepper
+        start = stepper.session.moment
+        start_s = time.monotonic() + 60
+        for number in range(8):
+            key = events.Key("right", None)
+            key.time = start_s + number * interval_s
+            user.app.post_message(key)
+        await user.wait_for_input()
+        while user.workspace.playback.is_moving:
+            user.workspace.playback.play_frame()
+        for _ in range(1 if is_held else 7):  # The second press only skips the first wait.
+            assert stepper.back()
+        assert stepper.session.moment == start
 
 
 async def test_recording_reaches_the_fence_and_the_timeline_has_the_same_steps() -> None:

@@ -12,6 +12,7 @@ from textual.geometry import Region
 from totemviz.model.steps.focus import get_focus
 from totemviz.model.steps.sizes import STEP_DESCRIPTIONS, StepSize
 from totemviz.session.jobs import Job
+from totemviz.tui.base_app import BaseApp
 from totemviz.tui.commands.table import build_bindings
 from totemviz.tui.navigation.breakpoints import show_breakpoints
 from totemviz.tui.navigation.go_to import prompt_for_target, seek_to_problem
@@ -138,7 +139,8 @@ class SimulatorScreen(WorkspaceScreen):
         if backward:
             self.playback.step_back()
         else:
-            self.playback.step_forward()
+            assert isinstance(self.app, BaseApp)
+            self.playback.step_forward(is_key_held=self.app.input_queue.is_key_held)
 
     def action_choose_step_size(self) -> None:
         def on_result(choice: MenuChoice[StepSize]) -> None:

@@ -20,6 +20,12 @@ from textual.message_pump import MessagePump
 MAX_SETTLE_ROUNDS = 10
 """The limit for waiting on messages, because playback never stops sending them."""
 
+HELD_KEY_COUNT = 6
+"""The number of identical keys in a row from which the repeat rate is measured."""
+
+MIN_REPEAT_INTERVAL_S = 0.01
+MAX_REPEAT_INTERVAL_S = 0.1
+
 
 class InputQueue:
     """Holds back each key or click until the previous one has taken effect, so that it reaches the right widget.
@@ -32,6 +38,7 @@ class InputQueue:
         self._app = app
         self._pending: deque[events.Event] = deque()
         self._released: events.Event | None = None
+        self._latest_keys: deque[events.Key] = deque(maxlen=HELD_KEY_COUNT)
         self.is_open = False
         self._drain_task: asyncio.Task[None] | None = None
 
@@ -39,6 +46,18 @@ class InputQueue:
     def is_idle(self) -> bool:
         """Whether all input so far has taken effect."""
         return self.is_open and (self._drain_task is None or self._drain_task.done())
+
+    @property
+    def is_key_held(self) -> bool:
+        """Whether the latest keys came from holding one key down.
+
+        A terminal doesn't report that, so the rate decides. Typing is slower, and a burst arrives all at once.
+        """
+        keys = self._latest_keys
+        if sum(event.key == keys[-1].key for event in keys) < HELD_KEY_COUNT:
+            return False
+        interval_s = (keys[-1].time - keys[0].time) / (HELD_KEY_COUNT - 1)
+        return MIN_REPEAT_INTERVAL_S <= interval_s <= MAX_REPEAT_INTERVAL_S
 
     def open(self) -> None:
         """Start to deliver input, beginning with whatever was typed during startup."""
@@ -49,6 +68,8 @@ class InputQueue:
         """Return whether the app can handle `event` now. If not, the event is posted to the app again later."""
         if event is self._released:
             return True
+        if isinstance(event, events.Key):
+            self._latest_keys.append(event)
         if not self.is_idle:
             self._pending.append(event)
             return False

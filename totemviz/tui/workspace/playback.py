@@ -193,10 +193,14 @@ class Playback:
 
     # Stepping
 
-    def step_forward(self) -> None:
-        """Go to the next step. A long wait plays quickly, and another call skips the rest of it."""
+    def step_forward(self, *, is_key_held: bool = False) -> None:
+        """Go to the next step. A long wait plays quickly, and another call skips the rest of it.
+
+        Further calls are queued. If `is_key_held` is true, they are dropped instead, so that the cursor doesn't keep
+        moving after the key is released.
+        """
         if self.motion is Motion.SKIPPING:
-            self._queued_presses += 1
+            self._queued_presses = 0 if is_key_held else self._queued_presses + 1
             return
         if self.motion is Motion.WAITING:
             self.motion = Motion.SKIPPING
