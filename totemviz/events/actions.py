@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from enum import StrEnum, auto
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -23,6 +24,24 @@ from totemviz.formatting import (
 from totemviz.templating import TemplateEngine
 
 
+class ActionTopic(StrEnum):
+    """What an action is about, which determines the picture that shows it.
+
+    Attributes:
+        MESSAGE: It sends a test message.
+        PACKET: It tampers with single packets.
+        WRITE: It changes /etc/pve.
+        DISK_FAULT: It can make a disk block the daemons.
+        OTHER: It is any other fault, repair, or command.
+    """
+
+    MESSAGE = auto()
+    PACKET = auto()
+    WRITE = auto()
+    DISK_FAULT = auto()
+    OTHER = auto()
+
+
 class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The templates for one kind of intervention.
 
@@ -30,6 +49,7 @@ class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         text: A command, such as "isolate C".
         past: A clause that can follow "because", such as "C was isolated".
         card: The two short lines of the card, or None for a normal operation such as a write.
+        topic: What the action is about.
         is_lasting: Whether `past` can be followed by the duration of the fault.
         is_brief: Whether the action concerns only single messages, packets, or writes, and has no delayed effects.
         awaits_drop: Whether the action takes effect only when it drops a later packet.
@@ -39,6 +59,7 @@ class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     text: str = ""
     past: str = ""
     card: tuple[str, str] | None = None
+    topic: ActionTopic = ActionTopic.OTHER
     is_lasting: bool = False
     is_brief: bool = False
     awaits_drop: bool = False
@@ -54,6 +75,12 @@ def load_actions() -> dict[str, ActionRow]:
 def get_action_row(action: Intervened) -> ActionRow:
     """Return the templates for an intervention, or empty templates if the action is unknown."""
     return load_actions().get(action.action, ActionRow())
+
+
+@cache
+def collect_actions(*topics: ActionTopic) -> frozenset[str]:
+    """Return the names of the actions that have any of these topics."""
+    return frozenset(name for name, row in load_actions().items() if row.topic in topics)
 
 
 def measure_action_ns(action: Intervened) -> int:

@@ -42,6 +42,15 @@ class StateSubject(StrEnum):
     CLUSTER = auto()
 
 
+class ProtocolStage(StrEnum):
+    """A stage of a protocol that is also reported as a state."""
+
+    WRITE = auto()
+    TOKEN_RESEND = auto()
+    MESSAGE_RESEND = auto()
+    GATHER = auto()
+
+
 class Scope(StrEnum):
     """Where a cause must be: on the effect's node, on one of its peers, under the same name, or anywhere."""
 
@@ -77,9 +86,22 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         is_erratic: Whether the state's effects come and go, so that the cluster might never settle.
         matters_if_recurring: Whether a state without a card gets a step once it keeps recurring.
         only_observes: Whether the state is only a view of another node's problem, which a headline blames instead.
+        is_about_packet: Whether the state is about one token or message, so that its explanation follows the packets.
+        is_symptom: Whether the state is never reported as a root cause, even at the start of a recording.
+        always_has_cause: Whether a report calls the root cause unknown if nothing in a recording explains the state.
+        is_obvious: Whether a summary omits the state as an intermediate step, because it adds nothing.
+        is_vague: Whether the state says less than its log lines, which identify the device or the link.
+        is_refusal: Whether the state is the failure of a write or a command, which the headline reports briefly.
+        is_stall: Whether corosync or pmxcfs exists but can't run.
+        depends_on_luck: Whether the wait for a working membership varies widely from run to run.
+        precedes_lock_expiry: Whether an HA lock might be running out unnoticed, so that the cluster hasn't settled.
+        cancels_recovery: Whether the end of the part's previous state gets no step, because it isn't a recovery.
+        has_separate_timer: Whether the timer has a label of its own, so that the highlight omits the countdown.
+        stage: The protocol stage that shows the same event, and replaces the state's step in pictures that have it.
         labels: The words on a lane or a node, from the longest to the shortest.
         card: The two lines of the card for the start. A state that only restates its cause has none.
         end_card: The two lines of the card for the recovery.
+        end_label: The words on a node for a recovery that has no `end_card`.
         text: A clause in the present tense, for the headline.
         end_text: A clause for the recovery. A state with an `end_card` needs one.
         past: A clause in the past tense, for a state that has ended.
@@ -109,9 +131,22 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     is_erratic: bool = False
     matters_if_recurring: bool = False
     only_observes: bool = False
+    is_about_packet: bool = False
+    is_symptom: bool = False
+    always_has_cause: bool = False
+    is_obvious: bool = False
+    is_vague: bool = False
+    is_refusal: bool = False
+    is_stall: bool = False
+    depends_on_luck: bool = False
+    precedes_lock_expiry: bool = False
+    cancels_recovery: bool = False
+    has_separate_timer: bool = False
+    stage: ProtocolStage | None = None
     labels: tuple[str, ...] = ()
     card: tuple[str, str] | None = None
     end_card: tuple[str, str] | None = None
+    end_label: str = "OK"
     text: str = ""
     end_text: str = ""
     past: str = ""
@@ -131,6 +166,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         for wording in (
             *self.labels,
             *cards,
+            self.end_label,
             self.text,
             self.end_text,
             self.past,

@@ -4,19 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from totemviz.events.actions import ActionTopic, collect_actions
 from totemviz.events.events import Intervened
-from totemviz.events.state_table import Severity
-from totemviz.events.status import State
+from totemviz.events.state_table import ProtocolStage, Severity
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.durability import list_followed_writes
 from totemviz.model.state.guarantees import Guarantee, Status, check_guarantees
 from totemviz.model.steps.layers import PANEL_PICTURES, Picture
 from totemviz.model.steps.step import Step
 from totemviz.session.session import Session
-from totemviz.session.simulation import DISK_FAULT_ACTIONS, Simulation
-
-_WRITE_ACTIONS = ("write", "write_in_place", "mkdir", "rename", "delete", "create_guest")
-_PACKET_ACTIONS = ("drop_token", "drop_message", "drop_packet", "delay_packet", "duplicate_packet", "reorder_packet")
+from totemviz.session.simulation import Simulation
 
 
 def choose_opening_picture(session: Session) -> Picture:
@@ -43,7 +40,7 @@ def choose_picture_after_action(state: ClusterState, current: Picture, *, keeps_
     assert state.last_intervention is not None
     action = state.last_intervention.body
     assert isinstance(action, Intervened)
-    needs_own_picture = action.action in (*_WRITE_ACTIONS, *DISK_FAULT_ACTIONS, "send")
+    needs_own_picture = action.action in collect_actions(ActionTopic.MESSAGE, ActionTopic.WRITE, ActionTopic.DISK_FAULT)
     is_following_write = current is Picture.CARDS and bool(list_followed_writes(state))
     if not needs_own_picture and (keeps_picture or is_following_write):
         return current
@@ -51,7 +48,9 @@ def choose_picture_after_action(state: ClusterState, current: Picture, *, keeps_
 
 
 def _choose_for_actions(actions: Iterable[Intervened]) -> Picture:
-    is_about_packets = all(action.action in (*_PACKET_ACTIONS, "send") for action in actions)
+    is_about_packets = all(
+        action.action in collect_actions(ActionTopic.MESSAGE, ActionTopic.PACKET) for action in actions
+    )
     return Picture.RING if is_about_packets else Picture.CARDS
 
 
@@ -59,9 +58,9 @@ def _choose_for_links(links: Iterable[Step]) -> Picture:
     spans = [span for link in links for span in (*link.spans, *link.effects)]
     if actions := [span.intervention for span in spans if span.intervention]:  # This is a saved or exported run.
         return _choose_for_actions(actions)
-    states = {span.state for span in spans}
+    stages = {span.row.stage for span in spans}
     has_fault = any(span.row.severity is Severity.FAULT for span in spans)
-    is_about_writes = State.FILE_WRITTEN in states and State.MESSAGE_RESENT not in states
+    is_about_writes = ProtocolStage.WRITE in stages and ProtocolStage.MESSAGE_RESEND not in stages
     return Picture.CARDS if has_fault or is_about_writes else Picture.RING
 
 

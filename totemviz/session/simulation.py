@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from totemviz.events.actions import ActionTopic, collect_actions
 from totemviz.events.events import Event, Intervened
 from totemviz.events.timeline import Timeline
 from totemviz.model.debugger.breakpoints import PauseReason
@@ -43,9 +44,6 @@ WARM_UP_SLICE_NS = MS
 
 IDLE_ROTATION_NS = SECOND
 """The token rotation time of five idle nodes. Warm-up reserves this time to find a token visit."""
-
-DISK_FAULT_ACTIONS = ("disk_fault", "stall_disk", "disk_load")
-"""The interventions that can make a disk block the daemons, by their `action` in a scenario file."""
 
 
 class Simulation(Session):
@@ -107,7 +105,7 @@ class Simulation(Session):
     def has_disk_fault(self) -> bool:
         """Whether the run so far has a disk fault, stall, or load, which are the cases where the host models differ."""
         actions = (applied.intervention.__struct_config__.tag for applied in self.world.applied)
-        return any(action in DISK_FAULT_ACTIONS for action in actions)
+        return any(action in collect_actions(ActionTopic.DISK_FAULT) for action in actions)
 
     def warm_up(self) -> None:
         """Simulate the first seconds, until the cluster has booted, and stop when a node next receives the token.

@@ -12,6 +12,7 @@ from operator import attrgetter
 from typing import NamedTuple, TypeAlias
 
 from totemviz.events import events as ev
+from totemviz.events.actions import ActionTopic, get_action_row
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.formatting import format_duration
@@ -51,8 +52,6 @@ _SYMPTOMS: dict[type, Part] = {
 }
 """The events that can result from a part's state long after that state began."""
 
-_PACKET_STATES = (State.TOKEN_LOST, State.TOKEN_RESENT, State.MESSAGE_LOST, State.MESSAGE_RESENT)
-_PACKET_ACTIONS = ("drop_token", "drop_message", "drop_packet", "delay_packet", "duplicate_packet", "reorder_packet")
 _PACKET_EVENTS = (
     ev.DatagramSent,
     ev.DatagramReceived,
@@ -217,7 +216,7 @@ def find_packet_event(topic: Topic) -> ev.EventId | None:
     if not isinstance(topic, Change):
         return topic.id if isinstance(topic.body, _PACKET_EVENTS) else None
     action = topic.span.intervention
-    is_packet = topic.span.state in _PACKET_STATES if action is None else action.action in _PACKET_ACTIONS
+    is_packet = topic.span.row.is_about_packet if action is None else get_action_row(action).topic is ActionTopic.PACKET
     return topic.event_id if is_packet else None
 
 

@@ -14,9 +14,6 @@ from totemviz.model.state.spans import Span, SpanLog
 MAX_CAUSES = 2
 """The maximum number of clauses after "because". One clause covers the same fault on any number of nodes."""
 
-SYMPTOMS = frozenset({State.TOKEN_TIMEOUT, State.HA_MISSING, State.AWAITING_LOCK, State.LOCK_EXPIRED})
-"""The states that are only symptoms of a failure. They aren't reported as causes, even at the start of a recording."""
-
 
 def list_causes(
     log: SpanLog, effects: Sequence[Span], phraser: Phraser, periods: Sequence[Span] = (), named: Sequence[Span] = ()
@@ -29,7 +26,7 @@ def list_causes(
     groups: dict[object, list[Span]] = {}
     for root_id in sorted(collect_roots(effects)):
         groups.setdefault(_classify(log[root_id]), []).append(log[root_id])
-    is_unexplained = not SYMPTOMS.isdisjoint(groups) or any(map(log.is_origin, effects))
+    is_unexplained = any(roots[0].row.is_symptom for roots in groups.values()) or any(map(log.is_origin, effects))
     if is_unexplained or _is_failed_request(log, effects) or len(groups) > MAX_CAUSES:
         return []
     news = (roots for roots in groups.values() if _collect_faults(roots) - _collect_faults(named))

@@ -23,8 +23,6 @@ from totemviz.units import SECOND
 REPLY_NS = 3 * SECOND
 """How long the headline reports a failed write or command."""
 
-_REFUSALS = (State.WRITE_FAILED, State.COMMAND_FAILED, State.COMMAND_IGNORED, State.CONF_REJECTED)
-
 
 class Topics(NamedTuple):
     """What the headline can mention. A lesson leaves out what it hasn't introduced.
@@ -143,7 +141,7 @@ def find_refusal(spans: SpanLog, now_ns: int) -> Span | None:
     for span in reversed(spans):
         if span.state is State.ACTION or now_ns - span.start_ns >= REPLY_NS:
             break
-        if span.state in _REFUSALS:
+        if span.row.is_refusal:
             return span
     return None
 

@@ -17,9 +17,6 @@ from totemviz.model.state.periods import collect_roots, group_by_state, has_sing
 from totemviz.model.state.spans import Span, SpanLog
 from totemviz.units import SECOND
 
-_OBVIOUS_STEPS = (State.WATCHDOG_EXPIRED, State.SEPARATED, State.KNET_DOWN, State.JOIN_STORM)
-"""The intermediate states that explanations omit because they restate another state or appear elsewhere."""
-
 _INTERNAL_PARTS = (Part.FSYNC, Part.TOKEN, Part.LOCK, Part.WATCHDOG)
 """The parts whose states can explain an effect, but aren't worth naming as a second effect."""
 
@@ -152,7 +149,7 @@ def _choose_addition(
 
 def _explain(log: SpanLog, causes: Sequence[str], steps: Sequence[Span], phraser: Phraser) -> str:
     """Join the clauses for the root causes, and append a hidden cause or the worst intermediate effect of one cause."""
-    effects = [step for step in filterfalse(log.is_origin, steps) if step.state not in _OBVIOUS_STEPS]
+    effects = [step for step in filterfalse(log.is_origin, steps) if not step.row.is_obvious]
     named = [step for step in effects if step.row.is_hidden_cause]
     if not named and len(causes) == 1:
         named = effects

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from totemviz.events.status import Part, State
+from totemviz.events.status import Part
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.periods import list_periods
 from totemviz.model.state.spans import Span
@@ -20,9 +20,6 @@ MAX_SETTLING_NS = 600 * SECOND
 
 _RESTLESS_PARTS = (Part.TOKEN, Part.KNET, Part.CLIENT, Part.FSYNC)
 """The parts that keep changing state while the network or a disk is slow, even if this has no further effect."""
-
-_STATES_BEFORE_LOCK_EXPIRY = (State.GUEST_DOWN, State.LOCK_LOST, State.WATCHDOG_BROKEN, State.CLOCK_WRONG)
-"""The states in which an HA lock might be running out unnoticed."""
 
 
 def has_settled(state: ClusterData, faults_end_ns: int, now_ns: int) -> bool:
@@ -59,6 +56,6 @@ def _get_unreported_wait_ns(state: ClusterData, problems: list[Span]) -> int:
         (node.token_ms + state.get_timeout_ms(nodeid, "consensus")) * MS for nodeid, node in state.nodes.items()
     ]
     has_ha = any(node.ha_lock_renewed_ns >= 0 for node in state.nodes.values())
-    if has_ha and any(span.state in _STATES_BEFORE_LOCK_EXPIRY for span in problems):
+    if has_ha and any(span.row.precedes_lock_expiry for span in problems):
         waits_ns.append(LOCK_TIMEOUT_S * SECOND)
     return max(waits_ns, default=0)

@@ -134,7 +134,7 @@ class Cascade:
                 self._defined.discard(link.spans[0].state)
 
     def _read_change(self, previous: Span | None, span: Span, moment: Moment) -> None:
-        if previous is not None and span.state is State.WRITE_FAILED:  # A failed write isn't a recovery.
+        if previous is not None and span.row.cancels_recovery:
             self._shown.discard(previous.id)
         if previous is not None and previous.end_id == span.id:
             if self._continue_problem(previous, span):

@@ -7,7 +7,8 @@ from functools import cache
 
 from totemviz.events.actions import get_action_row
 from totemviz.events.events import WORLD
-from totemviz.events.status import Part, State
+from totemviz.events.state_table import ProtocolStage
+from totemviz.events.status import Part
 from totemviz.model.steps.layers import HA_LAYERS, VALUE_ONLY, Layer
 from totemviz.model.steps.step import Step, StepKind
 
@@ -68,21 +69,23 @@ class Focus:
 
         A part that isn't drawn is highlighted in the node's title. With `only_if_drawn`, it has no steps instead.
         """
+        span = link.spans[0]
+        can_show = not only_if_drawn or span.status.part in self.parts
         if link.kind is StepKind.RECURS:
-            return not only_if_drawn or link.spans[0].status.part in self.parts
-        if action := link.spans[0].intervention:
+            return can_show
+        if action := span.intervention:
             is_ordinary_use = get_action_row(action).card is None
             return not (is_ordinary_use and self.has_stages)
-        match link.spans[0].state:
-            case State.FILE_WRITTEN:
+        match span.row.stage:
+            case ProtocolStage.WRITE:
                 return Layer.FILE in self.layers and not self.has_visits
-            case State.TOKEN_RESENT:
-                return not self.has_token_resends or link.spans[0].node == WORLD  # An unknown hop has no packet.
-            case State.MESSAGE_RESENT:
+            case ProtocolStage.TOKEN_RESEND:
+                return not self.has_token_resends or span.node == WORLD  # An unknown hop has no packet.
+            case ProtocolStage.MESSAGE_RESEND:
                 return not (self.has_visits and Layer.MESSAGES in self.layers)
-            case State.TOKEN_TIMEOUT:
+            case ProtocolStage.GATHER:
                 return link.hides_repeats or not self.has_phases
-        return not only_if_drawn or link.spans[0].status.part in self.parts
+        return can_show
 
 
 @cache

@@ -12,7 +12,7 @@ from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_duration, join_with_and
 from totemviz.model.narration import token_text
-from totemviz.model.narration.cause_text import MAX_CAUSES, SYMPTOMS
+from totemviz.model.narration.cause_text import MAX_CAUSES
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import format_clock
 from totemviz.model.state.cluster import ClusterState
@@ -133,7 +133,7 @@ def _is_explanation(cause: Span) -> bool:
         return not get_action_row(cause.intervention).is_brief
     if cause.state is State.LOSSY and cause.is_inferred:  # The losses are the only evidence for it.
         return False
-    return cause.state not in SYMPTOMS or bool(cause.causes)
+    return not cause.row.is_symptom or bool(cause.causes)
 
 
 def _explain_recovery(step: Step, state: ClusterState, phraser: Phraser) -> list[str]:

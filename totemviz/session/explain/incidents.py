@@ -8,7 +8,6 @@ from totemviz.events.events import NodeAdded, RunStarted, StallEnded, TimeoutsCh
 from totemviz.events.state_table import get_rank
 from totemviz.events.status import Part, State, Status
 from totemviz.model.analysis.cards import Card, Edge, Incident, list_incidents, list_outcomes, locate
-from totemviz.model.narration.cause_text import SYMPTOMS
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.summary import summarize
 from totemviz.model.state.cluster import ClusterState
@@ -27,10 +26,6 @@ MAX_GUESTS = 10
 MAX_OTHER_INCIDENTS = 5
 _REQUESTS = (State.SHUTTING_DOWN, State.COROSYNC_DOWN)
 _RESULTS_OF_STOPPING = (State.REMOVED, State.OFF)
-_EFFECTS = (*SYMPTOMS, State.REMOVED, State.SEPARATED, State.NO_QUORUM)
-"""The states that always have a cause, even if a recording doesn't show it."""
-_VAGUE_STATES = (State.HOST_PROBLEM, State.DISK_FAILING, State.LINK_DOWN)
-"""The states that are less specific than their log lines, which identify the device or link."""
 _MARGIN_NS = 15 * SECOND
 """How far an incident's time window extends before its first step and after its last step."""
 _MAX_HINTS = 2
@@ -120,7 +115,7 @@ class RecordedIncidents:
         roots = [root.span for root in _list_roots(incident)]
         if {root.status.part for root in roots} == {Part.WATCHDOG}:
             sentences[1:2] = ["The watchdog was no longer being updated, but totemviz can't tell why."]
-        elif not addition and all(root.state in _EFFECTS for root in roots or [worst.span]):
+        elif not addition and all(root.row.is_symptom or root.row.always_has_cause for root in roots or [worst.span]):
             sentences.append("The root cause is unknown.")
         return " ".join([*sentences, *addition])
 
@@ -145,7 +140,7 @@ class RecordedIncidents:
 
     def list_explained_lines(self, incident: Incident) -> list[LogLine]:
         """Return the log lines whose meaning the steps already give."""
-        cards = (card for card in _select_steps(incident) if card.span.state not in _VAGUE_STATES)
+        cards = (card for card in _select_steps(incident) if not card.span.row.is_vague)
         return [line for card in cards for line in self._find_lines(card)]
 
     def build_hints_section(self, incident: Incident) -> ReportSection:
@@ -224,7 +219,7 @@ def is_minor(incident: Incident) -> bool:
 
     The log lines of such an incident are more informative than its steps.
     """
-    return all(card.span.state in _VAGUE_STATES for card in incident.cards)
+    return all(card.span.row.is_vague for card in incident.cards)
 
 
 def _find_worst_card(incident: Incident) -> Card:

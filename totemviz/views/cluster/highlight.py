@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from totemviz.events.actions import describe_action_card
-from totemviz.events.status import Part, State
+from totemviz.events.status import Part
 from totemviz.model.narration.formatting import format_guest, format_nodes
 from totemviz.model.narration.status_text import fill_wording, list_labels
 from totemviz.model.state.spans import Span
@@ -60,9 +60,6 @@ _PLACES = {
 }
 """Where a card shows each part. Any other part is highlighted in the title."""
 
-_RECOVERY_LABELS = {State.WRITE_SLOW: "write returns"}
-"""The labels of the recoveries that have a step but no card."""
-
 
 def highlight_link(scene: ClusterScene, link: Step) -> ClusterScene:
     """Return a scene that highlights only the part affected by a cascade link.
@@ -113,11 +110,11 @@ def _choose_label(scene: ClusterScene, span: Span, shown: Label) -> Label:
         lines = describe_action_card(span.intervention, name_nodes)
         return create_label("action", Tone.DATA, " ".join(lines), lines[-1])
     if span.has_recovered:
-        wording = span.row.end_card[1] if span.row.end_card else _RECOVERY_LABELS.get(span.state, "OK")
+        wording = span.row.end_card[1] if span.row.end_card else span.row.end_label
         label = create_label("recovered", Tone.SUCCESS, fill_wording(wording, [span], name_nodes, scene.now_ns), "OK")
     elif shown.kind == span.state and span.status.part is Part.GUEST:  # The existing label lists all affected guests.
         return shown
-    elif span.state is State.TOKEN_TIMEOUT:  # This state's timer is the consensus timeout, which has its own label.
+    elif span.row.has_separate_timer:
         label = create_label(span.state, Tone.PROBLEM, *list_labels(span, name_nodes, scene.now_ns))
     else:
         label = label_span(scene.state, span, scene.now_ns)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 from itertools import combinations
 
+from totemviz.events.actions import ActionTopic, collect_actions
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_count, format_countdown
 from totemviz.model.narration.formatting import format_node
@@ -26,7 +27,6 @@ from totemviz.model.steps.trail import Crumb, list_trail
 from totemviz.protocols.totem.states import COMMIT, RECOVERY
 from totemviz.session.pictures import choose_opening_picture
 from totemviz.session.session import Session
-from totemviz.session.simulation import DISK_FAULT_ACTIONS
 from totemviz.units import MS
 from totemviz.views.cluster import ha_labels, network_labels, version_labels
 from totemviz.views.cluster.corosync_labels import (
@@ -137,7 +137,7 @@ class _SceneBuilder:
     def _concerns_storage(self, problem: Span) -> bool:
         """Return whether a problem is in pmxcfs or a disk, or began with a disk fault."""
         actions = {self._state.spans[root].status.name for root in problem.roots}
-        return problem.status.part in _STORAGE_PARTS or not actions.isdisjoint(DISK_FAULT_ACTIONS)
+        return problem.status.part in _STORAGE_PARTS or not actions.isdisjoint(collect_actions(ActionTopic.DISK_FAULT))
 
     def build(self) -> ClusterScene:
         state = self._state
