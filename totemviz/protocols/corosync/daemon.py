@@ -44,8 +44,6 @@ JOIN_REQUEST_SIZE = 168
 LEAVE_REQUEST_SIZE = 160
 MCAST_REQUEST_SIZE = 40
 
-RING_ID_LOADED = "Created or loaded sequence id"
-
 
 @shared_by_receivers
 def _decode_service_message(message: bytes) -> tuple[int, wire.ServiceMessage]:
@@ -410,12 +408,13 @@ class CorosyncDaemon:
 
         `outputs` are the ring's startup outputs. See `main.c: main_service_ready`.
         """
-        matches = (isinstance(output, totem.Log) and output.text.startswith(RING_ID_LOADED) for output in outputs)
-        index = next((index for index, is_match in enumerate(matches, 1) if is_match), 0)
+        # Totem first reports its ring ID, and all further outputs come from entering GATHER.
+        ring_id_report = outputs[:1]
+        gather_outputs = outputs[1:]
         self._out.extend(log_messages.make_interface_up_messages(self.conf, self.nodeid))
         self._scheduler_watch.start(self._now_ns)
         self._formation_watch.start(self._now_ns)
-        self._process_ring_outputs(outputs[:index])
+        self._process_ring_outputs(ring_id_report)
         for name in log_messages.LOADED_BEFORE_QUORUM:
             self._out.extend(log_messages.make_service_loaded_messages(name))
         if self.conf.has_quorum:
@@ -425,7 +424,7 @@ class CorosyncDaemon:
         self._out.extend(log_messages.make_service_loaded_messages("quorum"))
         self._loaded = True
         self._out.extend(log_messages.make_links_configured_messages(self.conf, self.nodeid))
-        self._process_ring_outputs(outputs[index:])
+        self._process_ring_outputs(gather_outputs)
 
     def _deliver(self, delivery: totem.DeliverPacket) -> None:
         """Reassemble an ordered totempg packet, and pass each complete message to its service."""

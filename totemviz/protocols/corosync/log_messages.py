@@ -51,7 +51,6 @@ STARTUP_MESSAGES = (
 USING_VOTEQUORUM = Log(LogLevel.NOTICE, "QUORUM", "Using quorum provider corosync_votequorum")
 SYNC_COMPLETED = Log(LogLevel.NOTICE, "MAIN", "Completed service synchronization, ready to provide service.")
 SHUT_DOWN_BY_SIGNAL = Log(LogLevel.NOTICE, "MAIN", "Node was shut down by a signal")
-STARTUP_ONLY_PREFIXES = ("send threads", "HeartBeat")
 EXITING = Log(LogLevel.NOTICE, "MAIN", "Corosync Cluster Engine exiting normally")
 
 WATCHDOG_MESSAGES = (
@@ -87,11 +86,8 @@ def make_conf_reloaded_messages(old: CorosyncConf, new: CorosyncConf, nodeid: in
     Source: `totemconfig.c: totemconfig_configure_new_params, totemconfig_commit_new_params`.
     """
     yield Log(LogLevel.DEBUG, "TOTEM", "Configuration reloaded. Dumping actual totem config.")
-    yield from (
-        Log(LogLevel.DEBUG, "TOTEM", text)
-        for text in _format_totem_parameters(old.totem)
-        if not text.startswith(STARTUP_ONLY_PREFIXES)
-    )
+    for text in _format_totem_parameters(old.totem, is_startup=False):
+        yield Log(LogLevel.DEBUG, "TOTEM", text)
     for index, link in enumerate(new.links):
         yield from _link_configured_messages(new, nodeid, index)
         before, after = ([node.addresses[index : index + 1] for node in conf.nodes] for conf in (old, new))
@@ -113,14 +109,14 @@ def make_services_unloaded_messages(conf: CorosyncConf) -> Iterator[Log]:
 
 def make_ring_initialized_messages(conf: CorosyncConf) -> Iterator[Log]:
     """Yield the log messages that list the Totem parameters and the transport at startup."""
-    for text in _format_totem_parameters(conf.totem):
+    for text in _format_totem_parameters(conf.totem, is_startup=True):
         yield Log(LogLevel.DEBUG, "TOTEM", text)
     yield Log(LogLevel.NOTICE, "TOTEM", f"Initializing transport ({TRANSPORT_NAMES[conf.transport]}).")
     if conf.transport is Transport.KNET:
         yield Log(LogLevel.INFO, "TOTEM", "totemknet initialized")
 
 
-def _format_totem_parameters(totem: TotemConfig) -> Iterator[str]:
+def _format_totem_parameters(totem: TotemConfig, *, is_startup: bool) -> Iterator[str]:
     """Yield the lines in which `totemsrp.c: totemsrp_initialize` logs its parameters."""
     yield f"Token Timeout ({totem.token_ms} ms) retransmit timeout ({totem.token_retransmit_ms} ms)"
     if totem.token_warning_percent:
@@ -146,10 +142,12 @@ def _format_totem_parameters(totem: TotemConfig) -> Iterator[str]:
         f"maximum messages per rotation ({totem.max_messages} messages)"
     )
     yield f"missed count const ({totem.miss_count_const} messages)"
-    yield "send threads (0 threads)"
+    if is_startup:
+        yield "send threads (0 threads)"
     yield f"heartbeat_failures_allowed ({totem.heartbeat_failures_allowed})"
     yield f"max_network_delay ({totem.max_network_delay_ms} ms)"
-    yield "HeartBeat is Disabled. To enable set heartbeat_failures_allowed > 0"  # Heartbeats aren't simulated.
+    if is_startup:
+        yield "HeartBeat is Disabled. To enable set heartbeat_failures_allowed > 0"  # Heartbeats aren't simulated.
 
 
 def make_interface_up_messages(conf: CorosyncConf, nodeid: int) -> Iterator[Log]:
