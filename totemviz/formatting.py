@@ -17,13 +17,12 @@ def format_seconds(duration_ns: int) -> str:
     return f"{duration_ns // SECOND} s"
 
 
-def format_elapsed(shortest_ns: int, longest_ns: int | None = None) -> str:
-    """Format an elapsed time in whole seconds, such as `41 s`, or a range of them, such as `41 to 47 s`.
+def format_elapsed(time_ns: int) -> str:
+    """Format an elapsed time in whole seconds, such as `41 s`.
 
     Times on the screen have one decimal place, so 40.99 s counts as 41 s. Otherwise, the time is rounded down.
     """
-    first_s, last_s = (round(time_ns, -8) // SECOND for time_ns in (shortest_ns, longest_ns or shortest_ns))
-    return f"{first_s} to {last_s} s" if first_s < last_s else f"{last_s} s"
+    return f"{round(time_ns, -8) // SECOND} s"
 
 
 def format_duration(time_ns: int) -> str:

@@ -71,7 +71,7 @@ def assert_menu_is_beside(user: User, selection: Selection) -> None:
 async def test_two_nodes_queue_one_message_each_before_the_next_step() -> None:
     async with drive(TotemvizApp(session := started()), (80, 24)) as user:
         await user.press("m", "down", "m")
-        assert [node.queue for node in user.workspace.nodes] == [1, 0, 1]
+        assert [node.queue for node in user.workspace.state.sorted_nodes] == [1, 0, 1]
         assert sorted(event.node for event in list_results(session, MessageOrdered)) == [1, 3]
 
 
@@ -97,7 +97,7 @@ async def test_two_clicks_drop_a_copy_or_the_token(index: int, dropped: tuple[st
 async def test_keys_drop_the_token_and_cut_the_power() -> None:
     async with drive(TotemvizApp(session := started()), (80, 24)) as user:
         await user.press("d", "enter", "up", "enter", "enter")
-        assert user.workspace.nodes[2].is_powered_off
+        assert user.workspace.state.sorted_nodes[2].is_powered_off
         drop = list_results(session, DatagramDropped)[0].body
         assert (drop.kind, drop.reason) == ("orf_token", MANUAL_DROP_REASON)
 

@@ -143,7 +143,7 @@ class Recording:
         return self.picture("timeline" if self.chain() else "cluster").svg
 
     def _list_node_infos(self) -> list[ev.NodeInfo]:
-        return [node.info for _, node in sorted(self._session.cursor.state.nodes.items())]
+        return [node.info for node in self._session.cursor.state.sorted_nodes]
 
     def _find_nodeid(self, node: object) -> int:
         return find_nodeid(node, self._list_node_infos())

@@ -529,6 +529,11 @@ class WriteFinished(Observation, frozen=True, gc=False, tag="write_finished"):
     result: int | None
     took_ns: int
 
+    @property
+    def failed(self) -> bool:
+        """Whether the write returned an error or never returned."""
+        return self.result is None or self.result < 0
+
 
 BODY_BY_KIND = dict(sorted((str(body.__struct_config__.tag), body) for body in Observation.__subclasses__()))
 """The registry of event body types, by kind name."""

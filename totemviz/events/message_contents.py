@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from enum import StrEnum, auto
 from functools import lru_cache
 
@@ -172,6 +173,11 @@ class ContentReader:
             self._starts[message.system_from, packet.fragmented] = pieces[-1]
             contents[-1] = msgspec.structs.replace(contents[-1], is_complete=False)
         return tuple(contents)
+
+
+def has_purpose(contents: Iterable[MessageContent], *purposes: Purpose) -> bool:
+    """Return whether any of the contents of a message has one of these purposes."""
+    return any(content.purpose in purposes for content in contents)
 
 
 @lru_cache(64)

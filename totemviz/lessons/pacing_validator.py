@@ -9,7 +9,7 @@ from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
 from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.learner_actions import LessonAction, get_command_id
-from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import LessonStep, TaskCheck
 from totemviz.lessons.task_solver import perform_actions_job, wait_for_task_job
 from totemviz.lessons.task_tracker import is_membership_forming
@@ -58,7 +58,7 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
     stops: list[int] = []
 
     def is_open() -> bool:
-        return run.index == index and run.phase is Phase.TASK
+        return run.is_at_task(index)
 
     for number, action in enumerate(step.solution, start=1):
         if is_open():

@@ -114,7 +114,7 @@ def _validate_task(run: LessonRun, step: LessonStep) -> Iterator[str]:
     except ValueError as error:
         yield f"{label}: The solution can't be performed: {error}"
         return
-    if run.index == index and run.phase is Phase.TASK:
+    if run.is_at_task(index):
         feedback = f" The feedback is: {run.near_miss_text}" if run.near_miss_text else ""
         yield f"{label}: The solution does not complete the task.{feedback}"
         return
@@ -169,14 +169,14 @@ def _find_dead_end(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: 
     solution = run.step.solution
     _try_actions(run, actions, timeout_ns)
     for _ in range(MAX_RETRIES):
-        if run.index != index or run.phase is not Phase.TASK:
+        if not run.is_at_task(index):
             break
         if run.has_failed:
             _try_actions(run, [UndoAction() for action in actions if isinstance(action, Intervention)], 0)
         _try_actions(run, solution if run.near_miss_text else _find_remaining_actions(run, solution), timeout_ns)
     if run.index < index:
         return "the lesson returns to the previous step."
-    if run.index == index and run.phase is Phase.TASK:
+    if run.is_at_task(index):
         return f"the task can't be completed. The feedback is: {run.near_miss_text or 'none'}"
     return ""
 
@@ -215,7 +215,7 @@ def _validate_near_miss(run: LessonRun, near_miss: AnticipatedMistake, number: i
     except ValueError as error:
         yield f"{_format_step_label(run)}: The example of near miss {number} can't be performed: {error}"
     else:
-        if run.index != index or run.phase is not Phase.TASK:
+        if not run.is_at_task(index):
             yield f"step {index + 1}: The example of near miss {number} completes the task."
         elif not run.near_miss_text:
             yield f"{_format_step_label(run)}: The example of near miss {number} gets no feedback."

@@ -195,6 +195,10 @@ class LessonRun:
         """A stepper for the current lesson step."""
         return Stepper(self.session, self.layers, is_guided=True)
 
+    def is_at_task(self, index: int) -> bool:
+        """Return whether the learner is working on the task of the step with this zero-based index."""
+        return self.index == index and self.phase is Phase.TASK
+
     def create_pacer(self) -> Pacer:
         """Return a pacer that plays the current step from the cursor, until the lesson pauses it."""
         return Pacer(self.stepper, self.step.speed if self.step else None)

@@ -61,7 +61,7 @@ def wait_for_task_job(
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
     waited_ns = 0
-    while run.index == index and run.phase is Phase.TASK and waited_ns < timeout_ns and not should_stop():
+    while run.is_at_task(index) and waited_ns < timeout_ns and not should_stop():
         run.session.advance(POLL_INTERVAL_NS)
         run.update()
         waited_ns += POLL_INTERVAL_NS
@@ -80,7 +80,7 @@ def perform_actions_job(run: LessonRun, actions: Sequence[LessonAction]) -> Job[
     index = run.index
     for action in actions:
         for _ in range(action.times if isinstance(action, StepForwardAction | StepBackAction) else 1):
-            if run.index != index or run.phase is not Phase.TASK:
+            if not run.is_at_task(index):
                 return
             session = run.session
             if isinstance(action, UndoAction | Intervention):

@@ -57,9 +57,13 @@ def _check_watchdog_margin(conf: CorosyncConf) -> LintWarning | None:
 _TIMEOUT_KEYS = "token", "token_coefficient", "consensus"
 
 
+def _list_timeout_removals(conf: CorosyncConf) -> list[ConfEdit]:
+    return [ConfEdit(f"totem.{key}") for key in ("token", "consensus") if conf.tree.get_effective_entry("totem", key)]
+
+
 def _shorten_timeouts(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
     """Return the fewest edits that restore default timeouts so that a second attempt beats the watchdog."""
-    resets = [ConfEdit(f"totem.{key}") for key in ("token", "consensus") if conf.tree.get_effective_entry("totem", key)]
+    resets = _list_timeout_removals(conf)
     resets.insert(0, ConfEdit("totem.token_coefficient", str(DEFAULT_TOKEN_COEFFICIENTS_MS[1])))
     for edits in (*([edit] for edit in resets), resets[1:], resets):
         if can_apply_edits(conf, *edits):
@@ -81,9 +85,7 @@ def _check_short_token(conf: CorosyncConf) -> LintWarning | None:
     token_ms = conf.totem.token_ms
     if token_ms >= 3000:
         return None
-    removals = [
-        ConfEdit(f"totem.{key}") for key in ("token", "consensus") if conf.tree.get_effective_entry("totem", key)
-    ]
+    removals = _list_timeout_removals(conf)
     return make_warning(
         conf, "short_token", _find_totem_line(conf, "token"), *removals, token=_format_seconds(token_ms)
     )

@@ -31,6 +31,7 @@ from totemviz.tui.puzzle.screen import PuzzleScreen
 from totemviz.tui.start_screen import StartScreen
 from totemviz.tui.widgets.context_menu import ContextMenu
 from totemviz.tui.widgets.dialogs import Dialog, KeyButton
+from totemviz.tui.widgets.footer import KeyFooter
 
 if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp
@@ -115,11 +116,15 @@ def _render_lesson(simulator: SimulatorScreen) -> str:
     body, prompt = ("".join(_render_paragraph(each, keymap) for each in part) for part in (text.body, text.prompt))
     if text.asks_for_time:
         prompt += '<input id="field-time" aria-label="Time" placeholder="For example, 5 s" autocapitalize="off">'
-    hints = [hint for hint in footer.hints if hint.command_id not in COMMANDS_SHOWN_ELSEWHERE]
-    buttons = "".join(_render_command(keymap, hint.command_id, footer.get_caption(hint)) for hint in hints)
+    buttons = _render_footer(footer, keymap)
     kind = "challenge" if simulator.hides_cause else ""
     heading = f'<h2 class="{kind}"><small>{text.position}</small> {escape(text.title)}</h2>'
     return f"{heading}<div>{body}</div><div>{prompt}</div><p>{buttons}</p>"
+
+
+def _render_footer(footer: KeyFooter, keymap: Keymap) -> str:
+    hints = [hint for hint in footer.hints if hint.command_id not in COMMANDS_SHOWN_ELSEWHERE]
+    return "".join(_render_command(keymap, hint.command_id, footer.get_caption(hint)) for hint in hints)
 
 
 def _render_puzzle(puzzle: PuzzleScreen, keymap: Keymap) -> str:
@@ -134,8 +139,7 @@ def _render_puzzle(puzzle: PuzzleScreen, keymap: Keymap) -> str:
         for buttons in (text.targets, text.actions)
     )
     prompt = _render_markdown(text.prompt)
-    hints = [hint for hint in footer.hints if hint.command_id not in COMMANDS_SHOWN_ELSEWHERE]
-    commands = "".join(_render_command(keymap, hint.command_id, footer.get_caption(hint)) for hint in hints)
+    commands = _render_footer(footer, keymap)
     return (
         f"<h2>{escape(puzzle.heading)}</h2><dl>{rows}</dl><p>{prompt}</p>"
         f'<p class="targets">{targets}</p><p class="actions">{actions}</p><p>{commands}</p>'

@@ -92,7 +92,7 @@ def _summarize_writes(
 ) -> WriteTimes:
     """Return the statistics of the writes in `started_ns`. The keys of both dicts are the numbers of writes."""
     ended = [finished[number] for number in started_ns if number in finished]
-    durations_s = [write.took_ns / SECOND for write in ended if write.result is not None and write.result >= 0]
+    durations_s = [write.took_ns / SECOND for write in ended if not write.failed]
     waits_ns = [now_ns - time_ns for number, time_ns in started_ns.items() if number not in finished]
     return WriteTimes(
         by_ha=False,

@@ -19,7 +19,7 @@ from typing import Any, Literal, NamedTuple, TypeAlias
 from totemviz.events import events as ev
 from totemviz.events.actions import describe_action
 from totemviz.events.labels import PACKET_LABELS
-from totemviz.events.message_contents import Purpose, read_cpg_content
+from totemviz.events.message_contents import Purpose, has_purpose, read_cpg_content
 from totemviz.events.multicast_dissector import (
     PVE_PATH_PREFIX,
     FileChange,
@@ -200,7 +200,7 @@ def _describe_multicast_sent(data: bytes, node: str, target: str, state: Cluster
         change = next(iter_file_changes(old), None)
         resent = f"{node} resends message {old.seq} of the old membership {old.ring_id} to {target}"
         return f"{resent}: {describe_message(contents) if change is None else _describe_file_change(change)}"
-    has_file_change = any(content.purpose is Purpose.FILE_CHANGE for content in contents)
+    has_file_change = has_purpose(contents, Purpose.FILE_CHANGE)
     if has_file_change and (change := extract_file_change(data)) is not None:
         return f"{node} sends a change to {target}: {_describe_file_change(change)}"
     if updates := [content.path or "the version" for content in contents if content.purpose is Purpose.SYNC_UPDATE]:

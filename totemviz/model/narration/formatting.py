@@ -52,12 +52,12 @@ def format_wall_time(state: ClusterState, time_ns: int) -> str:
 
     `state` supplies the start time of the run. The offsets of the nodes' own clocks are ignored.
     """
-    return format_time_of_day(time_ns + (state.run.epoch_ns if state.run is not None else 0))
+    return format_time_of_day(time_ns + state.epoch_ns)
 
 
 def format_clock(state: ClusterState, time_ns: int) -> str:
     """Format a time as the clock on the screen does, but to a tenth of a second, as in `13.0 s` or `03:04:05.6`."""
-    if state.run is not None and state.run.epoch_ns:
+    if state.epoch_ns:
         return format_wall_time(state, time_ns)[:-2]
     return f"{time_ns / 1e9:.1f} s"
 
@@ -189,12 +189,12 @@ def get_miss_count(state: ClusterState) -> int:
 
     This is the number of token visits for which a node must lack a message before it requests a retransmission.
     """
-    return state.run.limits.get("miss_count_const", DEFAULT_MISS_COUNT) if state.run else DEFAULT_MISS_COUNT
+    return state.limits.get("miss_count_const", DEFAULT_MISS_COUNT)
 
 
 def get_window_size(state: ClusterState) -> int:
     """Return `window_size`: the maximum number of messages that all nodes can send in one rotation."""
-    return state.run.limits.get("window_size", DEFAULT_WINDOW_SIZE) if state.run else DEFAULT_WINDOW_SIZE
+    return state.limits.get("window_size", DEFAULT_WINDOW_SIZE)
 
 
 def format_pmxcfs_mode(node: NodeSnapshot) -> str:

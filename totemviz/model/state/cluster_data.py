@@ -150,9 +150,24 @@ class ClusterData:
         return self.run is not None and self.run.world == "recorded"
 
     @property
+    def sorted_nodes(self) -> list[NodeSnapshot]:
+        """All nodes, sorted by node ID."""
+        return [node for _, node in sorted(self.nodes.items())]
+
+    @property
+    def limits(self) -> dict[str, int]:
+        """The Totem limits that the run specifies, such as `window_size`."""
+        return self.run.limits if self.run is not None else {}
+
+    @property
+    def epoch_ns(self) -> int:
+        """The Unix time at the start of the run, or 0 if the run has no date."""
+        return self.run.epoch_ns if self.run is not None else 0
+
+    @property
     def has_times(self) -> bool:
         """Whether the times of the events mean anything. A log without timestamps has only the order of its lines."""
-        return not self.is_from_logs or bool(self.run and self.run.epoch_ns)
+        return not self.is_from_logs or bool(self.epoch_ns)
 
     @property
     def write_step(self) -> WriteStageRecord | None:

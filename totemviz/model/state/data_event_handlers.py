@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from totemviz.events import events as ev
+from totemviz.events.message_contents import has_purpose
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.deliveries import Message
 from totemviz.model.state.file_sync import SYNC_PURPOSES, advance_sync
@@ -27,7 +28,7 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
     if body.kind != "mcast":
         return
     message = state.deliveries.record_sent(body.data)
-    if message is not None and any(content.purpose in SYNC_PURPOSES for content in message.contents):
+    if message is not None and has_purpose(message.contents, *SYNC_PURPOSES):
         _record_sync_message(state, message)
     if message is not None and not state.is_simulated:
         state.files.record_captured_send(message)

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from totemviz.events.message_contents import FOREGROUND_PURPOSES, ContentReader, MessageContent, Purpose
+from totemviz.events.message_contents import FOREGROUND_PURPOSES, ContentReader, MessageContent, Purpose, has_purpose
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import ConfigurationChange, PacketDelivered, RingId
 
@@ -210,7 +210,7 @@ class DeliveryLog:
         seq = packet.seq
         self.latest_sent = self._add_message(ring_id, seq, packet.system_from, self._reader.read(packet))
         self.sent_count += 1
-        self.foreground_count += any(content.purpose in FOREGROUND_PURPOSES for content in self.latest_sent.contents)
+        self.foreground_count += has_purpose(self.latest_sent.contents, *FOREGROUND_PURPOSES)
         return self.latest_sent
 
     def _add_message(self, ring_id: RingId, seq: int, sender: int, contents: tuple[MessageContent, ...]) -> Message:

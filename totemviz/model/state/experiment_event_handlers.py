@@ -68,7 +68,7 @@ def _schedule_check(state: ClusterData, experiment: Experiment) -> None:
 
 def on_write_finished(state: ClusterData, event: ev.Event, body: ev.WriteFinished) -> None:
     """Record how long a successful write took."""
-    if body.result is None or body.result < 0:
+    if body.failed:
         return
     state.latest_write_ns = body.took_ns
     if state.experiment is not None and body.took_ns > state.experiment.slowest_write_ns:

@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from totemviz.events import events as ev
-from totemviz.events.message_contents import MAX_KEPT_BYTES, Purpose, classify_path
+from totemviz.events.message_contents import MAX_KEPT_BYTES, Purpose, classify_path, has_purpose
 from totemviz.model.state.deliveries import Membership, Message
 from totemviz.model.state.file_trees import FileTree, Replica
 from totemviz.model.state.watched_line import DEFAULT_KEY, WatchedLine, choose_line
@@ -153,7 +153,7 @@ class FileTracker:
 
     def record_captured_delivery(self, nodeid: int, message: Message) -> None:
         """Update `captured` with the changes in a message that a node is inferred to have delivered."""
-        if nodeid != message.sender and any(content.purpose is Purpose.SYNC_COMPLETE for content in message.contents):
+        if nodeid != message.sender and has_purpose(message.contents, Purpose.SYNC_COMPLETE):
             self.forget_captured(nodeid)  # The node adopts the files of the leader, which is the sender.
             adopted = {(nodeid, path): file for (owner, path), file in self.captured.items() if owner == message.sender}
             self.captured |= adopted
@@ -245,7 +245,7 @@ class FileTracker:
         stored = self.stored.get(body.write)
         if stored is None:
             return
-        if body.result is None or body.result < 0:
+        if body.failed:
             del self.stored[body.write]
             return
         self.stored[body.write] = replace(stored, is_acknowledged=True)

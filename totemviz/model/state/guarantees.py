@@ -254,8 +254,7 @@ def _can_still_deliver(state: ClusterData, membership: Membership) -> bool:
     """Return whether a member lacks a message that is in flight or that it has requested, or has yet to request."""
     if any(state.deliveries.get_membership(nodeid) is not membership for nodeid in membership.members):
         return True  # A member is still in recovery.
-    limits = state.run.limits if state.run else {}
-    laps_until_requested = limits.get("miss_count_const", TOTEM_KEYS["miss_count_const"].default or 0) + 2
+    laps_until_requested = state.limits.get("miss_count_const", TOTEM_KEYS["miss_count_const"].default or 0) + 2
     for message in state.multicasts.messages.values():
         if message.ring_id == membership.ring_id and len(message.delivered) < len(membership.members):
             is_young = state.multicasts.count_hops_since_sent(message) <= laps_until_requested * len(membership.members)

@@ -174,7 +174,6 @@ class WriteStageRecord(msgspec.Struct, frozen=True, gc=False):
 
     Attributes:
         event_id: The ID of the event with which the stage was reached.
-        previous_id: The `event_id` of the previous record, or -1.
         stage: The stage that was reached.
         node: The ID of the node on which the stage was reached.
         write: The number of the write, which is its key in `WriteTracker.writes`.
@@ -182,7 +181,6 @@ class WriteStageRecord(msgspec.Struct, frozen=True, gc=False):
     """
 
     event_id: int
-    previous_id: int
     stage: WriteStage
     node: int
     write: int
@@ -249,8 +247,7 @@ class WriteTracker:
     def _record_stage(self, event: ev.Event, stage: WriteStage, refs: Sequence[ChangeRef] | None) -> None:
         """Record that the last of these changes reached a stage. Without changes, do nothing."""
         if refs:
-            previous_id = self.last_step.event_id if self.last_step else -1
-            self.last_step = WriteStageRecord(event.id, previous_id, stage, event.node, *refs[-1])
+            self.last_step = WriteStageRecord(event.id, stage, event.node, *refs[-1])
 
     def on_write_started(self, event: ev.Event, body: ev.WriteStarted) -> None:
         """Start tracking a write. Writes by HA, which have negative numbers, are ignored."""

@@ -11,7 +11,13 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from totemviz.events import events as ev
-from totemviz.events.message_contents import BACKGROUND_PURPOSES, FOREGROUND_PURPOSES, MessageContent, Purpose
+from totemviz.events.message_contents import (
+    BACKGROUND_PURPOSES,
+    FOREGROUND_PURPOSES,
+    MessageContent,
+    Purpose,
+    has_purpose,
+)
 from totemviz.events.state_table import Severity
 from totemviz.events.status import State
 from totemviz.events.timeline import Timeline
@@ -166,7 +172,7 @@ class RecordedStages:
         return visit is not None and visit.stuck_hops > MAX_REPAIR_LAPS * len(self.state.nodes)
 
     def _follows(self, contents: Iterable[MessageContent]) -> bool:
-        return any(content.purpose in self.followed for content in contents)
+        return has_purpose(contents, *self.followed)
 
     def _follows_seq(self, ring_id: totem.RingId, seq: int) -> bool:
         message = self.state.deliveries.find_message(ring_id, seq)

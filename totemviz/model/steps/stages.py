@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from totemviz.events import events as ev
-from totemviz.events.message_contents import Purpose
+from totemviz.events.message_contents import Purpose, has_purpose
 from totemviz.events.status import Part, State
 from totemviz.model.narration.token_text import describe_copy_decision
 from totemviz.model.state.cluster import ClusterState
@@ -259,4 +259,4 @@ def _is_users(state: ClusterState, message: MulticastProgress) -> bool:
 
 def _has_purpose(state: ClusterState, message: MulticastProgress, purpose: Purpose) -> bool:
     sent = state.deliveries.find_message(message.ring_id, message.seq)
-    return sent is not None and any(content.purpose is purpose for content in sent.contents)
+    return sent is not None and has_purpose(sent.contents, purpose)

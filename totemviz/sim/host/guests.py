@@ -88,8 +88,11 @@ class GuestManager:
             f"{_SID_PREFIX_BY_TYPE[guest.type]}:{vmid}": guest.node
             for vmid, guest in pmxcfs.memdb.guests.guests.items()
         }
-        ids = {host.info.name: nodeid for nodeid, host in self._clients.hosts.items()}
+        ids = self._map_names_to_ids()
         return {sid: syscalls.GuestStatus(name, self.is_running(sid, ids.get(name, 0))) for sid, name in owners.items()}
+
+    def _map_names_to_ids(self) -> dict[str, int]:
+        return {host.info.name: nodeid for nodeid, host in self._clients.hosts.items()}
 
     def record_placement(self, guest: str, nodeid: int, cause: EventId) -> EventId:
         """Record that a node now owns the configuration of `guest`, such as `vm:100`, and return the new event's ID."""
@@ -102,7 +105,7 @@ class GuestManager:
             The ID of the new event, or `cause` if the path isn't a guest configuration of a known node.
         """
         guest_path = parse_guest_path(path)
-        ids = {host.info.name: nodeid for nodeid, host in self._clients.hosts.items()}
+        ids = self._map_names_to_ids()
         if guest_path is None or guest_path.node not in ids:
             return cause
         return self.record_placement(
@@ -147,14 +150,6 @@ class GuestManager:
         """
         host = self._clients.hosts[nodeid]
         guest = call.service
-        boot = host.reset_count
-
-        def schedule(delay_ns: int, step: Callable[[], None]) -> None:
-            def run_unless_rebooted() -> None:
-                if host.reset_count == boot and not host.defer_if_frozen(run_unless_rebooted):
-                    step()
-
-            host.scheduler.after(delay_ns, run_unless_rebooted)
 
         def start() -> None:
             if self.is_running(guest, nodeid):
@@ -166,19 +161,19 @@ class GuestManager:
 
         def stop(on_stopped: Callable[[EventId], None]) -> None:
             event = self.mark_stopped(guest, nodeid, "stopped", cause)
-            schedule(STOP_DETECTION_NS, partial(on_stopped, event))
+            host.schedule_job(STOP_DETECTION_NS, partial(on_stopped, event))
 
         def move(event: EventId = cause) -> None:
             self.migrate(guest, nodeid, call.target, event, on_done)
 
         if call.action == "start":
-            schedule(START_NS, start)
+            host.schedule_job(START_NS, start)
         elif call.action == "stop":
-            schedule(STOP_NS, partial(stop, partial(on_done, None)))
+            host.schedule_job(STOP_NS, partial(stop, partial(on_done, None)))
         elif call.live or not self.is_running(guest, nodeid):
             move()
         else:
-            schedule(STOP_NS, partial(stop, move))
+            host.schedule_job(STOP_NS, partial(stop, move))
 
     def migrate(
         self,

@@ -81,23 +81,12 @@ class Systemd:
             return
 
         scheduled = processes.record(cause, RestartScheduled(process))
-        self.schedule(RESTART_DELAY_NS, partial(self._start_in_order, daemons, scheduled))
+        self._processes.schedule_job(RESTART_DELAY_NS, partial(self._start_in_order, daemons, scheduled))
 
     def reset(self) -> None:
         """Unmask all daemons and forget their failures, as a boot does."""
         self.masked.clear()
         self._failures_ns.clear()
-
-    def schedule(self, delay_ns: int, job: Callable[[], None]) -> None:
-        """Call `job` after `delay_ns`. A frozen host postpones the call, and a power loss cancels it."""
-        processes = self._processes
-        reset_count = processes.reset_count
-
-        def run() -> None:
-            if processes.reset_count == reset_count and not processes.defer_if_frozen(run):
-                job()
-
-        processes.scheduler.after(delay_ns, run)
 
     def _start_in_order(self, daemons: Sequence[str], cause: EventId) -> None:
         stopped = [name for name in daemons if not self._processes.is_alive(name) and name not in self.masked]
@@ -105,5 +94,5 @@ class Systemd:
             name = stopped.pop(0)
             self._start_daemon(name, cause)
             if name == PMXCFS and stopped:
-                self.schedule(COROSYNC_DELAY_NS, partial(self._start_in_order, stopped, cause))
+                self._processes.schedule_job(COROSYNC_DELAY_NS, partial(self._start_in_order, stopped, cause))
                 return

@@ -44,7 +44,7 @@ class RoutineWriteReporter(Reporter):
 
     def _on_write_finished(self, node: int, body: ev.WriteFinished) -> None:
         path = self._paths.pop(body.write, "")
-        if not path or body.result is None or body.result < 0:
+        if not path or body.failed:
             return
         if self._reports_successes:
             self._board.report_moment(node, Status(Part.CLIENT, State.FILE_WRITTEN, detail=path))

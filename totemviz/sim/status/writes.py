@@ -124,7 +124,7 @@ class WriteReporter(Reporter):
             self._board.refresh_after(SLOW_WRITE_NS, self._report_client, node)
         self._board.refresh(self._report_client, node)
         pmxcfs = self._world.hosts[node].pmxcfs
-        if body.result is None or body.result < 0:
+        if body.failed:
             detail = strerror(body.result) if body.result else ""
             self._board.report_moment(node, Status(Part.CLIENT, State.WRITE_FAILED, detail=detail))
         elif pmxcfs is not None and (entry := pmxcfs.memdb.lookup(write.path)):

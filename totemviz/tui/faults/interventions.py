@@ -145,7 +145,7 @@ class InterventionController:
     def send_message(self, nodeid: int) -> None:
         """Send a test message from a node. If `nodeid` is 0, use the running node that gets the token next."""
         holder = self.workspace.state.token.node
-        in_token_order = sorted(self.workspace.nodes, key=lambda node: node.info.nodeid <= holder)
+        in_token_order = sorted(self.workspace.state.sorted_nodes, key=lambda node: node.info.nodeid <= holder)
         sender = max(in_token_order, key=lambda node: (node.corosync_alive, holder in node.members))
         self.apply([SendMessage(node=nodeid or sender.info.nodeid)])
 
@@ -158,7 +158,7 @@ class InterventionController:
 
         `nodeid` is the node to suggest, as in `write_value`.
         """
-        nodes = self.workspace.nodes
+        nodes = self.workspace.state.sorted_nodes
         suggestion = suggest_write(self.workspace.state, nodeid)
         nodeid = suggestion.node
         path = suggestion.path
@@ -199,7 +199,7 @@ class InterventionController:
     def _show_menu(
         self, heading: str, groups: Mapping[str, Sequence[FaultMenuEntry]], nodeid: int = 0, search: str = ""
     ) -> None:
-        menu = FaultMenu(heading, groups, self.workspace.nodes, nodeid, check=self._check, search=search)
+        menu = FaultMenu(heading, groups, self.workspace.state.sorted_nodes, nodeid, check=self._check, search=search)
 
         def on_result(interventions: tuple[AnyIntervention, ...]) -> None:
             self._last_nodeid = menu.nodeid

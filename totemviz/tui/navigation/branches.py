@@ -157,7 +157,7 @@ class BranchController:
         If `nodeid` is 0, the first node is used.
         """
         session = self.workspace.session
-        nodes = self.workspace.nodes
+        nodes = self.workspace.state.sorted_nodes
         items: list[MenuItem[Callable[[], None]]] = []
         if (current := session.branch) is not None:
             items += [

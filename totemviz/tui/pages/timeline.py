@@ -63,8 +63,8 @@ class TimelineView(CanvasWidget, Navigable):
     fault: var[KnownFault | None] = var(None, init=False)
     lists_all_steps = var(False, init=False)
 
-    def __init__(self, *, explains: bool = False, id: str | None = None) -> None:
-        super().__init__(id=id)
+    def __init__(self, *, explains: bool = False) -> None:
+        super().__init__()
         self._explains = explains
         self._viewport = Viewport()
         self._scene: TimelineScene | None = None

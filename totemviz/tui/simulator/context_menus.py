@@ -164,7 +164,9 @@ class ContextMenuController:
         state = self._workspace.state
         faults = list_node_faults(state, nodeid) if self._workspace.session.can_intervene else []
         interventions = {
-            fault.label.format(node=name): fault.build_intervention(nodeid, fault.default, self._workspace.nodes)
+            fault.label.format(node=name): fault.build_intervention(
+                nodeid, fault.default, self._workspace.state.sorted_nodes
+            )
             for fault in faults
         }
         if faults and nodeid in state.files.replicas:

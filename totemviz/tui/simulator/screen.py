@@ -442,7 +442,7 @@ class SimulatorScreen(WorkspaceScreen):
         """
         view = self.views.visible_content
         run = self.workspace.lesson
-        is_guided = run is not None and not run.in_free_play
+        is_guided = self.workspace.guiding_lesson is not None
         # Activating the Timeline view would leave the page that the step is about.
         is_continuing = is_guided and (
             self.lessons.can_advance or self.lessons.run.offers_dial or self.page is Page.TIMELINE

@@ -89,7 +89,7 @@ def _explain_model(name: str, title: str, width: int, *, has_own_title: bool) ->
 
 def _put_kind(canvas: Canvas, context: RenderContext, kind: str, term: str, left: int, right: int) -> int:
     """Draw the kind of run, linked to the glossary's `term`, before column `right`, and return its first column."""
-    is_unrealistic = context.state.run is not None and context.state.run.host_model == "article"
+    is_unrealistic = context.state.is_article_model
     kind = choose_label(filter(None, (f"{kind} ", kind, term, kind.partition(" ")[0])), right - left - 1)
     right -= len(kind)
     canvas.put_line(right, 0, [(kind, Tone.HEAD if is_unrealistic else Tone.DIM)])

@@ -121,8 +121,8 @@ class Scrubber(CanvasWidget):
     Assign to `render_context` to draw the bar. A click or a drag posts `SeekToTime`. A tooltip explains the marks.
     """
 
-    def __init__(self, *, id: str | None = None) -> None:
-        super().__init__(id=id)
+    def __init__(self) -> None:
+        super().__init__()
         self.ticks = TickIndex()
         self._timeline: Timeline | None = None
         self._start = 1

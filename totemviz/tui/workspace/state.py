@@ -13,7 +13,6 @@ from textual.screen import Screen
 
 from totemviz.model.narration.formatting import format_sentence
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.steps.layers import CASCADE_LAYERS, PICTURE_LAYERS, Layer, Picture
 from totemviz.session.actions import AppliedActions, show_actions
 from totemviz.session.jobs import Job
@@ -101,11 +100,6 @@ class Workspace:
     def state(self) -> ClusterState:
         """The cluster state at the cursor."""
         return self.session.cursor.state
-
-    @property
-    def nodes(self) -> list[NodeSnapshot]:
-        """All nodes at the cursor, sorted by node ID."""
-        return [node for _, node in sorted(self.state.nodes.items())]
 
     @property
     def simulation(self) -> Simulation:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import pairwise, product
 
 from totemviz.events.events import NORMAL_DELAY_NS
-from totemviz.events.message_contents import Purpose
+from totemviz.events.message_contents import Purpose, has_purpose
 from totemviz.events.status import Part, State
 from totemviz.model.narration.formatting import shorten_seq
 from totemviz.model.narration.message_text import label_message
@@ -98,7 +98,7 @@ def _label_message(state: ClusterState, progress: MulticastProgress, layers: Col
 def _concerns_files(message: Message, layers: Collection[Layer]) -> bool:
     """Return whether a message changes a file, belongs to a visible synchronization, or is the user's test message."""
     shown = {Purpose.FILE_CHANGE, Purpose.TEST_MESSAGE, *(SYNC_PURPOSES if Layer.SYNC in layers else ())}
-    return any(content.purpose in shown for content in message.contents)
+    return has_purpose(message.contents, *shown)
 
 
 def _list_latest_join(state: ClusterState, now_ns: int) -> Iterator[PacketScene]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import cycle
 
-from totemviz.events.message_contents import Purpose
+from totemviz.events.message_contents import Purpose, has_purpose
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.watched_value_text import format_value, list_absence_wordings
 from totemviz.model.state.cluster import ClusterState
@@ -33,7 +33,7 @@ def choose_sender_tones(state: ClusterState) -> dict[int, Tone]:
 def choose_message_tone(state: ClusterState, message: Message | None) -> Tone:
     """Return the color of a message's sender, or gray for background traffic and unknown messages."""
     purposes = Purpose.FILE_CHANGE, Purpose.TEST_MESSAGE, Purpose.OTHER_PROGRAM
-    if message is None or not any(content.purpose in purposes for content in message.contents):
+    if message is None or not has_purpose(message.contents, *purposes):
         return Tone.DIM
     return choose_sender_tones(state).get(message.sender, Tone.DATA)
 

@@ -68,7 +68,7 @@ class RenderContext(msgspec.Struct, frozen=True):
     @property
     def nodes(self) -> list[NodeSnapshot]:
         """All nodes, sorted by node ID."""
-        return [node for _, node in sorted(self.state.nodes.items())]
+        return self.state.sorted_nodes
 
     @property
     def branch_name(self) -> str:

@@ -98,7 +98,7 @@ class SequencePainter:
         state = self._context.state
         time_ns = row.event.time_ns
         if is_current or previous_ns < 0:
-            has_date = state.run is not None and state.run.epoch_ns
+            has_date = state.epoch_ns
             text = format_wall_time(state, time_ns) if has_date else format_virtual_time(time_ns)
             tone = Tone.HEAD if is_current else Tone.DIM
         else:

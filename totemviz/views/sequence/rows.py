@@ -14,7 +14,7 @@ import msgspec
 from totemviz.events import events as ev
 from totemviz.events.events import Event
 from totemviz.events.labels import PACKET_LABELS
-from totemviz.events.message_contents import Purpose
+from totemviz.events.message_contents import Purpose, has_purpose
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_duration
 from totemviz.model.narration.event_text import describe_intervention
@@ -346,7 +346,7 @@ class RowBuilder:
         is_recovered = packet.encapsulated == wire.ENCAPSULATED
         contents = self._state.deliveries.read_packet(data)
         is_background = all(content.purpose in BACKGROUND_PURPOSES for content in contents)
-        is_file_change = any(content.purpose is Purpose.FILE_CHANGE for content in contents)
+        is_file_change = has_purpose(contents, Purpose.FILE_CHANGE)
         name = choose_fitting_wording(MAX_LABEL_WIDTH, *label_message(self._state, contents))
         label = f"{seq}  {name}", Emphasis.SUBJECT if is_file_change else Emphasis.NONE
         row = self._add_row(RowKind.MESSAGE, event, Tone.DATA, label)
@@ -481,7 +481,7 @@ def _label_wait(state: ClusterState, event: ev.Event) -> Span | None:
     if isinstance(body, ev.FsyncFinished):
         return (f"fsync took {format_duration(waited_ns)}", tone) if waited_ns > SLOW_FSYNC_NS else None
     if isinstance(body, ev.FsyncStarted):
-        is_shared = state.run is not None and state.run.host_model == "article"
+        is_shared = state.is_article_model
         waiting = "corosync and pmxcfs wait" if is_shared else f"{body.process} waits"
         return f"{waiting} for fsync of {body.file}", tone
     if body.disk and node.fsync_since_ns == event.time_ns:

@@ -112,7 +112,7 @@ class EventListPage(ScrollingPage):
         state = context.state
         if not state.has_times:
             return " " * 13
-        has_date = state.run is not None and state.run.epoch_ns and not state.is_simulated
+        has_date = state.epoch_ns and not state.is_simulated
         return f"{format_wall_time(state, event.time_ns) if has_date else format_virtual_time(event.time_ns):>13}"
 
     def choose_initial_row(self, context: RenderContext) -> int | None:

@@ -49,7 +49,7 @@ class LogPage(EventListPage):
         """Return the event's time of day on its node's own clock, or its virtual time if the run has no date."""
         if event.inferred:  # The line has no timestamp.
             return " no time"
-        if context.state.run is None or not context.state.run.epoch_ns:
+        if not context.state.epoch_ns:
             return super().format_timestamp(event, context)
         return f" {format_wall_time(context.state, event.time_ns + self._get_clock_offset_ns(event))}"
 
