@@ -35,7 +35,7 @@ def test_readme_names_only_the_keys_that_are_tested() -> None:
 async def test_message_is_queued_multicast_dropped_and_resent() -> None:
     async with drive(TotemvizApp(session := start_sandbox()), SIZE) as user:
         await user.press("m")
-        assert sum(node.queue for node in user.workspace.nodes) == 1
+        assert sum(node.queue for node in user.workspace.state.sorted_nodes) == 1
         for key, stage in ("right", 1), ("right", 2), ("right", 3), ("right", 4), ("left", 3):
             await user.press(key)
             assert user.workspace.state.visit.stage == stage
@@ -57,7 +57,7 @@ async def test_other_keys_of_the_sandbox() -> None:
         await user.press("escape", "space")
         await user.wait_until(lambda: session.cursor.position > start)
         await user.press("space")
-        assert not user.workspace.clock.playing
+        assert not user.workspace.playback.is_moving
 
         await user.press("w", "x", "enter")
         assert [type(each.intervention) for each in session.world.applied] == [do.WriteInPlace, do.CutPower]
@@ -80,6 +80,6 @@ async def test_arrows_vary_the_stall_and_enter_opens_its_run() -> None:
             assert experiment.chain.position.value == value
         await user.wait_until(lambda: experiment.chain.runs)
         await user.press("enter")
-        await user.wait_until(lambda: not user.workspace.is_booting)
+        await user.wait_until(lambda: not user.workspace.playback.is_booting)
         assert user.app.screen is user.simulator
         assert user.workspace.simulation.world.applied[0].intervention.duration == MS

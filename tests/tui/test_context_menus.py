@@ -278,7 +278,7 @@ async def test_menu_leaves_the_headline_visible() -> None:
     async with drive(TotemvizApp(started(Scenario(cluster=ClusterSpec(nodes=5)))), (80, 24)) as user:
         picture = user.simulator.query_one(ClusterView).region
         await user.press("x")
-        for _ in user.workspace.nodes:
+        for _ in user.workspace.state.sorted_nodes:
             assert user.app.screen.query_one(".box").region.y >= picture.y
             await user.press("tab")
 

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from totemviz.model.narration.formatting import format_nodes
 from totemviz.model.state.cluster import ClusterState
 from totemviz.session.simulation import Simulation
+from totemviz.tui.workspace.workspace_api import WorkspaceApi
 from totemviz.views.drawing.host_model_labels import list_model_labels
-
-if TYPE_CHECKING:
-    from totemviz.tui.workspace.state import Workspace
 
 BOOTING_NOTICE = "The cluster is starting."
 
@@ -20,7 +16,7 @@ NOTICE_MARGIN = 4
 _LESSON_ADVICE = "Follow the instruction marked ▸."
 
 
-def describe_demo_start(workspace: Workspace) -> str:
+def describe_demo_start(workspace: WorkspaceApi) -> str:
     """Return the notice that says how to watch a demo, or "" if no demo lies ahead."""
     if not workspace.session.is_demo_unfinished:
         return ""
@@ -30,7 +26,7 @@ def describe_demo_start(workspace: Workspace) -> str:
     return f"Press {step} to step or {play} to run."
 
 
-def describe_pause(workspace: Workspace) -> str:
+def describe_pause(workspace: WorkspaceApi) -> str:
     """Return a notice that explains why a lesson or a breakpoint paused the session, or "" if none is needed."""
     reason = workspace.session.pause_reason
     if reason is None or (workspace.lesson is not None and workspace.lesson.is_paused):
@@ -43,7 +39,7 @@ def describe_pause(workspace: Workspace) -> str:
     return _offer_comparison(workspace, f"{paused} ") or paused
 
 
-def describe_idle(workspace: Workspace) -> str:
+def describe_idle(workspace: WorkspaceApi) -> str:
     """Return the notice that no further step is expected until the user acts."""
     if workspace.guiding_lesson is not None:
         return f"The steps end here. {_LESSON_ADVICE}"
@@ -51,7 +47,7 @@ def describe_idle(workspace: Workspace) -> str:
     return f"No experiment is running. Press {fault} to inject a fault, or {play} to play."
 
 
-def describe_end(workspace: Workspace) -> str:
+def describe_end(workspace: WorkspaceApi) -> str:
     """Return the notice for the end of a demo, a dial's run, or a recording."""
     end = f"This is the end of the {_name_demo(workspace)}."
     if workspace.guiding_lesson is not None:
@@ -62,7 +58,7 @@ def describe_end(workspace: Workspace) -> str:
     return _offer_comparison(workspace, f"{end} ", f", or {why}") or f"{end} {advice}"
 
 
-def describe_event_limit(workspace: Workspace, event_count: int) -> str:
+def describe_event_limit(workspace: WorkspaceApi, event_count: int) -> str:
     """Return the notice that the simulation has paused because it has produced `event_count` events."""
     key = workspace.keymap.describe("play")
     return f"Paused after {event_count:,} events to limit memory use. Press {key} to continue."
@@ -77,7 +73,7 @@ def describe_partial_capture(state: ClusterState) -> str:
     return f"This capture shows the token's visits only at {format_nodes(state, seen)}."
 
 
-def _offer_comparison(workspace: Workspace, beginning: str, ending: str = ".") -> str:
+def _offer_comparison(workspace: WorkspaceApi, beginning: str, ending: str = ".") -> str:
     """Return a notice that offers `suggested_model`, or "" if there is none.
 
     The offer comes between `beginning` and `ending`. It explains the model as fully as one line allows, and
@@ -92,7 +88,7 @@ def _offer_comparison(workspace: Workspace, beginning: str, ending: str = ".") -
     return next((text for text in notices if len(text) <= workspace.screen.size.width - NOTICE_MARGIN), notices[-1])
 
 
-def _name_demo(workspace: Workspace) -> str:
+def _name_demo(workspace: WorkspaceApi) -> str:
     if workspace.return_to_dial is not None:
         return "run"
     return "demo" if isinstance(workspace.session, Simulation) else "recording"

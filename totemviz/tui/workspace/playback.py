@@ -14,7 +14,6 @@ from contextlib import closing
 from dataclasses import replace
 from enum import Enum, auto
 from functools import partial
-from typing import TYPE_CHECKING
 
 from textual.timer import Timer
 
@@ -27,10 +26,8 @@ from totemviz.session.pacer import CIRCLING_SPEED, FRAME_S, Pacer
 from totemviz.session.stepper import NO_LIMIT_NS, Arrival, Stepper
 from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.workspace import notices
+from totemviz.tui.workspace.workspace_api import WorkspaceApi
 from totemviz.units import SECOND
-
-if TYPE_CHECKING:
-    from totemviz.tui.workspace.state import Workspace
 
 FRAMES_PER_SECOND = round(1 / FRAME_S)
 FRAME_BUDGET_S = 0.045
@@ -84,7 +81,7 @@ class Playback:
         is_lagging: Whether the last frame ran out of time.
     """
 
-    def __init__(self, workspace: Workspace, now_s: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, workspace: WorkspaceApi, now_s: Callable[[], float] = time.monotonic) -> None:
         self._workspace = workspace
         self._now_s = now_s
         self.motion = Motion.PAUSED
