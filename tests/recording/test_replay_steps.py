@@ -28,7 +28,7 @@ from totemviz.session.jobs import run_job
 from totemviz.session.pacer import Pacer
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
-from totemviz.session.stepper import Arrival, Stepper
+from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim.interventions import network
 from totemviz.sim.net.links import DropRule
 from totemviz.sim.world import World
@@ -64,14 +64,14 @@ def test_playback_stops_at_every_step_and_hops_stop_at_every_visit() -> None:
     session.seek(start.event_id, start.time_ns)
     pacer = Pacer(stepper)
     shown = set()
-    while run_job(pacer.play_job(stepper, 0.5)) is Arrival.LIMIT:
+    while run_job(pacer.play_job(stepper, 0.5)) is MoveResult.LIMIT:
         shown.add(session.moment)
     assert shown >= set(expected)
 
     session.seek(0, 0)
     hops = Stepper(session, size=StepSize.HOP)
     visited = []
-    while hops.forward() is Arrival.STEP:
+    while hops.forward() is MoveResult.STEP:
         visited.append(session.cursor.position)
     assert visited == [event.id for event in session.timeline if isinstance(event.body, TokenReceived)]
 

@@ -18,7 +18,7 @@ from totemviz.session.jobs import run_job
 from totemviz.session.pacer import FRAME_S, Pacer
 from totemviz.session.serialize import restore_session, serialize_session
 from totemviz.session.simulation import Simulation
-from totemviz.session.stepper import Arrival, Stepper
+from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.faults.catalog import (
@@ -216,10 +216,10 @@ def test_impossible_action_is_refused_and_creates_no_branch(intervention: do.Int
 
 def test_clock_stays_if_nothing_is_going_to_happen() -> None:
     tour = Tour(Stepper(start().session, CASCADE_LAYERS))
-    assert (tour.forward(), len(tour.frames)) == (Arrival.IDLE, 1)
+    assert (tour.forward(), len(tour.frames)) == (MoveResult.IDLE, 1)
     check_ending(tour, do.DropToken(), Picture.CARDS)
     outcome = tour.session.moment
-    assert (tour.forward(), tour.session.moment) == (Arrival.IDLE, outcome)
+    assert (tour.forward(), tour.session.moment) == (MoveResult.IDLE, outcome)
     assert outcome.time_ns < 6 * SECOND
 
 
@@ -227,22 +227,22 @@ def test_every_stage_is_a_step_again_after_the_outcome() -> None:
     tour = start()
     check_ending(tour, do.DropMessage(target=1), Picture.RING)
     assert any(step.skipped_laps for step in tour.steps)
-    stages = [tour.session.cursor.state.visit.stage for _ in range(8) if tour.forward() is Arrival.STEP]
+    stages = [tour.session.cursor.state.visit.stage for _ in range(8) if tour.forward() is MoveResult.STEP]
     assert stages == [1, 2, 3, 4] * 2
 
 
-def play(tour: Tour, until_ns: int) -> Arrival:
+def play(tour: Tour, until_ns: int) -> MoveResult:
     pacer = Pacer(tour.stepper)
-    arrival = Arrival.LIMIT
-    while arrival is Arrival.LIMIT and tour.session.cursor_time_ns < until_ns:
-        arrival = run_job(pacer.play_job(tour.stepper, FRAME_S, speed=10))
-    return arrival
+    result = MoveResult.LIMIT
+    while result is MoveResult.LIMIT and tour.session.cursor_time_ns < until_ns:
+        result = run_job(pacer.play_job(tour.stepper, FRAME_S, speed=10))
+    return result
 
 
 def test_playback_continues_after_a_brief_experiment_and_its_laps_do_not_count_as_skipped() -> None:
     tour = start()
     tour.act(do.SendMessage(node=1))
-    assert play(tour, 7 * SECOND) is Arrival.LIMIT
+    assert play(tour, 7 * SECOND) is MoveResult.LIMIT
     tour.forward()
     tour.act(do.DropMessage(target=1))
     assert not any(step.skipped_laps for step in tour.steps)
@@ -251,9 +251,9 @@ def test_playback_continues_after_a_brief_experiment_and_its_laps_do_not_count_a
 def test_outcome_comes_once_even_if_no_event_follows() -> None:
     tour = start(Picture.CARDS, nodes=1, ha=False)
     tour.act(do.CutPower(node=1))
-    assert play(tour, 100 * SECOND) is Arrival.OUTCOME
+    assert play(tour, 100 * SECOND) is MoveResult.OUTCOME
     outcome = tour.session.moment
-    assert play(tour, 100 * SECOND) is Arrival.LIMIT
+    assert play(tour, 100 * SECOND) is MoveResult.LIMIT
     assert tour.stepper.back() and tour.session.moment == outcome
 
 

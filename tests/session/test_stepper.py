@@ -24,7 +24,7 @@ from totemviz.session.pacer import FRAME_S, ROUTINE_HOLD_S, Pacer
 from totemviz.session.pictures import choose_opening_picture
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
-from totemviz.session.stepper import NO_LIMIT_NS, Arrival, Stepper
+from totemviz.session.stepper import NO_LIMIT_NS, MoveResult, Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import build_cluster_conf, load_scenario, make_default_scenario
@@ -101,7 +101,7 @@ def test_last_step_is_followed_by_the_outcome_where_a_fault_needs_no_branch() ->
     *_, last, outcome = stepper.iter_steps()
     assert outcome.kind is StepKind.OUTCOME
     assert stepper.back() and stepper.step == last
-    assert [stepper.forward(), stepper.forward(), stepper.step] == [Arrival.OUTCOME, Arrival.IDLE, outcome]
+    assert [stepper.forward(), stepper.forward(), stepper.step] == [MoveResult.OUTCOME, MoveResult.IDLE, outcome]
     session.intervene(do.CutPower(node=1))
     assert len(session.branches) == 1
 
@@ -213,7 +213,7 @@ def test_playback_holds_the_same_steps_and_then_runs_by_the_clock(speed: float) 
     pacer = Pacer(stepper)
     moments = []
     while stepper.session.cursor_time_ns < at(4):
-        assert run_job(pacer.play_job(stepper, FRAME_S, speed)) is Arrival.LIMIT
+        assert run_job(pacer.play_job(stepper, FRAME_S, speed)) is MoveResult.LIMIT
         moments.append(stepper.session.moment)
     shortest_s = min(moments.count(step.moment) for step in expected) * FRAME_S
     assert shortest_s == pytest.approx(ROUTINE_HOLD_S / speed, abs=2 * FRAME_S)

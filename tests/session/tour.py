@@ -17,7 +17,7 @@ from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.session.actions import apply_actions_job, show_actions
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
-from totemviz.session.stepper import Arrival, Stepper
+from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim.interventions import Intervention
 from totemviz.units import MS
 from totemviz.views.cluster.highlight import MARKER
@@ -91,11 +91,11 @@ class Tour:
         show_actions(self.stepper, run_job(apply_actions_job(self.session, [intervention])))
         self.frames.append(look(self.stepper))
 
-    def forward(self) -> Arrival:
-        arrival = self.stepper.forward()
+    def forward(self) -> MoveResult:
+        result = self.stepper.forward()
         if self.session.moment != self.frames[-1].moment:
             self.frames.append(look(self.stepper))
-        return arrival
+        return result
 
     def back(self) -> None:
         assert self.stepper.back()
@@ -105,7 +105,7 @@ class Tour:
     def finish(self, max_presses: int) -> None:
         """Step to the outcome."""
         for _ in range(max_presses):
-            if self.forward() is not Arrival.STEP:
+            if self.forward() is not MoveResult.STEP:
                 break
         assert self.stepper.is_at_outcome, "\n".join(frame.headline[0] for frame in self.frames)
 

@@ -18,7 +18,7 @@ from totemviz.events.timeline import Timeline
 from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.corosync.conf import parse
 from totemviz.session.simulation import Simulation
-from totemviz.session.stepper import Arrival, Stepper
+from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import (
@@ -132,7 +132,7 @@ def test_rotation_step_at_the_end_advances_one_rotation() -> None:
     session.advance(5_000_000_000)
     Stepper(session, size=StepSize.HOP).forward()
     before, node = session.cursor.state.time_ns, session.cursor.state.visit.node  # type: ignore[union-attr]
-    assert Stepper(session, size=StepSize.LAP).forward() is Arrival.STEP
+    assert Stepper(session, size=StepSize.LAP).forward() is MoveResult.STEP
     assert session.cursor.state.visit is not None
     assert session.cursor.state.visit.node == node
     assert session.cursor.state.time_ns - before < 700_000_000

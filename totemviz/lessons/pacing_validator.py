@@ -19,7 +19,7 @@ from totemviz.model.steps.step import Moment
 from totemviz.protocols.totem.effects import TokenReceived
 from totemviz.session.jobs import run_job
 from totemviz.session.pacer import FRAME_S, Pacer
-from totemviz.session.stepper import Arrival, Stepper
+from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim.interventions import Intervention
 from totemviz.units import MS, SECOND
 
@@ -153,7 +153,7 @@ def measure_playback_s(stepper: Stepper, start: Moment, speed: float | None) -> 
     reading_s = wait_s = 0.0
     while session.moment < end and reading_s + wait_s <= MAX_PLAYBACK_S:
         before = session.moment
-        if run_job(pacer.play_job(stepper, FRAME_S)) is not Arrival.LIMIT:
+        if run_job(pacer.play_job(stepper, FRAME_S)) is not MoveResult.LIMIT:
             break
         if session.moment == before or stepper.step is not None:
             reading_s += FRAME_S

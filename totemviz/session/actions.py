@@ -12,7 +12,7 @@ import msgspec
 from totemviz.model.steps.step import Moment, Step
 from totemviz.session.jobs import Job
 from totemviz.session.simulation import Simulation
-from totemviz.session.stepper import Arrival, Stepper
+from totemviz.session.stepper import MoveResult, Stepper
 
 if TYPE_CHECKING:
     from totemviz.sim.interventions import AnyIntervention
@@ -89,7 +89,7 @@ def show_actions(stepper: Stepper, actions: AppliedActions) -> None:
     if not actions.held_stage:
         stepper.forward(limit_ns)
         return
-    while stepper.forward(limit_ns + 1) is Arrival.STEP:
+    while stepper.forward(limit_ns + 1) is MoveResult.STEP:
         visit = session.cursor.state.visit
         if visit is not None and (visit.started_ns, visit.stage) == (limit_ns + 1, actions.held_stage):
             return

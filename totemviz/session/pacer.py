@@ -7,7 +7,7 @@ from dataclasses import replace
 from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.session.jobs import Job
-from totemviz.session.stepper import Arrival, Stepper
+from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.units import MS, SECOND, US
 
 FRAME_S = 1 / 12
@@ -87,10 +87,10 @@ class Pacer:
         self._remember(stepper)
         self._credit_s -= get_hold_s(self.step)
 
-    def play_job(self, stepper: Stepper, elapsed_s: float, speed: float = 1.0) -> Job[Arrival]:
+    def play_job(self, stepper: Stepper, elapsed_s: float, speed: float = 1.0) -> Job[MoveResult]:
         """Return a job that plays for `elapsed_s` of real time.
 
-        The job returns `Arrival.LIMIT` if playback can continue.
+        The job returns `MoveResult.LIMIT` if playback can continue.
 
         Yields:
             0.0 periodically. If the job is canceled, playback falls behind, but it skips no step.
@@ -100,15 +100,15 @@ class Pacer:
         while self._credit_s > 0:
             stepper = replace(stepper, skips_idle_ring=True, is_endless=True)
             frame_ns = self._spend_credit_ns(stepper, speed)
-            arrival = yield from stepper.forward_job(stepper.session.cursor_time_ns + frame_ns)
-            if arrival is Arrival.STEP or (arrival is Arrival.OUTCOME and _continues_after_outcome(stepper)):
+            result = yield from stepper.forward_job(stepper.session.cursor_time_ns + frame_ns)
+            if result is MoveResult.STEP or (result is MoveResult.OUTCOME and _continues_after_outcome(stepper)):
                 self.hold(stepper)
-            elif arrival is not Arrival.LIMIT:
-                return arrival
+            elif result is not MoveResult.LIMIT:
+                return result
             yield 0.0
-        return Arrival.LIMIT
+        return MoveResult.LIMIT
 
-    def wait_job(self, stepper: Stepper) -> Job[Arrival]:
+    def wait_job(self, stepper: Stepper) -> Job[MoveResult]:
         """Return a job that plays one frame of the wait for the next step."""
         now_ns = stepper.session.cursor_time_ns
         return stepper.forward_job(now_ns + _choose_wait_frame_ns(stepper, now_ns - self._wait_start_ns))

@@ -37,7 +37,7 @@ from totemviz.session.simulation import Simulation
 NO_LIMIT_NS = 1 << 63
 
 
-class Arrival(Enum):
+class MoveResult(Enum):
     """Where a forward move ended.
 
     Attributes:
@@ -126,16 +126,16 @@ class Stepper:
 
     # Forward
 
-    def forward(self, limit_ns: int = NO_LIMIT_NS) -> Arrival:
+    def forward(self, limit_ns: int = NO_LIMIT_NS) -> MoveResult:
         """Move to the next step. This is the blocking form of `forward_job`."""
         return run_job(self.forward_job(limit_ns))
 
     def iter_steps(self, limit_ns: int = NO_LIMIT_NS) -> Iterator[Step]:
         """Move to each step up to the virtual time `limit_ns`, and yield it."""
-        while self.forward(limit_ns) in (Arrival.STEP, Arrival.OUTCOME) and (step := self.step):
+        while self.forward(limit_ns) in (MoveResult.STEP, MoveResult.OUTCOME) and (step := self.step):
             yield step
 
-    def forward_job(self, limit_ns: int = NO_LIMIT_NS) -> Job[Arrival]:
+    def forward_job(self, limit_ns: int = NO_LIMIT_NS) -> Job[MoveResult]:
         """Return a job that moves to the next step, but not past the virtual time `limit_ns`.
 
         A simulation runs only up to that step, so a fault that is injected there needs no branch. If the job is
@@ -148,14 +148,14 @@ class Stepper:
         session.pause_reason = None
         session.trips.depart(session.moment)
         try:
-            arrival = yield from self._move_job(limit_ns)
+            result = yield from self._move_job(limit_ns)
         finally:
             session.trips.interrupt(session.moment)
-        if arrival is not Arrival.LIMIT:
+        if result is not MoveResult.LIMIT:
             session.trips.finish(session.moment, self.layers)
-        return arrival
+        return result
 
-    def _move_job(self, limit_ns: int) -> Job[Arrival]:
+    def _move_job(self, limit_ns: int) -> Job[MoveResult]:
         session = self.session
         start = session.moment
         lap_node = self.lap_node or self.visited_node
@@ -180,21 +180,21 @@ class Stepper:
                 if step := self.step:  # If a lesson's task ends on a cascade link, keep the later steps hidden.
                     session.show(step)
                     session.pause_reason = reason
-                return Arrival.PAUSE
+                return MoveResult.PAUSE
             if self._stop_at_link(start):
-                return Arrival.STEP
+                return MoveResult.STEP
             if event is None and session.cursor_time_ns >= end_ns:
-                return Arrival.END
+                return MoveResult.END
             if self.size is StepSize.STEP and session.moment > start and self.is_at_outcome:
-                return Arrival.OUTCOME
+                return MoveResult.OUTCOME
             if event is not None and self._ends_stage(event, lap_node):
-                return Arrival.STEP
+                return MoveResult.STEP
             if event is None and session.cursor_time_ns >= limit_ns:
-                return Arrival.LIMIT
+                return MoveResult.LIMIT
             if can_skip and event is not None and type(event.body) is TokenReceived:
                 skip_idle_visits(session, min(limit_ns, *self._list_wake_times_ns(), end_ns))
                 yield 0.0
-        return Arrival.IDLE
+        return MoveResult.IDLE
 
     def _has_nothing_ahead(self) -> bool:
         """Return whether a move would only make the clock of a simulation jump."""

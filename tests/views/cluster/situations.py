@@ -19,7 +19,7 @@ from totemviz.recording.input_files import InputOpener
 from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
-from totemviz.session.stepper import Arrival, Stepper
+from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, StartSpec, build_cluster_conf
@@ -54,7 +54,7 @@ def seek(session: Session, kind: type, matches: Callable[[Any], object] = bool, 
     """Step to the next event of a kind whose body matches, several times over."""
     limit_ns = session.cursor_time_ns + 60 * SECOND
     while times:
-        assert Stepper(session, size=StepSize.EVENT).forward() is Arrival.STEP and session.cursor_time_ns < limit_ns
+        assert Stepper(session, size=StepSize.EVENT).forward() is MoveResult.STEP and session.cursor_time_ns < limit_ns
         body = session.cursor.event.body
         times -= isinstance(body, kind) and bool(matches(body))
     return session

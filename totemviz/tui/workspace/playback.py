@@ -23,7 +23,7 @@ from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import Moment, Step
 from totemviz.session.jobs import Job, limit_events
 from totemviz.session.pacer import CIRCLING_SPEED, FRAME_S, Pacer
-from totemviz.session.stepper import NO_LIMIT_NS, Arrival, Stepper
+from totemviz.session.stepper import NO_LIMIT_NS, MoveResult, Stepper
 from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.workspace import notices
 from totemviz.tui.workspace.workspace_api import WorkspaceApi
@@ -234,7 +234,7 @@ class Playback:
         """Start playback, forward or backward."""
         self._start(Motion.REWINDING if backward else Motion.PLAYING)
         has_ended = not (backward or self._workspace.session.can_intervene) and self._workspace.stepper.is_at_outcome
-        self._finish_frame(Arrival.END if has_ended else Arrival.LIMIT)
+        self._finish_frame(MoveResult.END if has_ended else MoveResult.LIMIT)
 
     def pause(self) -> None:
         """Stop playback. This also stops a new simulation's startup."""
@@ -368,13 +368,13 @@ class Playback:
         if self.is_moving and self._workspace.screen.is_active:
             self._finish_frame(self._advance())
 
-    def _advance(self) -> Arrival:
+    def _advance(self) -> MoveResult:
         now_s = self._now_s()
         elapsed_s = min(MAX_FRAME_GAP_S, now_s - self._last_frame_s)
         self._last_frame_s = now_s
         if self._pacer is None:  # Moving backward costs the same for any distance, so it needs no budget.
             has_more = self._workspace.session.rewind(max(1, int(elapsed_s * self.speed * SECOND)))
-            return Arrival.LIMIT if has_more else Arrival.PAUSE
+            return MoveResult.LIMIT if has_more else MoveResult.PAUSE
         if self.motion is Motion.PLAYING:
             stepper = self._workspace.stepper
             job = self._pacer.play_job(stepper, elapsed_s, self.speed)
@@ -383,8 +383,8 @@ class Playback:
         job = self._pacer.wait_job(stepper) if self.motion is Motion.WAITING else stepper.forward_job()
         return self._run_within(job, WAIT_BUDGET_S)
 
-    def _run_within(self, job: Job[Arrival], budget_s: float) -> Arrival:
-        """Run a move for up to about `budget_s` seconds. Return `Arrival.LIMIT` if it doesn't finish in time."""
+    def _run_within(self, job: Job[MoveResult], budget_s: float) -> MoveResult:
+        """Run a move for up to about `budget_s` seconds. Return `MoveResult.LIMIT` if it doesn't finish in time."""
         until_s = self._now_s() + budget_s
         self.is_lagging = False
         with closing(job):
@@ -392,22 +392,22 @@ class Playback:
                 try:
                     next(job)
                 except StopIteration as stop:
-                    arrival: Arrival = stop.value
-                    return arrival
+                    result: MoveResult = stop.value
+                    return result
                 self.is_lagging = self._now_s() > until_s
-        return Arrival.LIMIT
+        return MoveResult.LIMIT
 
-    def _finish_frame(self, arrival: Arrival) -> None:
+    def _finish_frame(self, result: MoveResult) -> None:
         """Show the current position, and then either schedule the next frame or pause."""
         workspace = self._workspace
         new_events = len(workspace.session.timeline) - self._event_count_at_start
-        if arrival is Arrival.STEP and self._queued_presses:
+        if result is MoveResult.STEP and self._queued_presses:
             self._queued_presses -= 1
             self._pacer = self._create_pacer()
-        elif arrival is not Arrival.LIMIT:
+        elif result is not MoveResult.LIMIT:
             self.pause()
-            workspace.notice = self._describe_stop(arrival)
-            workspace.is_notice_optional = arrival is not Arrival.PAUSE
+            workspace.notice = self._describe_stop(result)
+            workspace.is_notice_optional = result is not MoveResult.PAUSE
         elif workspace.session.can_intervene and new_events > MAX_EVENTS_PER_PLAY:
             self.pause()
             workspace.show_notice(notices.describe_event_limit(workspace, MAX_EVENTS_PER_PLAY))
@@ -415,11 +415,11 @@ class Playback:
             self._frame_timer = workspace.screen.set_interval(1 / FRAMES_PER_SECOND, self.play_frame)
         workspace.refresh()
 
-    def _describe_stop(self, arrival: Arrival) -> str:
+    def _describe_stop(self, result: MoveResult) -> str:
         """Return the notice for the position where a move ended, or "" if none is needed."""
-        if arrival is Arrival.IDLE:
+        if result is MoveResult.IDLE:
             return notices.describe_idle(self._workspace)
-        if arrival is Arrival.END:
+        if result is MoveResult.END:
             return notices.describe_end(self._workspace)
         return notices.describe_pause(self._workspace) or self._explain_capture()
 
