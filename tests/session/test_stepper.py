@@ -48,7 +48,7 @@ def check_steps(stepper: Stepper, limit_ns: int = NO_LIMIT_NS, count: int = MAX_
 
     in_one_pass = Cascade(session.timeline)
     in_one_pass.read_until(tour.frames[-1].moment.time_ns)
-    assert in_one_pass.links == session.cascade.links[: len(in_one_pass.links)]
+    assert in_one_pass.steps == session.cascade.steps[: len(in_one_pass.steps)]
     return tour.steps
 
 

@@ -121,10 +121,10 @@ class Tour:
             assert look(self.stepper) == frame
 
     def check_cascade(self) -> None:
-        """Check the cascade links up to the cursor against everything that the parts have reported."""
+        """Check the cascade steps up to the cursor against everything that the parts have reported."""
         session = self.session
-        links = [link for link in session.cascade.links if link.moment <= session.moment]
-        problems = [*_find_late_causes(links), *_find_omissions(session, links), *_find_stale_alarms(session, links)]
+        steps = [step for step in session.cascade.steps if step.moment <= session.moment]
+        problems = [*_find_late_causes(steps), *_find_omissions(session, steps), *_find_stale_alarms(session, steps)]
         assert not problems, "\n".join([*problems, *(frame.headline[0] for frame in self.frames)])
 
 
@@ -132,18 +132,18 @@ def _name(span: Span) -> str:
     return f"{span.state} on {span.node or span.status.name} at {span.start_ns / 1e9:.3f} s"
 
 
-def _find_late_causes(links: Sequence[Step]) -> Iterator[str]:
+def _find_late_causes(steps: Sequence[Step]) -> Iterator[str]:
     causes = set()
-    for link in links:
-        if link.kind is not StepKind.ENDS:
-            yield from (f"{_name(span)} follows its effect" for span in link.spans if span.id in causes)
-            causes.update(cause for span in link.spans for cause in span.causes)
+    for step in steps:
+        if step.kind is not StepKind.ENDS:
+            yield from (f"{_name(span)} follows its effect" for span in step.spans if span.id in causes)
+            causes.update(cause for span in step.spans for cause in span.causes)
 
 
-def _find_omissions(session: Simulation, links: Sequence[Step]) -> Iterator[str]:
+def _find_omissions(session: Simulation, steps: Sequence[Step]) -> Iterator[str]:
     """Find the lasting problems without a step. Only a repeat can lack one, after a step has said that they recur."""
-    shown = [span for link in links for span in (*link.spans, *link.effects)]
-    has_recurred = any(link.kind is StepKind.RECURS for link in links)
+    shown = [span for step in steps for span in (*step.spans, *step.effects)]
+    has_recurred = any(step.kind is StepKind.RECURS for step in steps)
     periods = list_periods(session.cursor.state.spans, session.cursor_time_ns)
     for period in periods:
         is_due = period.start_ns + period.row.after + period.row.spread < session.cursor_time_ns
@@ -156,12 +156,12 @@ def _find_omissions(session: Simulation, links: Sequence[Step]) -> Iterator[str]
             yield f"{_name(period)} has no step"
 
 
-def _find_stale_alarms(session: Simulation, links: Sequence[Step]) -> Iterator[str]:
+def _find_stale_alarms(session: Simulation, steps: Sequence[Step]) -> Iterator[str]:
     """Find the problems that were announced and have ended well, but that the user must believe to be open."""
     alarms = {}
-    for link in links:
-        for span in (*link.spans, *link.effects):
-            if link.kind is StepKind.RECURS or span.end_ns is not None:
+    for step in steps:
+        for span in (*step.spans, *step.effects):
+            if step.kind is StepKind.RECURS or span.end_ns is not None:
                 alarms.pop(span.key, None)
             elif span.row.card or span.row.end_text:
                 alarms[span.key] = span

@@ -362,7 +362,7 @@ class LessonRun:
         """
         self._check_task()
         if self._newly_completed and self.has_performed_task:
-            self._pause_on_link()
+            self._pause_on_cascade_step()
         session = self.session
         if self.is_paused and session.cursor.position > self._pause_event_id:
             session.cursor.move_to(self._pause_event_id)
@@ -375,16 +375,16 @@ class LessonRun:
         self._newly_completed = []
         return done
 
-    def _pause_on_link(self) -> None:
-        """If a cascade link completed the task, pause on that cascade link.
+    def _pause_on_cascade_step(self) -> None:
+        """If a cascade step completed the task, pause on that cascade step.
 
-        A cascade link can include a few status reports that follow the completing event.
+        A cascade step can include a few status reports that follow the completing event.
         """
         event = self._timeline[self._pause_event_id]
-        link = next(self.session.cascade.iter_after(Moment(event.time_ns, event.id - 1)), None)
-        if link and link.moment.time_ns == event.time_ns and event.id in (span.id for span in link.spans):
-            self.completed_at[self.index] = self._pause_event_id = link.moment.event_id
-            self.session.show(link)
+        step = next(self.session.cascade.iter_after(Moment(event.time_ns, event.id - 1)), None)
+        if step and step.moment.time_ns == event.time_ns and event.id in (span.id for span in step.spans):
+            self.completed_at[self.index] = self._pause_event_id = step.moment.event_id
+            self.session.show(step)
 
     def seek_for_intervention(self) -> None:
         """Move the cursor forward to the start of the open task, if the learner has stepped back further than that.

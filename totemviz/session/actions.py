@@ -25,13 +25,13 @@ class AppliedActions(NamedTuple):
         interventions: The interventions that were possible.
         start: The moment just before the first of them.
         held_stage: The stage of the token visit that a message is in time for, or 0 if it has to wait for the token.
-        passed_links: The cascade links of that instant that the user hadn't reached yet, but that precede the actions.
+        passed_steps: The cascade steps of that instant that the user hadn't reached yet, but that precede the actions.
     """
 
     interventions: list[AnyIntervention]
     start: Moment
     held_stage: int
-    passed_links: list[Step]
+    passed_steps: list[Step]
 
 
 def apply_actions_job(session: Simulation, interventions: Sequence[AnyIntervention]) -> Job[AppliedActions]:
@@ -53,8 +53,8 @@ def apply_actions_job(session: Simulation, interventions: Sequence[AnyInterventi
             session.intervene(msgspec.structs.replace(other, with_previous=True))
             applied.append(other)
     start = Moment(done.at, done.after_event)
-    passed_links = list(takewhile(lambda link: link.moment <= start, session.cascade.iter_after(seen)))
-    return AppliedActions(applied, start, held_stage, passed_links)
+    passed_steps = list(takewhile(lambda step: step.moment <= start, session.cascade.iter_after(seen)))
+    return AppliedActions(applied, start, held_stage, passed_steps)
 
 
 def _find_held_stage(session: Simulation, intervention: AnyIntervention) -> int:

@@ -72,9 +72,9 @@ def _open_recording(inputs: Inputs, capture: Recording | None) -> Session:
             session.panel = Picture.RING
         return session
     session.cursor.move_to(find_start_of_loss(session.timeline, problem_id))
-    links = (link for link in session.cascade.links if link.is_about(session.cursor.position))
-    if link := next(links, None):
-        session.show(link)
+    steps = (step for step in session.cascade.steps if step.is_about(session.cursor.position))
+    if step := next(steps, None):
+        session.show(step)
     return session
 
 

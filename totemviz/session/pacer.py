@@ -13,7 +13,7 @@ from totemviz.units import MS, SECOND, US
 FRAME_S = 1 / 12
 
 # How long a step stays on the screen at normal speed.
-LINK_HOLD_S = 2.2
+CASCADE_HOLD_S = 2.2
 STAGE_HOLD_S = 1.5
 ROUTINE_HOLD_S = 0.7
 
@@ -38,7 +38,7 @@ BRIEF_WAIT_FRAME_NS = 40 * MS
 def get_hold_s(step: Step | None) -> float:
     """Return the reading time for a step, or for a general headline if `step` is None."""
     if step is None or step.spans or step.kind is StepKind.OUTCOME:
-        return LINK_HOLD_S
+        return CASCADE_HOLD_S
     return ROUTINE_HOLD_S if step.is_routine else STAGE_HOLD_S
 
 

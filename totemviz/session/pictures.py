@@ -26,7 +26,7 @@ def choose_opening_picture(session: Session) -> Picture:
     if isinstance(session, Simulation):
         return _choose_for_actions(each.to_event_body() for each in session.to_scenario().interventions)
     session.cascade.read_until(session.now_ns)
-    return Picture.CARDS if state.is_from_logs else _choose_for_links(session.cascade.links)
+    return Picture.CARDS if state.is_from_logs else _choose_for_steps(session.cascade.steps)
 
 
 def choose_picture_after_action(state: ClusterState, current: Picture, *, keeps_picture: bool = False) -> Picture:
@@ -54,8 +54,8 @@ def _choose_for_actions(actions: Iterable[Intervened]) -> Picture:
     return Picture.RING if is_about_packets else Picture.CARDS
 
 
-def _choose_for_links(links: Iterable[Step]) -> Picture:
-    spans = [span for link in links for span in (*link.spans, *link.effects)]
+def _choose_for_steps(steps: Iterable[Step]) -> Picture:
+    spans = [span for step in steps for span in (*step.spans, *step.effects)]
     if actions := [span.intervention for span in spans if span.intervention]:  # This is a saved or exported run.
         return _choose_for_actions(actions)
     stages = {span.row.stage for span in spans}

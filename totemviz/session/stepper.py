@@ -88,8 +88,9 @@ class Stepper:
     def step(self) -> Step | None:
         """The step at the cursor, or None if the cursor is between two steps."""
         moment = self.session.moment
-        link = self.session.cascade.find_at(moment)
-        step = link if link is not None and self._stops_at(link) else self._find_outcome() or self._find_stage()
+        step = self.session.cascade.find_at(moment)
+        if step is None or not self._stops_at(step):
+            step = self._find_outcome() or self._find_stage()
         if step is None or step.moment != moment:
             return None
         return self.session.trips.annotate(step, self.layers)
@@ -177,11 +178,11 @@ class Stepper:
             event = yield from session.walk_job(min(limit_ns, end_ns, *self._list_wake_times_ns()), needs_look)
             ended = session.cursor.state.ended_experiments
             if reason := session.pause_reason:
-                if step := self.step:  # If a lesson's task ends on a cascade link, keep the later steps hidden.
+                if step := self.step:  # If a lesson's task ends on a cascade step, keep the later steps hidden.
                     session.show(step)
                     session.pause_reason = reason
                 return MoveResult.PAUSE
-            if self._stop_at_link(start):
+            if self._stop_at_cascade_step(start):
                 return MoveResult.STEP
             if event is None and session.cursor_time_ns >= end_ns:
                 return MoveResult.END
@@ -230,26 +231,26 @@ class Stepper:
         session = self.session
         cascade = session.cascade
         times_ns = [] if cascade.due_ns is None else [cascade.due_ns]
-        if link := next(cascade.iter_after(session.moment), None):
-            times_ns.append(link.moment.time_ns)
+        if step := next(cascade.iter_after(session.moment), None):
+            times_ns.append(step.moment.time_ns)
         if session.cursor.state.is_simulated:
             times_ns.append(find_next_check_ns(session.cursor_time_ns))
         return times_ns
 
-    def _stop_at_link(self, start: Moment) -> bool:
-        """If the cursor has reached the first cascade link after `start`, show that step and return True."""
+    def _stop_at_cascade_step(self, start: Moment) -> bool:
+        """If the cursor has reached the first cascade step after `start`, show that step and return True."""
         session = self.session
-        if self._find_reached_link(start) is None:
+        if self._find_reached_cascade_step(start) is None:
             return False
         if isinstance(session, Simulation) and not session.world.rest_of_visit:
             session.world.run_until(session.cursor_time_ns)  # Events with the same timestamp can add nodes to the step.
-        if link := self._find_reached_link(start):
-            session.show(link)
-        return link is not None
+        if step := self._find_reached_cascade_step(start):
+            session.show(step)
+        return step is not None
 
-    def _find_reached_link(self, start: Moment) -> Step | None:
-        link = self._choose_link(self.session.cascade.iter_after(start))
-        return link if link is not None and link.moment <= self.session.moment else None
+    def _find_reached_cascade_step(self, start: Moment) -> Step | None:
+        step = self._choose_cascade_step(self.session.cascade.iter_after(start))
+        return step if step is not None and step.moment <= self.session.moment else None
 
     # Backward
 
@@ -266,7 +267,7 @@ class Stepper:
             The progress, from 0 to 1. The work happens only while the job is iterated.
         """
         session = self.session
-        steps = [self._choose_link(session.cascade.iter_before(session.moment)), self._find_previous_outcome()]
+        steps = [self._choose_cascade_step(session.cascade.iter_before(session.moment)), self._find_previous_outcome()]
         previous = max(filter(None, steps), key=lambda step: step.moment, default=None)
         moment = None
         if self.size is not StepSize.STEP or self.focus.has_stages:
@@ -287,9 +288,9 @@ class Stepper:
         return next((step for step in steps if step is not None and step.moment < session.moment), None)
 
     def _find_healthy_moment(self) -> Moment | None:
-        """Return the moment just before the first cascade link, if the cursor is past that."""
+        """Return the moment just before the first cascade step, if the cursor is past that."""
         session = self.session
-        first = next(iter(session.cascade.links), None)
+        first = next(iter(session.cascade.steps), None)
         if first is None or self.size is not StepSize.STEP or first.moment > session.moment:
             return None
         start = first.spans[0]
@@ -320,11 +321,11 @@ class Stepper:
 
     # Both directions
 
-    def _stops_at(self, link: Step) -> bool:
-        return self.focus.stops_at(link, only_if_drawn=self.is_guided)
+    def _stops_at(self, step: Step) -> bool:
+        return self.focus.stops_at(step, only_if_drawn=self.is_guided)
 
-    def _choose_link(self, links: Iterator[Step]) -> Step | None:
-        return next(filter(self._stops_at, links), None) if self.size is StepSize.STEP else None
+    def _choose_cascade_step(self, steps: Iterator[Step]) -> Step | None:
+        return next(filter(self._stops_at, steps), None) if self.size is StepSize.STEP else None
 
     def _find_outcome(self) -> Step | None:
         """Return the outcome at the cursor, or None. A demo and a recording have only one, at their end."""
@@ -376,8 +377,8 @@ class Stepper:
         if stage.is_routine and not has_work(state, self.layers, session.peek_retransmit_check):
             return None
         if state.experiment is not None and not self.is_guided:
-            link = next(session.cascade.iter_before(stage.moment), None)
-            return None if link is not None and link.hides_repeats else stage
+            step = next(session.cascade.iter_before(stage.moment), None)
+            return None if step is not None and step.hides_repeats else stage
         return stage
 
     def _skips_idle_visits(self) -> bool:
@@ -388,7 +389,7 @@ class Stepper:
         return self.session.cursor_time_ns <= self.session.script_end_ns and not self.is_guided
 
     def _ends_stage(self, event: Event, lap_node: int) -> bool:
-        """Return whether a move ends at `event` (the cursor position) for a reason other than a cascade link."""
+        """Return whether a move ends at `event` (the cursor position) for a reason other than a cascade step."""
         if self.size is StepSize.STEP:
             return self._find_stage() is not None
         if self.size is StepSize.EVENT:

@@ -58,7 +58,7 @@ async def test_a_burst_of_keys_moves_by_as_many_steps_even_if_no_frame_is_drawn(
         await user.press("2", "home")
         monkeypatch.setattr(FrameThrottle, "draw_when_ready", lambda self, redraw: None)  # A slow connection
         await user.press("down", "down", "down")
-        assert session.moment == session.cascade.links[2].moment
+        assert session.moment == session.cascade.steps[2].moment
 
 
 async def test_the_mouse_seeks_and_zooms_and_the_keys_zoom_and_scroll():
@@ -207,7 +207,7 @@ async def test_why_explains_the_current_step_even_if_others_share_its_instant():
     async with drive(TotemvizApp(session)) as user:
         for _ in range(5):
             await user.press("1", "left")
-            while not user.workspace.playback.step.spans:  # The cards also have steps that aren't links of the cascade.
+            while not user.workspace.playback.step.spans:  # The cards also have steps that aren't part of the cascade.
                 await user.press("left")
             span_id = user.workspace.playback.step.spans[0].id
             await user.press("y")

@@ -1,4 +1,4 @@
-"""Spans, the periods in which a part of the cluster is in one state, and the links to their causes.
+"""Spans, the periods in which a part of the cluster is in one state, and their causes.
 
 Lanes, cards, labels, the headline, explanations, and the outcome are all views of these spans. This module doesn't know
 whether the reports come from a simulation or a recording, and it takes all possible causes from `states.toml`.
@@ -284,7 +284,7 @@ class SpanLog:
 
     def _add(self, span: Span) -> None:
         if not span.is_neutral:
-            span = self._link(span)
+            span = self._attach_causes(span)
             self._latest.setdefault(span.state, {})[span.key] = span.id
         self._spans[span.id] = span
 
@@ -302,7 +302,7 @@ class SpanLog:
             ended_by=_list_ids(ended_by),
         )
 
-    def _link(self, span: Span) -> Span:
+    def _attach_causes(self, span: Span) -> Span:
         """Return a new span with its causes and its roots filled in."""
         if span.state is State.ACTION:
             return replace(span, roots=(span.id,))

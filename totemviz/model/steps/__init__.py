@@ -2,7 +2,7 @@
 
 The visible `layers` determine which steps are available. There are three kinds of steps:
 
-- Cascade links, which `cascade` builds from status reports. Each is an action, the start of a state, or a recovery.
+- Cascade steps, which `cascade` builds from status reports. Each is an action, the start of a state, or a recovery.
 - Protocol stages, which `stages` and `writes` detect in the cluster state after an event.
 - Outcomes, which end the experiments in the cluster state.
 

@@ -1,9 +1,9 @@
-"""Builds cascade links, which are the steps from a fault through its effects. They are unrelated to knet links.
+"""Builds cascade steps, which lead from a fault through its effects.
 
 The cards of the Timeline view can't serve as steps, because later events can change a card or add nodes to it. A
-cascade link contains only the facts that are known when it occurs.
+cascade step contains only the facts that are known when it occurs.
 
-Each change first joins a wave of the same change on other nodes (`waves`). A wave becomes a cascade link when it stops
+Each change first joins a wave of the same change on other nodes (`waves`). A wave becomes a cascade step when it stops
 waiting, unless it only repeats earlier trouble (`repeats`). Earlier waves come first, and so do its causes.
 """
 
@@ -26,7 +26,7 @@ from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.model.steps.waves import Wave
 
 REPORT_TYPES = (Status, Intervened)
-"""The event types from which cascade links are built."""
+"""The event types from which cascade steps are built."""
 
 _MAX_EXPANDED_EVENTS = 10_000
 """Above this number of events, it is faster to skip a recording's routine token visits than to expand them."""
@@ -35,25 +35,25 @@ _BY_MOMENT = attrgetter("moment")
 
 
 class Cascade:
-    """The cascade links of one timeline. Call `read_until` before querying them.
+    """The cascade steps of one timeline. Call `read_until` before querying them.
 
     Attributes:
         timeline: The events, which can still grow.
-        links: The cascade links so far, in order. New events with the same timestamp can extend the last one.
+        steps: The cascade steps so far, in order. New events with the same timestamp can extend the last one.
         due_ns: When the next wave stops waiting, or None if there is none. There might be no event at that time.
         troubled_parts: The kinds of parts that have reported anything but a neutral state so far.
     """
 
     def __init__(self, timeline: Timeline) -> None:
         self.timeline = timeline
-        self.links: list[Step] = []
+        self.steps: list[Step] = []
         self.due_ns: int | None = None
         self.troubled_parts: set[Part] = set()
         self._spans = SpanLog()
         self._event_count = 0
         self._waves: list[Wave] = []
         self._shown: set[EventId] = set()
-        """The spans whose start has been shown. Only these spans get a cascade link for their recovery."""
+        """The spans whose start has been shown. Only these spans get a cascade step for their recovery."""
         self._defined: set[State] = set()
         self._repeats = Repeats()
         self._changed_ns = 0
@@ -64,24 +64,24 @@ class Cascade:
     # Queries
 
     def iter_after(self, moment: Moment) -> Iterator[Step]:
-        """Iterate over the cascade links after a moment."""
-        first = bisect_right(self.links, moment, key=_BY_MOMENT)
-        return map(self.links.__getitem__, range(first, len(self.links)))
+        """Iterate over the cascade steps after a moment."""
+        first = bisect_right(self.steps, moment, key=_BY_MOMENT)
+        return map(self.steps.__getitem__, range(first, len(self.steps)))
 
     def iter_before(self, moment: Moment) -> Iterator[Step]:
-        """Iterate backward over the cascade links before a moment."""
-        end = bisect_left(self.links, moment, key=_BY_MOMENT)
-        return map(self.links.__getitem__, reversed(range(end)))
+        """Iterate backward over the cascade steps before a moment."""
+        end = bisect_left(self.steps, moment, key=_BY_MOMENT)
+        return map(self.steps.__getitem__, reversed(range(end)))
 
     def find_at(self, moment: Moment) -> Step | None:
-        """Return the cascade link at a moment, or None."""
-        link = next(self.iter_after(moment._replace(event_id=moment.event_id - 1)), None)
-        return link if link and link.moment == moment else None
+        """Return the cascade step at a moment, or None."""
+        step = next(self.iter_after(moment._replace(event_id=moment.event_id - 1)), None)
+        return step if step and step.moment == moment else None
 
     # Building the cascade
 
     def read_until(self, time_ns: int) -> None:
-        """Build the cascade links up to a virtual time. The timeline must contain all events before that time."""
+        """Build the cascade steps up to a virtual time. The timeline must contain all events before that time."""
         end = self.timeline.position_at(time_ns) + 1
         if end > self._event_count:
             is_short = end - self._event_count <= _MAX_EXPANDED_EVENTS
@@ -92,7 +92,7 @@ class Cascade:
                 elif type(event.body) in VISIT_STAGE_TYPES:
                     self._has_visit_moved_on = True
                 elif type(event.body) is NodeAdded:
-                    self._extend_last_link(Moment(event.time_ns, event.id))
+                    self._extend_last_step(Moment(event.time_ns, event.id))
             self._event_count = end
         self._release_due(time_ns)
 
@@ -108,12 +108,12 @@ class Cascade:
         if event.id in self._spans:
             self._read_change(previous and self._spans[previous.id], self._spans[event.id], moment)
             self._release_next(moment, is_instant_over=False)
-        self._extend_last_link(moment)
+        self._extend_last_step(moment)
 
-    def _extend_last_link(self, moment: Moment) -> None:
+    def _extend_last_step(self, moment: Moment) -> None:
         """Include an event in the step just before it, as when a fenced node's daemons stop, unless it has its own."""
-        if self.links and self.links[-1].moment == (moment.time_ns, moment.event_id - 1):
-            self.links[-1] = replace(self.links[-1], moment=moment)
+        if self.steps and self.steps[-1].moment == (moment.time_ns, moment.event_id - 1):
+            self.steps[-1] = replace(self.steps[-1], moment=moment)
 
     def _read_action(self, action: Span, moment: Moment) -> None:
         assert action.intervention is not None
@@ -127,11 +127,11 @@ class Cascade:
 
     def _postpone_effects(self, now_ns: int) -> None:
         """Postpone the effects of the previous action, so that an action on several nodes is one step."""
-        while self.links and self.links[-1].moment.time_ns == now_ns and self.links[-1].kind is not StepKind.ACTION:
-            link = self.links.pop()
-            self._waves.insert(0, Wave(link.kind, list(link.spans), is_closed=True))
-            if link.is_first:
-                self._defined.discard(link.spans[0].state)
+        while self.steps and self.steps[-1].moment.time_ns == now_ns and self.steps[-1].kind is not StepKind.ACTION:
+            step = self.steps.pop()
+            self._waves.insert(0, Wave(step.kind, list(step.spans), is_closed=True))
+            if step.is_first:
+                self._defined.discard(step.spans[0].state)
 
     def _read_change(self, previous: Span | None, span: Span, moment: Moment) -> None:
         if previous is not None and span.row.cancels_recovery:
@@ -184,14 +184,14 @@ class Cascade:
 
     def _attach_to_action(self, span: Span, reasons: tuple[EventId, ...], moment: Moment) -> bool:
         """Attach a span to the step of the action that has just caused it. Return whether the span was attached."""
-        if not self.links or self._has_visit_moved_on:
+        if not self.steps or self._has_visit_moved_on:
             return False
-        link = self.links[-1]
-        is_new_action = link.kind is StepKind.ACTION and link.moment.time_ns == moment.time_ns
-        if not is_new_action or link.spans[-1].id not in reasons:
+        step = self.steps[-1]
+        is_new_action = step.kind is StepKind.ACTION and step.moment.time_ns == moment.time_ns
+        if not is_new_action or step.spans[-1].id not in reasons:
             return False
-        is_first = link.is_first if link.effects else span.state not in self._defined
-        self.links[-1] = replace(link, moment=moment, effects=(*link.effects, span), is_first=is_first)
+        is_first = step.is_first if step.effects else span.state not in self._defined
+        self.steps[-1] = replace(step, moment=moment, effects=(*step.effects, span), is_first=is_first)
         self._defined.add(span.state)
         return True
 
@@ -217,7 +217,7 @@ class Cascade:
 
     def _release_next(self, moment: Moment, *, is_instant_over: bool) -> None:
         """Release the waves that are due, until one of them takes up the moment. Then set `due_ns`."""
-        while not (self.links and self.links[-1].moment >= moment):
+        while not (self.steps and self.steps[-1].moment >= moment):
             wave = self._choose_wave(moment.time_ns, is_instant_over=is_instant_over)
             if wave is None:
                 break
@@ -247,8 +247,8 @@ class Cascade:
             self._repeats = Repeats()
         self._changed_ns = now_ns
         spans = tuple(self._spans[span.id] for span in wave.spans)  # Their timers might have changed.
-        link = Step(moment, wave.kind, spans, can_recur=can_recur)
-        shown = link if self._can_share(link) else self._repeats.filter(link)
+        step = Step(moment, wave.kind, spans, can_recur=can_recur)
+        shown = step if self._can_share(step) else self._repeats.filter(step)
         if shown is None:
             return
         if shown.kind is StepKind.BEGINS:
@@ -257,20 +257,20 @@ class Cascade:
         self._append(replace(shown, is_first=is_first, hides_repeats=self._repeats.is_recurring))
         self._defined.add(spans[0].state)
 
-    def _append(self, link: Step) -> None:
-        if self._can_share(link):
-            last = self.links[-1]
-            self.links[-1] = replace(last, moment=link.moment, spans=(*last.spans, *link.spans))
+    def _append(self, step: Step) -> None:
+        if self._can_share(step):
+            last = self.steps[-1]
+            self.steps[-1] = replace(last, moment=step.moment, spans=(*last.spans, *step.spans))
         else:
-            self.links.append(link)
+            self.steps.append(step)
 
-    def _can_share(self, link: Step) -> bool:
-        """Return whether a cascade link records the same change as the last one, at the same time."""
-        if not self.links:
+    def _can_share(self, step: Step) -> bool:
+        """Return whether a cascade step records the same change as the last one, at the same time."""
+        if not self.steps:
             return False
-        last = self.links[-1]
-        if (last.moment.time_ns, last.kind) != (link.moment.time_ns, link.kind):
+        last = self.steps[-1]
+        if (last.moment.time_ns, last.kind) != (step.moment.time_ns, step.kind):
             return False
-        if link.kind is StepKind.ACTION:
-            return last.spans[0].status.name == link.spans[0].status.name
-        return last.spans[0].fact == link.spans[0].fact and last.spans[0].end_ns == link.spans[0].end_ns
+        if step.kind is StepKind.ACTION:
+            return last.spans[0].status.name == step.spans[0].status.name
+        return last.spans[0].fact == step.spans[0].fact and last.spans[0].end_ns == step.spans[0].end_ns

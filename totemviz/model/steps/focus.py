@@ -48,7 +48,7 @@ class Focus:
 
     @property
     def has_stages(self) -> bool:
-        """Whether the steps include protocol stages in addition to cascade links."""
+        """Whether the steps include protocol stages in addition to cascade steps."""
         return self.has_visits or self.has_phases or Layer.FILE in self.layers
 
     @property
@@ -64,14 +64,14 @@ class Focus:
         """
         return self.has_visits and Layer.FILE not in self.layers
 
-    def stops_at(self, link: Step, *, only_if_drawn: bool = False) -> bool:
-        """Return whether the cursor stops at a cascade link, which must not duplicate a stage.
+    def stops_at(self, step: Step, *, only_if_drawn: bool = False) -> bool:
+        """Return whether the cursor stops at a cascade step, which must not duplicate a stage.
 
         A part that isn't drawn is highlighted in the node's title. With `only_if_drawn`, it has no steps instead.
         """
-        span = link.spans[0]
+        span = step.spans[0]
         can_show = not only_if_drawn or span.status.part in self.parts
-        if link.kind is StepKind.RECURS:
+        if step.kind is StepKind.RECURS:
             return can_show
         if action := span.intervention:
             is_ordinary_use = get_action_row(action).card is None
@@ -84,7 +84,7 @@ class Focus:
             case ProtocolStage.MESSAGE_RESEND:
                 return not (self.has_visits and Layer.MESSAGES in self.layers)
             case ProtocolStage.GATHER:
-                return link.hides_repeats or not self.has_phases
+                return step.hides_repeats or not self.has_phases
         return can_show
 
 

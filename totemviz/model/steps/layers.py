@@ -80,7 +80,7 @@ def _parse(names: str) -> frozenset[Layer]:
 _WRITE_LAYERS = _parse("client fuse pmxcfs file disk corosync messages stages seq")
 
 CASCADE_LAYERS = _parse("guests watchdog lock fuse pmxcfs disk corosync timers quorum")
-"""The layers whose steps are the links of a cascade, and no stages. The Timeline view steps through these."""
+"""The layers whose steps are those of a cascade, and no stages. The Timeline view steps through these."""
 
 PICTURE_LAYERS = {
     Picture.RING: _parse("corosync messages slots timers stages phases seq aru"),

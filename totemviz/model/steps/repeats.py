@@ -32,7 +32,7 @@ class Repeats:
         """The instantaneous problems since the last recovery. Until the next one, their repeats add nothing."""
 
     def filter(self, step: Step) -> Step | None:
-        """Count a cascade link. Return the step to show for it, or None if it is only a repeat."""
+        """Count a cascade step. Return the step to show for it, or None if it is only a repeat."""
         first = step.spans[0]
         keys = set(map(_identify, step.spans))
         if step.kind is StepKind.ENDS or first.row.severity is Severity.INFO:

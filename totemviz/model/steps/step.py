@@ -67,13 +67,13 @@ class Step:
     Attributes:
         moment: Where the cursor stops.
         kind: What happens.
-        spans: For a cascade link, the spans that begin or end, which have the same state. For a stage, this is
+        spans: For a cascade step, the spans that begin or end, which have the same state. For a stage, this is
             empty, because the event at `moment` gives the node and the part.
         effects: For an action, the spans that describe its direct result, such as a hung disk.
         is_routine: Whether the step is a stage of a token visit in which nothing of interest is sent or missed.
-        is_first: Whether no earlier cascade link had the same state, so that the headline explains it.
+        is_first: Whether no earlier cascade step had the same state, so that the headline explains it.
         can_recur: Whether an erratic fault is active, so that a recovery might not last.
-        hides_repeats: Whether recurring trouble has no steps after this cascade link.
+        hides_repeats: Whether recurring trouble has no steps after this cascade step.
         experiment: For an outcome, the experiment that has ended. It is None for a recording.
         waited_ns: How far the clock has moved on the way to this step.
         skipped_laps: The number of laps of the token that had no step on the way.
@@ -97,5 +97,5 @@ class Step:
 
 
 def get_change_ns(span: Span, kind: StepKind) -> int:
-    """Return the time of the change that a cascade link of this kind shows for a span."""
+    """Return the time of the change that a cascade step of this kind shows for a span."""
     return span.end_ns if kind is StepKind.ENDS and span.end_ns is not None else span.start_ns

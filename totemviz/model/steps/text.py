@@ -15,9 +15,9 @@ from totemviz.model.narration.watched_value_text import describe_watched_values
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.writes import WriteStage
 from totemviz.model.steps import recorded_text
+from totemviz.model.steps.cascade_text import describe_cascade_step
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import VALUE_ONLY, Layer
-from totemviz.model.steps.link_text import describe_link
 from totemviz.model.steps.outcome_text import describe_outcome
 from totemviz.model.steps.recorded_stages import list_deliveries
 from totemviz.model.steps.resync import describe_resync_stage
@@ -52,7 +52,7 @@ def _describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
     phraser = Phraser.with_labels(state, step.moment.time_ns)
     notes: list[str] = []
     if step.spans:
-        main, notes, details = describe_link(step, state, phraser)
+        main, notes, details = describe_cascade_step(step, state, phraser)
         if step.kind is StepKind.RECURS and state.is_recorded and focus.has_visits:
             details.pop()  # It announces fewer steps, but the ring of a recording still shows every repair.
     else:

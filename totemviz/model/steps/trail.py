@@ -28,7 +28,7 @@ from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem.config import ProtocolRule
 
-_MAX_SEARCHED_LINKS = 20
+_MAX_SEARCHED_STEPS = 20
 
 
 class Crumb(NamedTuple):
@@ -47,7 +47,9 @@ class Crumb(NamedTuple):
     other_root: str = ""
 
 
-def list_trail(state: ClusterState, now_ns: int, focus: Focus, step: Step | None, links: Iterable[Step]) -> list[Crumb]:
+def list_trail(
+    state: ClusterState, now_ns: int, focus: Focus, step: Step | None, cascade_steps: Iterable[Step]
+) -> list[Crumb]:
     """Return the trail at the cursor, starting with the root cause. It is empty if nothing is going on.
 
     Args:
@@ -55,32 +57,36 @@ def list_trail(state: ClusterState, now_ns: int, focus: Focus, step: Step | None
         now_ns: The time at the cursor.
         focus: The visible contents of the picture.
         step: The step at the cursor, or None between two steps.
-        links: The cascade links up to the cursor, with the latest first.
+        cascade_steps: The cascade steps up to the cursor, with the latest first.
     """
     if not focus.parts:  # The lesson hasn't introduced any part of a node.
         return []
     trail = _Trail(state, now_ns)
-    link = next((each for each in islice(links, _MAX_SEARCHED_LINKS) if _has_entry(each)), None)
+    cascade_step = next((each for each in islice(cascade_steps, _MAX_SEARCHED_STEPS) if _has_entry(each)), None)
     if step is None:
-        return trail.trace_trouble(link, is_between_steps=True) or trail.trace_resync(focus) or trail.trace_write(focus)
+        return (
+            trail.trace_trouble(cascade_step, is_between_steps=True)
+            or trail.trace_resync(focus)
+            or trail.trace_write(focus)
+        )
     if step.spans:
-        return trail.trace_link(step)
+        return trail.trace_step(step)
     match step.kind:
         case StepKind.OUTCOME:
             return trail.trace_outcome(step) or trail.trace_write(focus)
         case StepKind.UNAFFECTED_TOKEN:
-            return [*trail.trace_link(link), Crumb("the token keeps moving")]
+            return [*trail.trace_step(cascade_step), Crumb("the token keeps moving")]
         case StepKind.MEMBERSHIP:
-            return trail.trace_phase(link)
+            return trail.trace_phase(cascade_step)
         case StepKind.SYNC:
             return trail.trace_resync(focus)
     if step.kind is StepKind.WRITE or list_followed_writes(state):
         return trail.trace_write(focus)
-    return trail.trace_trouble(link, is_between_steps=False) or trail.trace_write(focus)
+    return trail.trace_trouble(cascade_step, is_between_steps=False) or trail.trace_write(focus)
 
 
-def _has_entry(link: Step) -> bool:
-    action = link.spans[0].intervention
+def _has_entry(step: Step) -> bool:
+    action = step.spans[0].intervention
     return action is None or get_action_row(action).card is not None
 
 
@@ -124,27 +130,27 @@ class _Trail:
 
     # Faults
 
-    def trace_link(self, link: Step | None) -> list[Crumb]:
-        if link is None or link.spans[0].id not in self._spans:
+    def trace_step(self, step: Step | None) -> list[Crumb]:
+        if step is None or step.spans[0].id not in self._spans:
             return []
-        spans = [self._spans[span.id] for span in link.spans]
-        return self._trace(_Change(spans, link.kind is StepKind.ENDS))
+        spans = [self._spans[span.id] for span in step.spans]
+        return self._trace(_Change(spans, step.kind is StepKind.ENDS))
 
-    def trace_trouble(self, link: Step | None, *, is_between_steps: bool) -> list[Crumb]:
+    def trace_trouble(self, step: Step | None, *, is_between_steps: bool) -> list[Crumb]:
         """Return the chain of the latest change while any problem is open. Its step might still be to come."""
         problems = self._spans.list_problems(self._now_ns)
-        shown_id = link.moment.event_id if link else -1
+        shown_id = step.moment.event_id if step else -1
         unshown = [span for span in problems if span.row.card and span.id > shown_id]
         if unshown and is_between_steps:
             return self._trace(_Change([max(unshown, key=lambda span: span.id)]))
-        return self.trace_link(link) if problems else []
+        return self.trace_step(step) if problems else []
 
-    def trace_phase(self, link: Step | None) -> list[Crumb]:
+    def trace_phase(self, step: Step | None) -> list[Crumb]:
         """Return the chain that led to a membership change, followed by the phase of the node that has just acted."""
         assert self._state.last_event is not None
         node = self._state.nodes[self._state.last_event.node]
         timeouts = [span for span in self._spans.list_problems(self._now_ns) if span.state is State.TOKEN_TIMEOUT]
-        causes = self._trace(_Change(timeouts)) if timeouts else self.trace_link(link)
+        causes = self._trace(_Change(timeouts)) if timeouts else self.trace_step(step)
         return [*causes, Crumb(node.state.lower() if node.state in FORMING_STATES else "new membership")]
 
     def trace_outcome(self, step: Step) -> list[Crumb]:

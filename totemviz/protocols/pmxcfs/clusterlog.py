@@ -23,7 +23,7 @@ ENTRY_BYTES_MAX = 4096
 _NAME_BYTES_MAX = 255
 
 _RING_HEADER = struct.Struct("<II")  # Buffer size and offset of the newest entry.
-_LINKS = struct.Struct("<II")  # Offsets of the previous and next entry.
+_NEIGHBORS = struct.Struct("<II")  # Offsets of the previous and next entry.
 # Fields: prev, next, uid, time, two digests, pid, priority, and four lengths.
 _ENTRY = struct.Struct("<IIIIQQIBBBBI")
 _MERGE_BYTES_MAX = RING_BYTES - _RING_HEADER.size - ENTRY_BYTES_MAX
@@ -242,7 +242,7 @@ def _iter_positions(ring: bytes | bytearray) -> Iterator[int]:
         steps += 1
         if position + _ENTRY.size > len(ring) or steps > RING_BYTES // _ENTRY.size:
             return
-        previous = _LINKS.unpack_from(ring, position)[0]
+        previous = _NEIGHBORS.unpack_from(ring, position)[0]
         yield position
         if position < previous <= newest:
             return
@@ -253,11 +253,11 @@ def _append(ring: bytearray, data: bytes) -> None:
     """Store an entry after the newest one, wrapping around if needed (`logger.c: clog_alloc_entry`)."""
     padded_size = align_to_8(len(data))
     newest = _RING_HEADER.unpack_from(ring)[1]
-    position = _LINKS.unpack_from(ring, newest)[1] if newest else _RING_HEADER.size
+    position = _NEIGHBORS.unpack_from(ring, newest)[1] if newest else _RING_HEADER.size
     if newest and position + padded_size >= len(ring):
         position = _RING_HEADER.size
     ring[position : position + len(data)] = data
-    _LINKS.pack_into(ring, position, newest, position + padded_size)
+    _NEIGHBORS.pack_into(ring, position, newest, position + padded_size)
     _RING_HEADER.pack_into(ring, 0, len(ring), position)
 
 

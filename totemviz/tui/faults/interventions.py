@@ -99,7 +99,7 @@ class InterventionController:
             and workspace.guiding_lesson is None
         ):
             # The notice takes the place of the second sentence.
-            sentences = self._describe_passed_links(actions) or workspace.stepper.headline[1:2]
+            sentences = self._describe_passed_steps(actions) or workspace.stepper.headline[1:2]
         if isinstance(applied[0], SendMessage) and state.nodes[applied[0].node].queue > 1:
             sentences = ["Corosync packs small messages that wait together into one."]
         elif actions.held_stage:
@@ -113,9 +113,9 @@ class InterventionController:
             sentences.append(describe_pause(workspace))
         workspace.show_notice(" ".join(sentences).strip(), is_optional=is_narrated and not is_new_branch)
 
-    def _describe_passed_links(self, actions: AppliedActions) -> list[str]:
+    def _describe_passed_steps(self, actions: AppliedActions) -> list[str]:
         phraser = Phraser.with_labels(self.workspace.state, actions.start.time_ns)
-        changes = [phraser.describe(link.spans) for link in actions.passed_links if link.kind is StepKind.BEGINS]
+        changes = [phraser.describe(step.spans) for step in actions.passed_steps if step.kind is StepKind.BEGINS]
         return [f"In the same instant, {join_with_and(changes)}."] if changes else []
 
     def _describe(self, interventions: Sequence[AnyIntervention]) -> str:

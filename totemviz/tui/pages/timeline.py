@@ -207,8 +207,8 @@ class TimelineView(CanvasWidget, Navigable):
             return
         # On a slow connection, keys arrive faster than frames are drawn, so the scene's cursor can be out of date.
         here = Stop(context.session.cursor_time_ns, context.session.cursor.position)
-        links = self._index_links(context)
-        stops = [stop for stop in (*links, *scene.list_stops()) if stop != Stop(here.time_ns)]
+        steps = self._index_steps(context)
+        stops = [stop for stop in (*steps, *scene.list_stops()) if stop != Stop(here.time_ns)]
         if rows > 0:
             target = min((stop for stop in stops if stop > here), default=None)
         else:
@@ -218,26 +218,26 @@ class TimelineView(CanvasWidget, Navigable):
                 self.post_message(CommandRequested("step.next"))
             return
         self._scrolled_rows = 0
-        if target in links:
-            self.post_message(SeekToStep(links[target]))
+        if target in steps:
+            self.post_message(SeekToStep(steps[target]))
         else:
             self._seek(*target)
 
-    def _index_links(self, context: RenderContext) -> dict[Stop, Step]:
+    def _index_steps(self, context: RenderContext) -> dict[Stop, Step]:
         """Return all steps of the run, keyed by position. Return {} while the view shows an explanation."""
         if self._explains:
             return {}
         cascade = context.session.cascade
         cascade.read_until(context.session.now_ns)
         focus = get_focus(CASCADE_LAYERS)
-        links = [*filter(focus.stops_at, cascade.links)] or cascade.links
-        return {Stop(*link.moment): link for link in links}
+        steps = [*filter(focus.stops_at, cascade.steps)] or cascade.steps
+        return {Stop(*step.moment): step for step in steps}
 
     def _seek_to_card(self, context: RenderContext, time_ns: int, event_id: int) -> None:
         """Request a move to the step that shows an event, or to the event itself if there is no such step."""
-        links = (link for link in self._index_links(context).values() if link.is_about(event_id))
-        if link := next(links, None):
-            self.post_message(SeekToStep(link))
+        steps = (step for step in self._index_steps(context).values() if step.is_about(event_id))
+        if step := next(steps, None):
+            self.post_message(SeekToStep(step))
         else:
             self._seek(time_ns, event_id)
 

@@ -183,8 +183,8 @@ class Playback:
     def _return_to_first_step(self) -> None:
         """If a fault has just toppled several dominoes at once, go back to the first one."""
         now_ns = self._workspace.session.cursor_time_ns
-        links = self._workspace.session.cascade.iter_after(Moment(now_ns, -1))
-        first = next(filter(self._workspace.stepper.focus.stops_at, links), None)
+        steps = self._workspace.session.cascade.iter_after(Moment(now_ns, -1))
+        first = next(filter(self._workspace.stepper.focus.stops_at, steps), None)
         if first is not None and first.moment.time_ns == now_ns:
             self._workspace.session.show(first)
 

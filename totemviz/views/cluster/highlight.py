@@ -1,4 +1,4 @@
-"""Highlights the part affected by a cascade link. Protocol stages are highlighted by the code that draws them."""
+"""Highlights the part affected by a cascade step. Protocol stages are highlighted by the code that draws them."""
 
 from __future__ import annotations
 
@@ -61,13 +61,13 @@ _PLACES = {
 """Where a card shows each part. Any other part is highlighted in the title."""
 
 
-def highlight_link(scene: ClusterScene, link: Step) -> ClusterScene:
-    """Return a scene that highlights only the part affected by a cascade link.
+def highlight_step(scene: ClusterScene, step: Step) -> ClusterScene:
+    """Return a scene that highlights only the part affected by a cascade step.
 
     Recoveries and instantaneous states also get a label.
     """
     nodes = {nodeid: _remove_emphasis(node) for nodeid, node in scene.nodes.items()}
-    for span in link.effects or link.spans:
+    for span in step.effects or step.spans:
         place = _PLACES.get(span.status.part, _TITLE)
         if place.layer not in scene.layers:
             place = _TITLE

@@ -129,7 +129,7 @@ class NodeScene:
         version: The node's version of /etc/pve, and its role in a resync.
         link: A problem with the packets that this node sends or receives.
         qdevice: The node's connection to the QDevice.
-        highlight: A self-contained label that describes how the current cascade link affects the node.
+        highlight: A self-contained label that describes how the current cascade step affects the node.
     """
 
     nodeid: int

@@ -35,7 +35,7 @@ from totemviz.views.cluster.corosync_labels import (
     label_token_fields,
     measure_token_delay_ns,
 )
-from totemviz.views.cluster.highlight import highlight_link
+from totemviz.views.cluster.highlight import highlight_step
 from totemviz.views.cluster.scene import (
     NO_LABEL,
     ClusterScene,
@@ -79,7 +79,7 @@ def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, p
     if layers == ALL_LAYERS:
         layers = PICTURE_LAYERS[choose_opening_picture(context.session)]
     scene = _SceneBuilder(context, layers, phase).build()
-    return highlight_link(scene, context.step) if context.step and context.step.spans else scene
+    return highlight_step(scene, context.step) if context.step and context.step.spans else scene
 
 
 def _find_absent_layers(session: Session) -> set[Layer]:
@@ -170,8 +170,8 @@ class _SceneBuilder:
         context = self._context
         focus = get_focus(self._layers | self._absent)
         moment = context.session.moment
-        links = context.session.cascade.iter_before(moment._replace(event_id=moment.event_id + 1))
-        return list_trail(self._state, self._now_ns, focus, context.step, links)
+        cascade_steps = context.session.cascade.iter_before(moment._replace(event_id=moment.event_id + 1))
+        return list_trail(self._state, self._now_ns, focus, context.step, cascade_steps)
 
     # Nodes
 

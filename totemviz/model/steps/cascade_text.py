@@ -1,4 +1,4 @@
-"""The headline of a cascade link: what has changed and when, and what has caused it."""
+"""The headline of a cascade step: what has changed and when, and what has caused it."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ MAX_UNDATED_NS = 500 * MS
 """If a change is further than this before its step, the headline gives its time."""
 
 
-def describe_link(step: Step, state: ClusterState, phraser: Phraser) -> tuple[str, list[str], list[str]]:
-    """Return the main clause of a cascade link, the notes that follow it in parentheses, and further sentences."""
+def describe_cascade_step(step: Step, state: ClusterState, phraser: Phraser) -> tuple[str, list[str], list[str]]:
+    """Return the main clause of a cascade step, the notes that follow it in parentheses, and further sentences."""
     if step.kind is StepKind.ACTION:
         commands = (describe_action(action, phraser.name_nodes) for action in _merge_actions(step.spans))
         return f"action: {join_with_and(commands)}", [], _explain_action(step, state)
