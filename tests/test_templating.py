@@ -40,7 +40,7 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
         *(
             (INTERVENTION_TYPES[action], source)
             for action, table in read_toml("events/actions.toml").items()
-            for source in (table["text"], table["past"], *table.get("card", ()))
+            for source in (table["text"], table["past"], *table.get("tile", ()))
         ),
     ]
     for subject, source in templates:

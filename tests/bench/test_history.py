@@ -37,7 +37,7 @@ def test_a_redraw_costs_about_the_same_after_ten_times_the_run() -> None:
         for y in range(canvas.height):
             canvas.render_row(y, palette)
 
-    assert len(run_demo(1, 200).cards) == len(run_demo(1, 2000).cards), "Only the length of the run may differ."
+    assert len(run_demo(1, 200).tiles) == len(run_demo(1, 2000).tiles), "Only the length of the run may differ."
     rounds = [(measure_cpu_s(lambda: redraw(200)), measure_cpu_s(lambda: redraw(2000))) for _ in range(40)]
     short_s, long_s = map(min, zip(*rounds, strict=True))
     print(f"redraw: {short_s * 1e3:.1f} ms after 200 s, {long_s * 1e3:.1f} ms after 2,000 s ({long_s / short_s:.2f}×)")

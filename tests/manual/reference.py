@@ -154,7 +154,7 @@ def render_lessons() -> Iterator[str]:
 def render_states() -> Iterator[str]:
     yield "# States"
     yield (
-        "Each part of a cluster reports its state. The lanes, the cards, the headline, and the outcome all show these "
+        "Each part of a cluster reports its state. The lanes, the tiles, the headline, and the outcome all show these "
         "states. The table starts with the worst one."
     )
     rows = []

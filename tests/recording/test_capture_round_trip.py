@@ -151,5 +151,5 @@ def test_each_message_that_is_lost_within_a_second_is_counted(tmp_path: Path) ->
     world.run_until(5 * SECOND)
     path = tmp_path / "export.pcapng"
     write_capture(path, iter_packet_blocks(world.timeline, range(len(world.timeline))))
-    counts = {card.kind: card.count for card in read_files([path]).cards}
+    counts = {tile.kind: tile.count for tile in read_files([path]).tiles}
     assert counts["message_lost"] == counts["message_resent"] == len(times)

@@ -193,14 +193,14 @@ def test_short_names_keep_what_identifies_a_node() -> None:
         ("lost-write-returns", State.WRITE_RESTORED),
     ],
 )
-def test_comparison_has_the_decisive_card_of_its_recording(name: str, state: State) -> None:
+def test_comparison_has_the_decisive_tile_of_its_recording(name: str, state: State) -> None:
     example = find_recording(name)
     session = example.open_session()
     session.history.update(session.now_ns)
     run = compare_with_scenario(*example.load_scenario(), example.get_fault_time_ns(session.timeline))
     run_job(run.advance_job(session.now_ns))
     recorded, simulated = (
-        {span.node for card in history.cards if card.span.state is state for span in card.spans}
+        {span.node for tile in history.tiles if tile.span.state is state for span in tile.spans}
         for history in (session.history, run.history)
     )
     assert recorded

@@ -147,7 +147,7 @@ def _find_omissions(session: Simulation, steps: Sequence[Step]) -> Iterator[str]
     periods = list_periods(session.cursor.state.spans, session.cursor_time_ns)
     for period in periods:
         is_due = period.start_ns + period.row.after + period.row.spread < session.cursor_time_ns
-        if not period.row.card or period.row.is_moment or period.end_ns == period.start_ns or not is_due:
+        if not period.row.tile or period.row.is_moment or period.end_ns == period.start_ns or not is_due:
             continue
         earlier = [span for span in shown if (span.state, span.key) == (period.state, period.key)]
         ends_ns = (each.end_ns for each in periods if (each.state, each.key) == (period.state, period.key))
@@ -163,7 +163,7 @@ def _find_stale_alarms(session: Simulation, steps: Sequence[Step]) -> Iterator[s
         for span in (*step.spans, *step.effects):
             if step.kind is StepKind.RECURS or span.end_ns is not None:
                 alarms.pop(span.key, None)
-            elif span.row.card or span.row.end_text:
+            elif span.row.tile or span.row.end_text:
                 alarms[span.key] = span
     log = session.cursor.state.spans
     for key, alarm in alarms.items():

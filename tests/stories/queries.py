@@ -1,4 +1,4 @@
-"""The output and the facts that a story can ask for. No other module of the runner reads cards, causes, or outcomes."""
+"""The output and the facts that a story can ask for. No other module of the runner reads tiles, causes, or outcomes."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ def show_headline(player: Player) -> str:
     return read_headline(player.session)
 
 
-def show_cards(player: Player) -> str:
+def show_tiles(player: Player) -> str:
     lines = []
-    for card in player.api.chain():
-        spread = f" (the last one at {card.time_s + card.spread_s:.1f} s)" if card.spread_s else ""
-        lines.append(f"{card.time_s:6.1f} s  {card.text}{spread}")
+    for tile in player.api.chain():
+        spread = f" (the last one at {tile.time_s + tile.spread_s:.1f} s)" if tile.spread_s else ""
+        lines.append(f"{tile.time_s:6.1f} s  {tile.text}{spread}")
     return "\n".join(lines)
 
 
@@ -71,7 +71,7 @@ def show_steps(player: Player, show: str = "fault") -> str:
 OUTPUTS = {
     "steps": show_steps,
     "headline": show_headline,
-    "cards": show_cards,
+    "tiles": show_tiles,
     "why": show_why,
     "explain": show_explanation,
     "outcome": show_outcome,

@@ -9,7 +9,7 @@ from tests.headlines import open_stepper
 from tests.stories.player import Player
 from totemviz.events.actions import describe_past_action
 from totemviz.events.state_table import StateSubject
-from totemviz.model.analysis.cards import Edge, locate
+from totemviz.model.analysis.tiles import Edge, locate
 from totemviz.model.analysis.why import Change, explain
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.problem_text import describe_problems
@@ -33,9 +33,9 @@ def list_false_statements(player: Player) -> list[str]:
 def _find_placeholders(session: Session) -> Iterator[str]:
     history = session.history
     texts = open_stepper(session).headline
-    for card in history.cards:
-        texts.append(history.describe(card))
-        reasons = explain(history, session.cursor, Change(card.span, card.edge))
+    for tile in history.tiles:
+        texts.append(history.describe(tile))
+        reasons = explain(history, session.cursor, Change(tile.span, tile.edge))
         texts += [f"{reason.text} {reason.meaning}" for reason in reasons]
     for text in filter(PLACEHOLDER.search, dict.fromkeys(texts)):
         yield f"This text has a placeholder: {text}"
@@ -102,15 +102,15 @@ def _names_root(cause: str, root: Span) -> bool:
 
 def _find_wrong_merges(session: Session) -> Iterator[str]:
     history = session.history
-    for card in history.cards:
-        text = history.describe(card)
-        if card.edge is Edge.START and len({_identify_faults(history.spans, span) for span in card.spans}) > 1:
+    for tile in history.tiles:
+        text = history.describe(tile)
+        if tile.edge is Edge.START and len({_identify_faults(history.spans, span) for span in tile.spans}) > 1:
             yield f"“{text}” merges the effects of different faults."
-        if card.span.row.subject is StateSubject.CLUSTER:
+        if tile.span.row.subject is StateSubject.CLUSTER:
             continue
-        shown_ns = range(card.time_ns - PRECISION_NS, card.time_ns + card.spread_ns + PRECISION_NS)
-        on_time = {span.key for span in card.spans if locate(span, card.edge)[0] in shown_ns}
-        if on_time != {span.key for span in card.spans}:
+        shown_ns = range(tile.time_ns - PRECISION_NS, tile.time_ns + tile.spread_ns + PRECISION_NS)
+        on_time = {span.key for span in tile.spans if locate(span, tile.edge)[0] in shown_ns}
+        if on_time != {span.key for span in tile.spans}:
             yield f"The time of “{text}” doesn't hold for everything that it names."
 
 

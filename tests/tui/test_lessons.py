@@ -238,14 +238,14 @@ async def test_playback_of_a_recording_pauses_when_the_task_is_complete() -> Non
 
 
 @pytest.mark.slow
-async def test_reaching_the_card_that_the_task_names_completes_it() -> None:
+async def test_reaching_the_tile_that_the_task_names_completes_it() -> None:
     async with drive(open_lesson("real-recording")) as user:
         await finish_phase(user)
         await user.press("enter")
         for _ in range(MAX_PRESSES):
             await step_without_waiting(user, "down")
-            card = user.simulator.views.timeline.scene.selected_card
-            if card is not None and card.kind == "removed":
+            tile = user.simulator.views.timeline.scene.selected_tile
+            if tile is not None and tile.kind == "removed":
                 break
         assert user.workspace.lesson.phase is not Phase.TASK
 

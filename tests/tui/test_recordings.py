@@ -42,7 +42,7 @@ async def test_one_key_stacks_the_recording_and_its_simulation(tmp_path, monkeyp
         await user.command("export.timeline")
         await user.press("enter")
         real, simulated = (
-            next(step.time_ns - run.origin_ns for step in run.history.cards if step.kind == "token_timeout")
+            next(step.time_ns - run.origin_ns for step in run.history.tiles if step.kind == "token_timeout")
             for run in user.simulator.views.timeline.scene.runs
         )
     assert abs(real - simulated) < 300 * MS

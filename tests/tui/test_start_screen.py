@@ -157,7 +157,7 @@ async def test_pasted_log_opens_with_its_diagnosis() -> None:
         await user.command("open")
         await user.paste(LOG.read_text())
         assert user.simulator.page is Page.TIMELINE
-        assert user.find("Diagnosis")[1] >= len(user.lines) // 2, "the cards stay visible"
+        assert user.find("Diagnosis")[1] >= len(user.lines) // 2, "the tiles stay visible"
         await user.press("z")
         assert user.find("Diagnosis")[1] < 10
         await user.press("escape")

@@ -28,8 +28,8 @@ from totemviz.views.drawing.theme import THEMES, ColorDepth, build_themes
 
 TEXT_TONES = [Tone.HEAD, Tone.TEXT, Tone.DIM, Tone.FAINT, *sorted(HUES)]
 TINTS = [Blend(Tone.PAGE, tone, TINT) for tone in (Tone.PROBLEM, Tone.MEMBERSHIP)]
-BACKGROUNDS = [Tone.PAGE, Tone.CARD, Tone.BLOCK, CURSOR_BACKGROUND, *TINTS]
-BARS = [Blend(Tone.CARD, hue, 0.4) for hue in sorted(HUES)]
+BACKGROUNDS = [Tone.PAGE, Tone.BOX, Tone.BLOCK, CURSOR_BACKGROUND, *TINTS]
+BARS = [Blend(Tone.BOX, hue, 0.4) for hue in sorted(HUES)]
 PAIRS = [*product(TEXT_TONES, BACKGROUNDS), *product([Tone.INK], [*HUES, *SENDER_TONES]), *product([Tone.HEAD], BARS)]
 
 COLOR_VISION = {
@@ -115,7 +115,7 @@ def test_each_hue_has_its_ansi_color():
 
 def test_256_colors_keep_one_page_color_and_red_cards():
     for palette in list_palettes(ColorDepth.EIGHT_BIT).values():
-        style = palette.style(Blend(Tone.CARD, Tone.PROBLEM, 0.26))
+        style = palette.style(Blend(Tone.BOX, Tone.PROBLEM, 0.26))
         shown = display(style, ColorDepth.EIGHT_BIT)
         assert shown.bgcolor.number == style.bgcolor.downgrade(ColorSystem.EIGHT_BIT).number, "margins aren't filtered"
         red, green, blue = shown.color.get_truecolor()

@@ -107,7 +107,7 @@ class Recording:
         return "\n".join(explain_event(timeline, event_id))
 
     def chain(self) -> tuple[ChainStep, ...]:
-        """Return the steps that the Timeline view shows as cards, oldest first. A healthy cluster has none."""
+        """Return the steps that the Timeline view shows as tiles, oldest first. A healthy cluster has none."""
         return list_chain(self._session.cursor.state, self._session.cursor_time_ns)
 
     def outcome(self) -> Outcome:

@@ -132,7 +132,7 @@ class RingPicture:
 
     def _draw_node(self, node: NodeState, box: Region) -> None:
         canvas = self._canvas
-        canvas.fill(box, Tone.CARD)
+        canvas.fill(box, Tone.BOX)
         canvas.shade(box.x, box.y, box.width, 1, Tone.BLOCK)
         if canvas.flat:
             canvas.put(box.x, box.y, "─" * box.width, Tone.LINE)

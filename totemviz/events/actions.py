@@ -48,7 +48,7 @@ class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     Attributes:
         text: A command, such as "isolate C".
         past: A clause that can follow "because", such as "C was isolated".
-        card: The two short lines of the card, or None for a normal operation such as a write.
+        tile: The two short lines of the tile, or None for a normal operation such as a write.
         topic: What the action is about.
         is_lasting: Whether `past` can be followed by the duration of the fault.
         is_brief: Whether the action concerns only single messages, packets, or writes, and has no delayed effects.
@@ -58,7 +58,7 @@ class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     text: str = ""
     past: str = ""
-    card: tuple[str, str] | None = None
+    tile: tuple[str, str] | None = None
     topic: ActionTopic = ActionTopic.OTHER
     is_lasting: bool = False
     is_brief: bool = False
@@ -105,12 +105,12 @@ def describe_past_action(action: Intervened, format_nodes: NodeFormatter) -> str
     return _render(get_action_row(action).past, action, format_nodes)
 
 
-def describe_action_card(action: Intervened, format_nodes: NodeFormatter) -> list[str]:
-    """Return the two lines of an intervention's card.
+def describe_action_tile(action: Intervened, format_nodes: NodeFormatter) -> list[str]:
+    """Return the two lines of an intervention's tile.
 
-    A normal operation, such as a write, needs a card only if it has caused a problem.
+    A normal operation, such as a write, needs a tile only if it has caused a problem.
     """
-    lines = get_action_row(action).card or ("", "on {{ node|nodes }}")
+    lines = get_action_row(action).tile or ("", "on {{ node|nodes }}")
     return [_render(line, action, format_nodes) for line in lines]
 
 

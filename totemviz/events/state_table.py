@@ -79,12 +79,12 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         is_moment: Whether the state has no duration. A moment doesn't replace the state of its part.
         is_outcome: Whether the state can be the result of an incident, and not only a step toward one.
         is_hidden_cause: Whether a summary must name the state, because the faults alone don't explain its effects.
-        detail_matters: Whether reports with different details are different facts, which never share a card.
+        detail_matters: Whether reports with different details are different facts, which never share a tile.
         names_detail: Whether the step in which the state begins gives the detail in parentheses.
         after: How long the state must last to be notable, because a healthy cluster passes through it too.
         spread: How much later other nodes can enter or leave the state for the same reason, and still share a step.
         is_erratic: Whether the state's effects come and go, so that the cluster might never settle.
-        matters_if_recurring: Whether a state without a card gets a step once it keeps recurring.
+        matters_if_recurring: Whether a state without a tile gets a step once it keeps recurring.
         only_observes: Whether the state is only a view of another node's problem, which a headline blames instead.
         is_about_packet: Whether the state is about one token or message, so that its explanation follows the packets.
         is_symptom: Whether the state is never reported as a root cause, even at the start of a recording.
@@ -99,11 +99,11 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         has_separate_timer: Whether the timer has a label of its own, so that the highlight omits the countdown.
         stage: The protocol stage that shows the same event, and replaces the state's step in pictures that have it.
         labels: The words on a lane or a node, from the longest to the shortest.
-        card: The two lines of the card for the start. A state that only restates its cause has none.
-        end_card: The two lines of the card for the recovery.
-        end_label: The words on a node for a recovery that has no `end_card`.
+        tile: The two lines of the tile for the start. A state that only restates its cause has none.
+        end_tile: The two lines of the tile for the recovery.
+        end_label: The words on a node for a recovery that has no `end_tile`.
         text: A clause in the present tense, for the headline.
-        end_text: A clause for the recovery. A state with an `end_card` needs one.
+        end_text: A clause for the recovery. A state with an `end_tile` needs one.
         past: A clause in the past tense, for a state that has ended.
         near_miss: A clause that replaces `past` if the part recovered shortly before its deadline.
         timer: A sentence about the reported deadline.
@@ -144,8 +144,8 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     has_separate_timer: bool = False
     stage: ProtocolStage | None = None
     labels: tuple[str, ...] = ()
-    card: tuple[str, str] | None = None
-    end_card: tuple[str, str] | None = None
+    tile: tuple[str, str] | None = None
+    end_tile: tuple[str, str] | None = None
     end_label: str = "OK"
     text: str = ""
     end_text: str = ""
@@ -162,10 +162,10 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     lookback: Duration = Duration(0)
 
     def __post_init__(self) -> None:
-        cards = (*(self.card or ()), *(self.end_card or ()))
+        tiles = (*(self.tile or ()), *(self.end_tile or ()))
         for wording in (
             *self.labels,
-            *cards,
+            *tiles,
             self.end_label,
             self.text,
             self.end_text,
@@ -175,8 +175,8 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             self.hint,
         ):
             check_wording(wording)
-        if self.end_card and not self.end_text:
-            raise ValueError("an end_card needs an end_text")
+        if self.end_tile and not self.end_text:
+            raise ValueError("an end_tile needs an end_text")
 
 
 class PartRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

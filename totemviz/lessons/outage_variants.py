@@ -117,7 +117,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         lines = {}
         for topic in self._list_topics(history):
             for reason in explain(history, cursor, topic):
-                if reason.event is not None and (reason.card is not None or reason.event is topic):
+                if reason.event is not None and (reason.tile is not None or reason.event is topic):
                     time = format_wall_time(cursor.state, reason.event.time_ns)[:8]
                     lines[reason.event.id] = f"- {time} {format_sentence(reason.text, history.names.values())}"
         return "\n".join(line for _, line in sorted(lines.items()))

@@ -6,5 +6,5 @@ Each package imports only the previous ones:
 - `narration` describes events and states in English.
 - `debugger` moves a cursor through the timeline, with conditions and breakpoints.
 - `steps` determines where the arrow keys stop, and provides the headline for each stop.
-- `analysis` looks at a whole run: its cards, its outcome, and why an event happened.
+- `analysis` looks at a whole run: its tiles, its outcome, and why an event happened.
 """

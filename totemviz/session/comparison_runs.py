@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from totemviz.events.actions import get_action_row
-from totemviz.model.analysis.cards import Card
 from totemviz.model.analysis.history import History
+from totemviz.model.analysis.tiles import Tile
 from totemviz.session.jobs import Job, run_world_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.status.routine_writes import RoutineWriteReporter
@@ -81,18 +81,18 @@ def compare_with_other_model(scenario: Scenario, conf: CorosyncConf) -> Comparis
     return ComparisonRun(msgspec.structs.replace(scenario, host_model=other, interventions=interventions), conf)
 
 
-def find_root_cause(session: Simulation) -> Card | None:
+def find_root_cause(session: Simulation) -> Tile | None:
     """Return the intervention that led to the most severe event of the incident at the cursor.
 
     This also brings `session.history` up to date.
 
     Returns:
-        The intervention's card, or None if there is no incident or if it has no intervention.
+        The intervention's tile, or None if there is no incident or if it has no intervention.
     """
     history = session.history
     history.update(session.now_ns)
     incident = history.find_incident(session.cursor_time_ns)
-    return next((card for card in incident.ranking if card.is_action), None)
+    return next((tile for tile in incident.ranking if tile.is_action), None)
 
 
 def compare_without_root_cause(session: Simulation) -> ComparisonRun | None:
@@ -132,7 +132,7 @@ def compare_with_scenario(scenario: Scenario, conf: CorosyncConf, fault_ns: int)
         fault_ns: The time of the fault, relative to the start of the recording. The scenario's first fault is shown at
             this time.
     """
-    faults = [action for action in scenario.interventions if get_action_row(action.to_event_body()).card]
+    faults = [action for action in scenario.interventions if get_action_row(action.to_event_body()).tile]
     times_ns = [int(action.at) for action in faults] or [int(action.at) for action in scenario.interventions]
     run = ComparisonRun(scenario, conf, offset_ns=min(times_ns, default=0) - fault_ns)
     RoutineWriteReporter(run.world.statuses, reports_successes=not faults)

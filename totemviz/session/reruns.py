@@ -30,7 +30,7 @@ def find_action_effects_job(session: Simulation, topic: Topic) -> Job[dict[ev.Ev
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
-    if not isinstance(topic, Change) or topic.span.row.card is None:
+    if not isinstance(topic, Change) or topic.span.row.tile is None:
         return {}
     problem = Problem(session.history, topic.span, session.cursor_time_ns)
     actions = _list_actions_to_test(problem)
@@ -58,7 +58,7 @@ def _list_actions_to_test(problem: Problem) -> list[ev.EventId]:
     history = problem.history
     repairs = {repair for span in history.spans if span.has_recovered for repair in span.ended_by}
     repairs -= set(problem.span.roots)
-    actions = [span for card in history.cards if card.is_action for span in card.spans]
+    actions = [span for tile in history.tiles if tile.is_action for span in tile.spans]
     action_ids = {action.id for action in actions if action.start_ns <= problem.end_ns}
     return sorted(action_ids - repairs)[-MAX_TESTED_ACTIONS:]
 

@@ -59,7 +59,7 @@ def read_palette(theme: TextualTheme, *, flat: bool = False, monochrome: bool = 
     violet = "ansi_magenta" if theme.ansi else "#c3a6ff" if theme.dark else "#6a3fb5"
     colors = {
         Tone.PAGE: page,
-        Tone.CARD: read_gray("card", 0.04),
+        Tone.BOX: read_gray("box", 0.04),
         Tone.BLOCK: read_gray("block", 0.09),
         Tone.HEAD: read_gray("head", 1.0),
         Tone.TEXT: text,

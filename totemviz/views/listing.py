@@ -112,7 +112,7 @@ def draw_values(canvas: Canvas, top: int, end: int, values: tuple[Value, ...]) -
             canvas.put_line(1, y, [name, (f"{value.old} → ", Tone.TEXT), (value.new, Tone.TOKEN)], end)
         else:
             canvas.put_line(1, y, [name, (value.new, Tone.TEXT)], end)
-    canvas.shade(0, top, canvas.width, len(values), Tone.CARD)
+    canvas.shade(0, top, canvas.width, len(values), Tone.BOX)
 
 
 def _highlight_syntax(code: str) -> list[Line]:

@@ -21,7 +21,7 @@ def reword(row):
     """Return a row whose wordings are all the same word, without any placeholder."""
     sentences = ("text", "end_text", "past", "near_miss", "timer", "hint", "meaning")
     changes = {key: "word" for key in sentences if getattr(row, key, "")}
-    changes |= {key: ("word", "word") for key in ("card", "end_card", "labels") if getattr(row, key, None)}
+    changes |= {key: ("word", "word") for key in ("tile", "end_tile", "labels") if getattr(row, key, None)}
     return replace(row, **changes)
 
 
@@ -31,11 +31,11 @@ def analyze():
     history = session.history
     history.update(session.cursor_time_ns)
     topic = choose_topic(history, session.cursor.position, session.cursor_time_ns)
-    last_loss = [card for card in history.cards if card.kind == "no_quorum"][-1]
+    last_loss = [tile for tile in history.tiles if tile.kind == "no_quorum"][-1]
     effects = run_job(find_action_effects_job(session, Change(last_loss.span)))
     return {
         "roots": [span.roots for span in history.spans],
-        "cards": [card.spans for card in history.cards],
+        "tiles": [tile.spans for tile in history.tiles],
         "lines": [reason.event for reason in explain(history, session.cursor, topic)],
         "reruns": {action: effect.matters for action, effect in effects.items()},
     }
@@ -69,5 +69,5 @@ def test_no_valid_action_needs_the_fallback_description(name):
     values = {field.name: samples.get(field.name, "word" if field.type is str else 1) for field in required}
     variables = INTERVENTION_TYPES[name](**values).arguments | {"format_nodes": format_node_ids}
     row = load_actions()[name]
-    for source in (row.text, row.past, *(row.card or ())):
+    for source in (row.text, row.past, *(row.tile or ())):
         assert ENGINE.render(source, variables)

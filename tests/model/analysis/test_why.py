@@ -23,7 +23,7 @@ def ask(history: History, time_s: int) -> Topic:
 
 
 def list_kinds(history: History, topic: Topic) -> list[str]:
-    return [reason.card.kind for reason in explain(history, Cursor(history.timeline), topic) if reason.card]
+    return [reason.tile.kind for reason in explain(history, Cursor(history.timeline), topic) if reason.tile]
 
 
 @pytest.mark.slow

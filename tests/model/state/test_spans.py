@@ -108,7 +108,7 @@ def test_a_node_that_outlives_the_other_side_has_not_rejoined():
 
 def test_every_alarm_can_be_withdrawn():
     rows = state_table.load_table().states
-    silent = {state for state, row in rows.items() if row.card and not (row.is_moment or row.end_text)}
+    silent = {state for state, row in rows.items() if row.tile and not (row.is_moment or row.end_text)}
     assert silent == {
         State.WATCHDOG_EXPIRED,  # The reset follows.
         State.AWAITING_LOCK,  # The lock expires, even if its node returns.

@@ -163,7 +163,7 @@ def test_failure_outranks_a_later_planned_stop() -> None:
         901: change.format(7, "left: 3"),
     }
     incidents = RecordedIncidents(open_logs(make_log(lines)).merged)
-    assert [incident.cards[0].span.node for incident in incidents.ranked] == [2, 3]
+    assert [incident.tiles[0].span.node for incident in incidents.ranked] == [2, 3]
 
 
 def test_message_is_routine_only_at_startup() -> None:

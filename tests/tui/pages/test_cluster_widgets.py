@@ -126,10 +126,10 @@ def measure_luminance(color: Color) -> float:
 @pytest.mark.parametrize("theme", THEMES, ids=lambda theme: theme.name)
 def test_all_text_is_readable(theme):
     palette = create_palette(theme)
-    backgrounds = [Tone.PAGE, Tone.CARD, Tone.BLOCK, *(Blend(Tone.PAGE, hue, 0.15) for hue in HUES)]
+    backgrounds = [Tone.PAGE, Tone.BOX, Tone.BLOCK, *(Blend(Tone.PAGE, hue, 0.15) for hue in HUES)]
     pairs = [(tone, background) for tone in (*HUES, Tone.TEXT, Tone.DIM, Tone.FAINT) for background in backgrounds]
     pairs += [(Tone.HEAD, Blend(Tone.BLOCK, tone, 0.3)) for tone in SENDER_TONES]
-    pairs += [(tone, Blend(Tone.CARD, tone, 0.1)) for tone in SENDER_TONES]
+    pairs += [(tone, Blend(Tone.BOX, tone, 0.1)) for tone in SENDER_TONES]
     for pair in (*pairs, *((Tone.INK, hue) for hue in (*HUES, *SENDER_TONES))):
         style = palette.style(*pair)
         dark, light = sorted(map(measure_luminance, (style.color, style.bgcolor)))

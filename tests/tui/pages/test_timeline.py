@@ -38,16 +38,16 @@ async def test_selecting_a_step_moves_the_cursor_and_the_cluster_view_shows_that
     session = run_demo_session(3, 15)
     async with drive(TotemvizApp(session)) as user:
         await user.press("2")
-        cards = session.history.cards
-        timeout = next(card for card in cards if card.kind == "token_timeout")
-        await user.click_text(f"+{(timeout.time_ns - cards[0].time_ns) / SECOND:.1f} s")
+        tiles = session.history.tiles
+        timeout = next(tile for tile in tiles if tile.kind == "token_timeout")
+        await user.click_text(f"+{(timeout.time_ns - tiles[0].time_ns) / SECOND:.1f} s")
         assert user.workspace.playback.step.is_about(timeout.event_id)
         step = user.workspace.playback.step
-        for card in reversed(cards[: timeout.number - 1]):
+        for tile in reversed(tiles[: timeout.number - 1]):
             await user.press("up")
-            if user.simulator.views.timeline.scene.selected_card is None:  # The demo's write has no card.
+            if user.simulator.views.timeline.scene.selected_tile is None:  # The demo's write has no tile.
                 await user.press("up")
-            assert user.simulator.views.timeline.scene.selected_card is card
+            assert user.simulator.views.timeline.scene.selected_tile is tile
         await user.press(*["down"] * timeout.number, "enter")
         assert (user.simulator.page, user.workspace.playback.step) == (Page.CLUSTER, step)
 
@@ -99,7 +99,7 @@ async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alo
         await user.press("2", "c")
         assert "Without “C disk hangs”" in user.text
         await user.wait_until(lambda: user.simulator.comparison.run.end_ns == 16 * SECOND)
-        assert not user.simulator.comparison.run.history.cards
+        assert not user.simulator.comparison.run.history.tiles
         await user.press("c")
         assert user.text.count(" MODEL") == 1
     assert (session.timeline.digest(), len(session.branches)) == (digest, 1)
@@ -115,7 +115,7 @@ async def test_a_new_user_sees_the_hung_disk_in_both_models_within_ten_keys():
         await user.wait_until(user.simulator.comparison.update)
         await user.settle()
         for history, removed_s in (user.workspace.session.history, 77.4), (user.simulator.comparison.run.history, 7.9):
-            times_s = {card.kind: (card.time_ns - history.cards[0].time_ns) / SECOND for card in history.cards}
+            times_s = {tile.kind: (tile.time_ns - history.tiles[0].time_ns) / SECOND for tile in history.tiles}
             assert (times_s["fenced"], times_s["removed"]) == pytest.approx((71.0, removed_s), abs=0.1)
         await user.wait_until(lambda: "+77.4 s" in user.text and "+7.9 s" in user.text)
 
@@ -157,7 +157,7 @@ async def test_a_recording_opens_on_the_timeline_if_something_went_wrong(name, p
         assert ("the same fault" in user.text) == (page is Page.TIMELINE)
         if page is Page.TIMELINE:
             real, simulated = (
-                next(step.time_ns for step in history.cards if step.kind == "removed")
+                next(step.time_ns for step in history.tiles if step.kind == "removed")
                 for history in (session.history, run.history)
             )
             assert abs(real - (simulated - run.origin_ns)) < SECOND
@@ -170,7 +170,7 @@ async def test_why_shows_only_the_causes_and_keeps_them_while_stepping():
         view = user.simulator.views.timeline
         await user.wait_until(lambda: view.scene.explanation.rerun_progress is None)
         explanation = view.scene.explanation
-        kinds = [reason.card.kind for reason in explanation.reasons if reason.card]
+        kinds = [reason.tile.kind for reason in explanation.reasons if reason.tile]
         assert {"partition", "expected_votes"} < set(kinds)
         assert kinds[-1] == "write_lost"
         for stop in reversed(view.scene.list_stops()):
@@ -183,7 +183,7 @@ async def test_one_key_lists_the_steps_that_the_main_chain_omits():
     session = run_demo_session(5, 25)
     async with drive(TotemvizApp(session)) as user:
         await user.press("a")
-        steps = [session.history.describe(card) for card in session.history.cards]
+        steps = [session.history.describe(tile) for tile in session.history.tiles]
         assert all(step in user.text for step in steps)
         await user.press("a")
         assert not all(step in user.text for step in steps)
@@ -211,8 +211,8 @@ async def test_why_explains_the_current_step_even_if_others_share_its_instant():
                 await user.press("left")
             span_id = user.workspace.playback.step.spans[0].id
             await user.press("y")
-            card = next(card for card in session.history.cards if card.event_id == span_id)
-            assert f"“{session.history.describe(card)}”" in user.text
+            tile = next(tile for tile in session.history.tiles if tile.event_id == span_id)
+            assert f"“{session.history.describe(tile)}”" in user.text
 
 
 async def test_the_notice_about_the_zoom_stays_in_its_view():

@@ -18,9 +18,9 @@ from tests.tui.snapshots import TextSnapshot
 from tests.views.timeline.situations import CASES, HA, SITUATIONS, get_scene, get_text, get_tints, read_files, show
 from totemviz.events.state_table import get_row, load_table
 from totemviz.events.status import Part, State
-from totemviz.model.analysis.cards import MAX_MAIN_CARDS
 from totemviz.model.analysis.history import History
 from totemviz.model.analysis.packet_causes import find_last_event
+from totemviz.model.analysis.tiles import MAX_MAIN_TILES
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
@@ -59,20 +59,20 @@ def test_picture_without_color(snapshot):
 
 @pytest.mark.parametrize("situation", SITUATIONS)
 @pytest.mark.slow
-def test_every_size_keeps_the_ruler_and_has_no_overlapping_cards(situation):
+def test_every_size_keeps_the_ruler_and_has_no_overlapping_tiles(situation):
     for width, height in ((45, 12), (60, 16), (80, 9), (100, 26), (200, 60)):
         picture = draw_timeline(get_scene(situation), width, height)
         canvas = picture.canvas
         assert all(cell_len(canvas.get_text(y)) == width for y in range(height))
         assert any(mark in get_text(canvas) for mark in "╵┬▲"), (width, height)
         assert {hotspot.term for hotspot in canvas.hotspots if not hotspot.tooltip} <= GLOSSARY.keys()
-        cards = [
+        tiles = [
             target.region
             for target in picture.canvas.hotspots
             if target.time_ns is not None and target.region.width > 2
         ]
-        assert all(card.right <= width for card in cards)
-        assert not any(one.overlaps(other) for one, other in pairwise(cards))
+        assert all(tile.right <= width for tile in tiles)
+        assert not any(one.overlaps(other) for one, other in pairwise(tiles))
 
 
 @pytest.mark.parametrize("size", [(1, 1), (12, 3), (20, 2), (300, 1)])
@@ -167,11 +167,11 @@ def test_a_simulation_fills_a_tall_screen(situation):
 def test_a_lesson_gives_the_steps_so_far_most_of_the_axis():
     scene = replace(show(run_demo(1, 13, HostModel.ARTICLE), can_grow=True), in_lesson=True)
     axis = fit_axis_to_incident(scene, 100)
-    first, *_, last = scene.runs[0].history.cards
+    first, *_, last = scene.runs[0].history.tiles
     assert axis.to_column(last.time_ns) - axis.to_column(first.time_ns) > 40
 
 
-def list_card_hotspots(canvas):
+def list_tile_hotspots(canvas):
     return [hotspot for hotspot in canvas.hotspots if hotspot.region.height > 1]
 
 
@@ -179,34 +179,34 @@ def list_card_hotspots(canvas):
 @pytest.mark.slow
 def test_the_dominoes_of_the_article_are_one_row_above_the_measured_chain(size):
     article = run_demo(1, 90, HostModel.ARTICLE)
-    hotspots = list_card_hotspots(draw_timeline(show(run_demo(1), article, at_s=90), *size).canvas)
+    hotspots = list_tile_hotspots(draw_timeline(show(run_demo(1), article, at_s=90), *size).canvas)
     top = min(hotspot.region.y for hotspot in hotspots)
     upper = [hotspot.tooltip for hotspot in hotspots if hotspot.region.y == top]
-    for card, tooltip in zip(article.cards[:7], upper[:7], strict=True):
-        assert tooltip.startswith(article.describe(card))
-    assert hotspots[len(upper)].event_id == run_demo(1).cards[0].event_id
+    for tile, tooltip in zip(article.tiles[:7], upper[:7], strict=True):
+        assert tooltip.startswith(article.describe(tile))
+    assert hotspots[len(upper)].event_id == run_demo(1).tiles[0].event_id
 
 
 @pytest.mark.slow
-def test_the_card_at_the_cursor_is_always_drawn():
+def test_the_tile_at_the_cursor_is_always_drawn():
     whole = show(run_demo(5))
-    cards = whole.runs[0].history.cards
-    assert len(cards) > MAX_MAIN_CARDS
-    for card, size in product(cards, (PHONE, (300, 40))):
-        scene = replace(whole, cursor_ns=card.time_ns, cursor_event_id=card.event_id)
-        event_ids = [hotspot.event_id for hotspot in list_card_hotspots(draw_timeline(scene, *size).canvas)]
-        assert card.event_id in event_ids
-        assert len(event_ids) <= MAX_MAIN_CARDS
+    tiles = whole.runs[0].history.tiles
+    assert len(tiles) > MAX_MAIN_TILES
+    for tile, size in product(tiles, (PHONE, (300, 40))):
+        scene = replace(whole, cursor_ns=tile.time_ns, cursor_event_id=tile.event_id)
+        event_ids = [hotspot.event_id for hotspot in list_tile_hotspots(draw_timeline(scene, *size).canvas)]
+        assert tile.event_id in event_ids
+        assert len(event_ids) <= MAX_MAIN_TILES
 
 
 @pytest.mark.slow
-def test_every_log_case_is_drawn_with_its_cards():
+def test_every_log_case_is_drawn_with_its_tiles():
     cases = sorted(CASES.glob("log-*.txt"))
     assert cases
     for case in cases:
         history = read_files([case])
         canvas = draw_timeline(show(history, at_s=0), *SMALL).canvas
-        assert bool(history.cards) == bool(list_card_hotspots(canvas)), case.name
+        assert bool(history.tiles) == bool(list_tile_hotspots(canvas)), case.name
 
 
 def test_without_shades_a_label_leaves_no_gap_in_its_bar():

@@ -22,12 +22,12 @@ _GENERAL_WORDS = {"name": "guest", "peers": "a node"}
 
 
 def name_domino(domino: Domino, target: str) -> list[str]:
-    """Return the two lines of a domino, such as `pmxcfs` and `blocked`. They are those of its state's card.
+    """Return the two lines of a domino, such as `pmxcfs` and `blocked`. They are those of its state's tile.
 
     `target` is the label of the node that the fault strikes, or "". It isn't repeated in front of that node's parts.
     """
     part, _, condition = domino.state.value.replace("_", " ").rpartition(" ")
-    subject, verb = get_row(domino.state).card or (part or "{who}", condition)
+    subject, verb = get_row(domino.state).tile or (part or "{who}", condition)
     who = domino.nodes or target or "nodes"
     fill_line = partial(fill, is_plural=" " in who or who == "nodes")
     values = _GENERAL_WORDS | {"who": who}

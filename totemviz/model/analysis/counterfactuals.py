@@ -32,7 +32,7 @@ class ActionEffect(NamedTuple):
 
 @dataclass(frozen=True)
 class Problem:
-    """A `span` from a run's `history`, as of the virtual time `now_ns`. The span's state must have a card."""
+    """A `span` from a run's `history`, as of the virtual time `now_ns`. The span's state must have a tile."""
 
     history: History
     span: Span
@@ -87,5 +87,5 @@ class Problem:
 
     @property
     def _label(self) -> str:
-        wording = " ".join(self.span.row.card or ())
+        wording = " ".join(self.span.row.tile or ())
         return fill_wording(wording, [self.span], self.history.format_nodes, self.now_ns, duration="")

@@ -1,4 +1,4 @@
-"""The index of a whole timeline, with its spans, its cards, and its time series."""
+"""The index of a whole timeline, with its spans, its tiles, and its time series."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from totemviz.events.incremental_index import IncrementalIndex
 from totemviz.events.status import Status
 from totemviz.events.timeline import Timeline
 from totemviz.formatting import join_with_and
-from totemviz.model.analysis.cards import Card, Incident, list_incidents
 from totemviz.model.analysis.measurements import MEASURED_EVENTS
 from totemviz.model.analysis.plot_series import PlotSeries
+from totemviz.model.analysis.tiles import Incident, Tile, list_incidents
 from totemviz.model.state.spans import SpanLog
 from totemviz.protocols.totem.effects import Log
 
 MAX_NODES_WIDTH = 10
-"""On a card, several nodes whose labels need more characters than this are only counted."""
+"""On a tile, several nodes whose labels need more characters than this are only counted."""
 
 _INDEXED_EVENTS = frozenset({Status, ev.Intervened, ev.NodeAdded, Log})
 
@@ -91,7 +91,7 @@ class History(IncrementalIndex):
 
     @property
     def incidents(self) -> list[Incident]:
-        """The incidents so far, oldest first. They and their cards are replaced whenever a state changes."""
+        """The incidents so far, oldest first. They and their tiles are replaced whenever a state changes."""
         version = (self.spans.event_id, len(self.spans.list_problems(self.end_ns)))
         if version != self._incidents_version:
             self._incidents = list_incidents(self.spans, self.end_ns)
@@ -99,14 +99,14 @@ class History(IncrementalIndex):
         return self._incidents
 
     @property
-    def cards(self) -> list[Card]:
-        """The cards of all incidents."""
-        return [card for incident in self.incidents for card in incident.cards]
+    def tiles(self) -> list[Tile]:
+        """The tiles of all incidents."""
+        return [tile for incident in self.incidents for tile in incident.tiles]
 
     @property
     def has_problem(self) -> bool:
         """Whether the run has had a fault or a warning so far. An injected fault alone isn't one."""
-        return any(card.is_problem for card in self.cards)
+        return any(tile.is_problem for tile in self.tiles)
 
     def find_incident(self, time_ns: int) -> Incident:
         """Return the last incident that had begun by `time_ns`.
@@ -117,9 +117,9 @@ class History(IncrementalIndex):
         begun = [incident for incident in incidents[1:] if incident.start_ns <= time_ns]
         return begun[-1] if begun else incidents[0]
 
-    def describe(self, card: Card) -> str:
-        """Return the words of a card in one line, such as `C disk hangs`."""
-        return " ".join(card.describe(self.abbreviate_nodes, self.end_ns))
+    def describe(self, tile: Tile) -> str:
+        """Return the words of a tile in one line, such as `C disk hangs`."""
+        return " ".join(tile.describe(self.abbreviate_nodes, self.end_ns))
 
     def format_nodes(self, nodeids: Collection[int]) -> str:
         """Format node IDs for a sentence, as in `A, B and C`."""

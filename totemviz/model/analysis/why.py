@@ -16,10 +16,10 @@ from totemviz.events.actions import ActionTopic, get_action_row
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.formatting import format_duration
-from totemviz.model.analysis.cards import Card, Edge, list_outcomes, locate, measure_spread_ns, skip_transition
 from totemviz.model.analysis.counterfactuals import ActionEffect
 from totemviz.model.analysis.history import History
 from totemviz.model.analysis.packet_causes import trace_causes
+from totemviz.model.analysis.tiles import Edge, Tile, list_outcomes, locate, measure_spread_ns, skip_transition
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.event_text import describe_event, is_milestone
@@ -98,14 +98,14 @@ class Reason(NamedTuple):
         text: What happened, as a sentence.
         event: The event at which it happened, or None for a remark about the previous line.
         meaning: A sentence that teaches why this matters, or "".
-        card: The card that shows it, or None.
+        tile: The tile that shows it, or None.
         spread_ns: The delay until the last node was affected, or 0.
     """
 
     text: str
     event: ev.Event | None = None
     meaning: str = ""
-    card: Card | None = None
+    tile: Tile | None = None
     spread_ns: int = 0
 
 
@@ -122,7 +122,7 @@ def choose_topic(
     """
     if step is not None and step.spans:
         first, *others = (history.spans[span.id] for span in step.spans)
-        is_recovery = step.kind is StepKind.ENDS and first.row.end_card is not None
+        is_recovery = step.kind is StepKind.ENDS and first.row.end_tile is not None
         return Change(first, Edge.END if is_recovery else Edge.START, tuple(others))
     event: ev.Event = history.timeline[cursor_id]
     own = find_topic(history, event)
@@ -131,13 +131,13 @@ def choose_topic(
     is_at_outcome = step is not None and step.kind is StepKind.OUTCOME
     if (step is not None or cursor_id == picked_id or is_at_change or is_direct_effect) and not is_at_outcome:
         return own
-    cards = [card for card in history.find_incident(now_ns).cards if card.time_ns <= now_ns]
-    return _find_result(history, cards, event, now_ns)
+    tiles = [tile for tile in history.find_incident(now_ns).tiles if tile.time_ns <= now_ns]
+    return _find_result(history, tiles, event, now_ns)
 
 
 def find_topic(history: History, event: ev.Event) -> Topic:
     """Return the change of a state that an event stands for, such as `fenced` for `NodeFenced`, or else the event."""
-    changes = [Change(span, card.edge) for card in history.cards for span in card.spans]
+    changes = [Change(span, tile.edge) for tile in history.tiles for span in tile.spans]
     if type(event.body) in _SYMPTOMS:
         return next((change for change in reversed(changes) if _is_symptom_of(change, event)), event)
     simultaneous = [change for change in changes if 0 <= event.time_ns - change.time_ns <= SAME_MOMENT_NS]
@@ -176,7 +176,7 @@ def _find_action_time_ns(timeline: Timeline, event: ev.Event) -> float:
     return root.time_ns if isinstance(root.body, ev.Intervened) else float("-inf")
 
 
-def _find_result(history: History, cards: list[Card], current: ev.Event, now_ns: int) -> Topic:
+def _find_result(history: History, tiles: list[Tile], current: ev.Event, now_ns: int) -> Topic:
     """Return the incident's outcome, or a pending reset if that is worse.
 
     If the incident was over before the latest action, return that action's result.
@@ -184,17 +184,17 @@ def _find_result(history: History, cards: list[Card], current: ev.Event, now_ns:
     begun = [span for span in history.spans if span.id <= current.id and span.is_notable(now_ns)]
     ongoing = [span for span in begun if not span.has_ended(now_ns)]
     actions = [span for span in begun if span.state is State.ACTION]
-    if actions and not ongoing and all(card.last_ns < actions[-1].start_ns for card in cards):
+    if actions and not ongoing and all(tile.last_ns < actions[-1].start_ns for tile in tiles):
         return _find_reply(history.timeline, actions[-1], current)
-    if not cards:
+    if not tiles:
         return current
     countdowns = [span for span in ongoing if span.state is State.WATCHDOG_OVERDUE]
-    threats = [card for card in cards if card.is_problem and any(span in countdowns for span in card.spans)]
+    threats = [tile for tile in tiles if tile.is_problem and any(span in countdowns for span in tile.spans)]
     # The latest countdown can depend on every fault so far.
-    worst, *others = sorted([*threats[-1:], *list_outcomes(cards)], key=attrgetter("span.rank")) or cards[-1:]
-    writes = [card for card in others if card.span.status.part is Part.CLIENT]
+    worst, *others = sorted([*threats[-1:], *list_outcomes(tiles)], key=attrgetter("span.rank")) or tiles[-1:]
+    writes = [tile for tile in others if tile.span.status.part is Part.CLIENT]
     # If the outcome has directly affected the user's write, the write's explanation includes the outcome.
-    worst = next((card for card in writes if worst in card.causes), worst)
+    worst = next((tile for tile in writes if worst in tile.causes), worst)
     reached = [span for span in worst.spans if locate(span, worst.edge)[0] <= now_ns]
     span = max(reached, key=lambda span: span.get_duration_ns(now_ns))
     stakes = [other for other in ongoing if other.status.part in _PARTS_AT_STAKE]
@@ -263,15 +263,15 @@ def explain(
             reasons.append(Reason(f"No earlier cause is known. {phraser.fill(first.row.hint, group)}".strip()))
     if topic.edge is Edge.END:
         text = phraser.to_sentence(phraser.describe_end([topic.span]))
-        reasons.append(Reason(text, history.timeline[topic.event_id], card=find_card(history, topic)))
+        reasons.append(Reason(text, history.timeline[topic.event_id], tile=find_tile(history, topic)))
     return reasons
 
 
-def find_card(history: History, change: Change) -> Card | None:
-    """Return the card that shows a change, or None."""
-    for card in history.cards:
-        if card.edge is change.edge and any(span.id == change.span.id for span in card.spans):
-            return card
+def find_tile(history: History, change: Change) -> Tile | None:
+    """Return the tile that shows a change, or None."""
+    for tile in history.tiles:
+        if tile.edge is change.edge and any(span.id == change.span.id for span in tile.spans):
+            return tile
     return None
 
 
@@ -304,16 +304,16 @@ def _group_spans(spans: list[Span]) -> list[list[Span]]:
 def _describe_spans(history: History, cursor: Cursor, spans: list[Span], phraser: Phraser) -> Reason:
     first = spans[0]
     event = history.timeline[first.id]
-    card = find_card(history, Change(skip_transition(history.spans, first)))
+    tile = find_tile(history, Change(skip_transition(history.spans, first)))
     if first.state is State.ACTION:
-        return Reason(phraser.to_sentence(describe_event(event, cursor.state)), event, card=card)
-    if card is not None and card.span.state is first.state:  # Otherwise, the other nodes would seem to be unaffected.
-        spans = [*spans, *(span for span in card.spans if abs(span.start_ns - first.start_ns) < SAME_TIME_NS)]
+        return Reason(phraser.to_sentence(describe_event(event, cursor.state)), event, tile=tile)
+    if tile is not None and tile.span.state is first.state:  # Otherwise, the other nodes would seem to be unaffected.
+        spans = [*spans, *(span for span in tile.spans if abs(span.start_ns - first.start_ns) < SAME_TIME_NS)]
     mark = "≈ " if first.is_inferred else ""
     text = mark + phraser.to_sentence(phraser.describe(spans))
     if not first.has_ended(phraser.now_ns):
         text = f"{text} {phraser.describe_timer(spans)}".strip()
-    return Reason(text, event, first.row.meaning, card, measure_spread_ns(spans, Edge.START))
+    return Reason(text, event, first.row.meaning, tile, measure_spread_ns(spans, Edge.START))
 
 
 def _explain_event(cursor: Cursor, event: ev.Event) -> Iterator[Reason]:

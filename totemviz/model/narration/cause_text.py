@@ -68,7 +68,7 @@ def _describe_duration(actions: list[Span], periods: Sequence[Span]) -> str:
     Return "" unless all the faults began together and ended together.
     """
     action_ids = collect_roots(actions)
-    faults = [period for period in periods if action_ids.intersection(period.causes) and not period.row.card]
+    faults = [period for period in periods if action_ids.intersection(period.causes) and not period.row.tile]
     match [*{(fault.start_ns, fault.end_ns, fault.next_state) for fault in faults}]:
         case [(start_ns, int(end_ns), State.OK)]:
             return f" for {format_duration(end_ns - start_ns)}"

@@ -112,7 +112,7 @@ def _select_related(periods: Sequence[Span], worst: Sequence[Span]) -> list[Span
     A state is selected for all its nodes or guests, or for none, because a sentence about some would miscount them.
     """
     roots = collect_roots(worst)
-    effects = (period for period in periods if period.row.card and period.row.severity is Severity.FAULT)
+    effects = (period for period in periods if period.row.tile and period.row.severity is Severity.FAULT)
     return [effect for group in group_by_state(effects) if collect_roots(group) <= roots for effect in group]
 
 

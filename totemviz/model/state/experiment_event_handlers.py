@@ -50,7 +50,7 @@ def on_status(state: ClusterData, event: ev.Event, body: Status) -> None:
         return
     if state.experiment is not None:
         state.experiment = replace(state.experiment, is_brief=False)
-    elif event.id in state.spans and row.card and not row.after and event.time_ns > STARTUP_NS:
+    elif event.id in state.spans and row.tile and not row.after and event.time_ns > STARTUP_NS:
         state.experiment = _begin(state, event, is_brief=False)
         _schedule_check(state, state.experiment)
 

@@ -1,6 +1,6 @@
 """Spans, the periods in which a part of the cluster is in one state, and their causes.
 
-Lanes, cards, labels, the headline, explanations, and the outcome are all views of these spans. This module doesn't know
+Lanes, tiles, labels, the headline, explanations, and the outcome are all views of these spans. This module doesn't know
 whether the reports come from a simulation or a recording, and it takes all possible causes from `states.toml`.
 """
 
@@ -106,7 +106,7 @@ class Span(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def fact(self) -> tuple[object, ...]:
-        """A key for the fact that the span records. Only spans with equal keys can share a card or a line."""
+        """A key for the fact that the span records. Only spans with equal keys can share a tile or a line."""
         if self.intervention is not None:
             return self.intervention.action, repr(self.intervention.arguments)
         program = self.status.name if self.row.subject is StateSubject.PROGRAM else ""
@@ -229,7 +229,7 @@ class SpanLog:
         """Return whether a span has no cause, or only restates an action, as `isolated` restates a partition."""
         if not span.causes:
             return True
-        return not span.row.card and self._spans[span.causes[0]].state is State.ACTION
+        return not span.row.tile and self._spans[span.causes[0]].state is State.ACTION
 
     def find_matches(self, span: Span, patterns: StatePatterns, since_ns: int) -> list[Span]:
         """Return the spans that match `patterns` and didn't end before `since_ns`. Scopes are relative to `span`."""

@@ -1,6 +1,6 @@
 """Builds cascade steps, which lead from a fault through its effects.
 
-The cards of the Timeline view can't serve as steps, because later events can change a card or add nodes to it. A
+The tiles of the Timeline view can't serve as steps, because later events can change a tile or add nodes to it. A
 cascade step contains only the facts that are known when it occurs.
 
 Each change first joins a wave of the same change on other nodes (`waves`). A wave becomes a cascade step when it stops
@@ -162,13 +162,13 @@ class Cascade:
         return False
 
     def _read_start(self, previous: Span | None, span: Span, moment: Moment) -> None:
-        restates_cause = span.is_notable(moment.time_ns) and (not span.row.card or span.row.is_moment)
+        restates_cause = span.is_notable(moment.time_ns) and (not span.row.tile or span.row.is_moment)
         if restates_cause and self._attach_to_action(span, span.causes, moment):
             self._shown.add(span.id)
             self._repeats.filter(Step(moment, StepKind.BEGINS, (span,)))
             return
         is_root = all(self._spans[cause].state is State.ACTION for cause in span.causes)
-        if (span.row.card or span.row.matters_if_recurring or is_root) and not self._repeats.hides([span]):
+        if (span.row.tile or span.row.matters_if_recurring or is_root) and not self._repeats.hides([span]):
             self._join_wave(span, StepKind.BEGINS, previous)
 
     def _read_end(self, span: Span, moment: Moment) -> None:

@@ -74,7 +74,7 @@ class Focus:
         if step.kind is StepKind.RECURS:
             return can_show
         if action := span.intervention:
-            is_ordinary_use = get_action_row(action).card is None
+            is_ordinary_use = get_action_row(action).tile is None
             return not (is_ordinary_use and self.has_stages)
         match span.row.stage:
             case ProtocolStage.WRITE:

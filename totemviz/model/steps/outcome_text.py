@@ -67,8 +67,8 @@ class _Outcome:
         self._elapsed = format_seconds(phraser.now_ns - experiment.start_ns)
 
     def iter_sentences(self) -> Iterator[str]:
-        # A state without a card only restates the action, and a resent packet is routine.
-        effects = [period for period in self._new if period.is_outcome and period.row.card]
+        # A state without a tile only restates the action, and a resent packet is routine.
+        effects = [period for period in self._new if period.is_outcome and period.row.tile]
         effects = [period for period in effects if is_serious(period) or period.status.part is not Part.TOKEN]
         repaired = [period for period in self._old if self._is_repaired(period)]
         if any(map(is_serious, effects)) or (effects and not repaired):

@@ -10,7 +10,7 @@ from functools import partial
 from itertools import groupby, islice, pairwise
 from typing import NamedTuple
 
-from totemviz.events.actions import apply_to_nodes, describe_action_card, get_action_row
+from totemviz.events.actions import apply_to_nodes, describe_action_tile, get_action_row
 from totemviz.events.state_table import Severity
 from totemviz.events.status import State
 from totemviz.formatting import pluralize
@@ -87,7 +87,7 @@ def list_trail(
 
 def _has_entry(step: Step) -> bool:
     action = step.spans[0].intervention
-    return action is None or get_action_row(action).card is not None
+    return action is None or get_action_row(action).tile is not None
 
 
 def _is_alike(first: Span, second: Span) -> bool:
@@ -103,15 +103,15 @@ class _Change(NamedTuple):
     is_end: bool = False
 
     @property
-    def card(self) -> tuple[str, str] | None:
+    def tile(self) -> tuple[str, str] | None:
         row = self.spans[0].row
-        return row.end_card if self.is_end else row.card
+        return row.end_tile if self.is_end else row.tile
 
     @property
     def wording(self) -> str:
         row = self.spans[0].row
-        if self.card is not None:
-            return " ".join(self.card)
+        if self.tile is not None:
+            return " ".join(self.tile)
         return row.end_text if self.is_end else row.text
 
     @property
@@ -140,7 +140,7 @@ class _Trail:
         """Return the chain of the latest change while any problem is open. Its step might still be to come."""
         problems = self._spans.list_problems(self._now_ns)
         shown_id = step.moment.event_id if step else -1
-        unshown = [span for span in problems if span.row.card and span.id > shown_id]
+        unshown = [span for span in problems if span.row.tile and span.id > shown_id]
         if unshown and is_between_steps:
             return self._trace(_Change([max(unshown, key=lambda span: span.id)]))
         return self.trace_step(step) if problems else []
@@ -157,7 +157,7 @@ class _Trail:
         """Return the chain that led to the worst effect."""
         start_id = step.experiment.start_id if step.experiment else 0
         periods = list_periods(self._spans, self._now_ns)
-        effects = [period for period in periods if period.id >= start_id and period.row.card and period.is_outcome]
+        effects = [period for period in periods if period.id >= start_id and period.row.tile and period.is_outcome]
         worst = min(effects, key=lambda period: period.rank, default=None)
         if worst is None:
             return []
@@ -167,8 +167,8 @@ class _Trail:
         chain = [last]
         while cause := self._find_cause(chain[-1]):
             chain.append(cause)
-        # A state without a card only restates its cause.
-        shown = [each for each in reversed(chain) if each is last or each is chain[-1] or each.card]
+        # A state without a tile only restates its cause.
+        shown = [each for each in reversed(chain) if each is last or each is chain[-1] or each.tile]
         crumbs = [self._describe(shown[0], 0)]
         for cause, effect in pairwise(shown):
             if other := self._describe_other_root(cause, effect):
@@ -193,7 +193,7 @@ class _Trail:
         """Return the causes that recovered before `span` ended. Omit any recovery that the trail can't explain."""
         causes = (cause for cause in self._list_causes(span) if not span.is_triggered_by(cause))
         recovered = (cause for cause in causes if cause.has_recovered and (cause.end_id or 0) < (span.end_id or 0))
-        return [each for each in recovered if each.row.end_card or each.ended_by or self._list_recovered_causes(each)]
+        return [each for each in recovered if each.row.end_tile or each.ended_by or self._list_recovered_causes(each)]
 
     def _list_causes(self, span: Span) -> list[Span]:
         """Return the causes of a span, ending with the most direct one, which is usually the latest."""
@@ -235,11 +235,11 @@ class _Trail:
     def _describe_action(self, spans: Sequence[Span]) -> str:
         action = spans[0].intervention
         assert action is not None
-        if get_action_row(action).card is None:  # This is ordinary use, such as a write.
+        if get_action_row(action).tile is None:  # This is ordinary use, such as a write.
             return ""
         if spans[1:]:
             action = apply_to_nodes(action, sorted({span.node for span in spans}))
-        return " ".join(describe_action_card(action, self._name_nodes))
+        return " ".join(describe_action_tile(action, self._name_nodes))
 
     # Writes
 

@@ -1,4 +1,4 @@
-"""The parts of a report that describe incidents. They use the same cards and sentences as a simulation."""
+"""The parts of a report that describe incidents. They use the same tiles and sentences as a simulation."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import replace
 from totemviz.events.events import NodeAdded, RunStarted, StallEnded, TimeoutsChanged
 from totemviz.events.state_table import get_rank
 from totemviz.events.status import Part, State, Status
-from totemviz.model.analysis.cards import Card, Edge, Incident, list_incidents, list_outcomes, locate
+from totemviz.model.analysis.tiles import Edge, Incident, Tile, list_incidents, list_outcomes, locate
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.summary import summarize
 from totemviz.model.state.cluster import ClusterState
@@ -57,13 +57,13 @@ class RecordedIncidents:
     @property
     def first_problem_id(self) -> int:
         """The ID of the event with which the worst incident's first problem begins, or 0 if there is no problem."""
-        cards = self.ranked[0].cards if self.ranked else []
-        return min((card.event_id for card in cards if card.is_problem), default=0)
+        tiles = self.ranked[0].tiles if self.ranked else []
+        return min((tile.event_id for tile in tiles if tile.is_problem), default=0)
 
     def get_time_ns(self, incident: Incident) -> int:
         """Return the local time of the step with which an incident's summary opens."""
-        cards = [card for card in incident.cards if card.edge is Edge.START and card.span.is_outcome]
-        opening = min(cards, key=lambda card: card.span.rank, default=incident.cards[0])
+        tiles = [tile for tile in incident.tiles if tile.edge is Edge.START and tile.span.is_outcome]
+        opening = min(tiles, key=lambda tile: tile.span.rank, default=incident.tiles[0])
         return self._epoch_ns + opening.time_ns
 
     def covers(self, incident: Incident, local_ns: int) -> bool:
@@ -88,7 +88,7 @@ class RecordedIncidents:
         return f"At another time, {self._phraser.describe_fully(fences)}." if fences else ""
 
     def _describe_start(self, incident: Incident) -> str:
-        first = min(incident.cards, key=lambda card: card.time_ns).span
+        first = min(incident.tiles, key=lambda tile: tile.time_ns).span
         start_ns = self._epoch_ns + first.start_ns
         subject = "The worst incident" if len(self.ranked) > 1 else "The events"
         if first.state is State.RESTARTED and not first.is_inferred and first.end_ns is not None:
@@ -98,7 +98,7 @@ class RecordedIncidents:
 
     def summarize(self, incident: Incident) -> str:
         """Return the worst thing that happened, its cause, and any problem that the same host had just logged."""
-        worst = _find_worst_card(incident)
+        worst = _find_worst_tile(incident)
         periods = self._drop_brief_periods(self._list_periods(incident), worst)
         if worst.span.state is State.PMXCFS_BLOCKED:  # It matters more that the other nodes have to wait.
             stalls = (period for period in periods if period.state is State.PMXCFS_SYNCING and period.status.peers)
@@ -121,43 +121,43 @@ class RecordedIncidents:
 
     def build_steps_section(self, incident: Incident) -> ReportSection:
         """List the steps of an incident with their times, their likely causes, and their log lines."""
-        cards = _select_steps(incident)
-        arrows = incident.list_arrows(cards)
-        day = format_day(self._epoch_ns + cards[0].time_ns)
+        tiles = _select_steps(incident)
+        arrows = incident.list_arrows(tiles)
+        day = format_day(self._epoch_ns + tiles[0].time_ns)
         items = []
-        for card in cards:
-            text = self._phraser.to_sentence(self._describe(card) + self._describe_repeats(card, day))
-            causes = sorted(cause.number for cause, effect in arrows if effect is card)
+        for tile in tiles:
+            text = self._phraser.to_sentence(self._describe(tile) + self._describe_repeats(tile, day))
+            causes = sorted(cause.number for cause, effect in arrows if effect is tile)
             if causes:
                 text += f" ← {', '.join(map(str, causes))}"
-            mark = "≈" if self._recording.timeline[card.event_id].inferred else " "
+            mark = "≈" if self._recording.timeline[tile.event_id].inferred else " "
             # A node that is cut off can notice that, and lose quorum, just before the other nodes log its removal.
-            time_ns = min([card.time_ns, *(effect.time_ns for cause, effect in arrows if cause is card)])
-            prefix = f"{card.number:2}  {format_time(self._epoch_ns + time_ns, day)} {mark}"
-            items.append(ReportItem(text, prefix, tuple(map(quote_line, self._find_lines(card)[:1]))))
+            time_ns = min([tile.time_ns, *(effect.time_ns for cause, effect in arrows if cause is tile)])
+            prefix = f"{tile.number:2}  {format_time(self._epoch_ns + time_ns, day)} {mark}"
+            items.append(ReportItem(text, prefix, tuple(map(quote_line, self._find_lines(tile)[:1]))))
         title = f"What happened on {day}" if day else "What happened"
         return ReportSection(f"{title} (≈ inferred, ← likely cause)", tuple(items))
 
     def list_explained_lines(self, incident: Incident) -> list[LogLine]:
         """Return the log lines whose meaning the steps already give."""
-        cards = (card for card in _select_steps(incident) if not card.span.row.is_vague)
-        return [line for card in cards for line in self._find_lines(card)]
+        tiles = (tile for tile in _select_steps(incident) if not tile.span.row.is_vague)
+        return [line for tile in tiles for line in self._find_lines(tile)]
 
     def build_hints_section(self, incident: Incident) -> ReportSection:
         """Return the "What to check next" section, with hints about the worst step's root causes and any stall."""
-        worst = _find_worst_card(incident)
+        worst = _find_worst_tile(incident)
         firsts = [*_list_earlier_host_problems(incident), *(_list_roots(incident) or [worst])]
         if firsts[-1].span.state is State.TOKEN_TIMEOUT:  # The next step might show which node was missing.
             firsts.append(worst)
-        isolated = {card.span.node for card in firsts if card.span.state is State.ISOLATED}
+        isolated = {tile.span.node for tile in firsts if tile.span.state is State.ISOLATED}
         # The log of an isolated node has already shown why it was silent.
-        firsts = [card for card in firsts if not (card.span.state is State.SILENT and card.span.node in isolated)]
+        firsts = [tile for tile in firsts if not (tile.span.state is State.SILENT and tile.span.node in isolated)]
         hints: dict[str, str] = {}
-        for card in _select_steps(incident):
-            hint = card.span.row.hint
-            is_stall = card.span.state is State.PMXCFS_SYNCING  # Its known cause might be only a harmless restart.
-            if hint and (card in firsts or is_stall):
-                hints.setdefault(hint, f"Step {card.number}: {self._phraser.fill(hint, card.spans)}")
+        for tile in _select_steps(incident):
+            hint = tile.span.row.hint
+            is_stall = tile.span.state is State.PMXCFS_SYNCING  # Its known cause might be only a harmless restart.
+            if hint and (tile in firsts or is_stall):
+                hints.setdefault(hint, f"Step {tile.number}: {self._phraser.fill(hint, tile.spans)}")
         return make_bullet_section("What to check next", list(hints.values())[:_MAX_HINTS], "hints")
 
     def build_guests_section(self, incident: Incident) -> ReportSection:
@@ -178,10 +178,10 @@ class RecordedIncidents:
         return make_bullet_section(f"Other incidents{scope}", texts, "other_incidents")
 
     def _list_periods(self, incident: Incident) -> list[Span]:
-        span_ids = {span.id for card in incident.cards for span in card.spans}
+        span_ids = {span.id for tile in incident.tiles for span in tile.spans}
         return [period for period in self._periods if period.id in span_ids]
 
-    def _drop_brief_periods(self, periods: list[Span], worst: Card) -> list[Span]:
+    def _drop_brief_periods(self, periods: list[Span], worst: Tile) -> list[Span]:
         """Omit brief periods that duplicate a longer period, or that follow the worst step and are less serious.
 
         Such periods occur, for example, when nodes rejoin one at a time.
@@ -196,21 +196,21 @@ class RecordedIncidents:
 
         return list(filter(matters, periods))
 
-    def _describe(self, card: Card) -> str:
-        if card.edge is Edge.END:
-            return self._phraser.describe_end(card.spans)
-        if card.span.status.has_unknown_start:  # Otherwise, the step before it would look like its cause.
-            return self._phraser.describe(card.spans, "already the case at this time")
-        return self._phraser.describe(card.spans)
+    def _describe(self, tile: Tile) -> str:
+        if tile.edge is Edge.END:
+            return self._phraser.describe_end(tile.spans)
+        if tile.span.status.has_unknown_start:  # Otherwise, the step before it would look like its cause.
+            return self._phraser.describe(tile.spans, "already the case at this time")
+        return self._phraser.describe(tile.spans)
 
-    def _describe_repeats(self, card: Card, day: str) -> str:
-        last = format_time(self._epoch_ns + card.last_ns, day)
-        if card.count > 1:
-            return f" ({card.count} times, until {last})"
-        return f" (the last one at {last})" if card.last_ns - card.time_ns >= SECOND else ""
+    def _describe_repeats(self, tile: Tile, day: str) -> str:
+        last = format_time(self._epoch_ns + tile.last_ns, day)
+        if tile.count > 1:
+            return f" ({tile.count} times, until {last})"
+        return f" (the last one at {last})" if tile.last_ns - tile.time_ns >= SECOND else ""
 
-    def _find_lines(self, card: Card) -> list[LogLine]:
-        lines = (self._recording.lines.get(locate(span, card.edge)[1]) for span in card.spans)
+    def _find_lines(self, tile: Tile) -> list[LogLine]:
+        lines = (self._recording.lines.get(locate(span, tile.edge)[1]) for span in tile.spans)
         return [line for line in lines if line is not None]
 
 
@@ -219,18 +219,18 @@ def is_minor(incident: Incident) -> bool:
 
     The log lines of such an incident are more informative than its steps.
     """
-    return all(card.span.row.is_vague for card in incident.cards)
+    return all(tile.span.row.is_vague for tile in incident.tiles)
 
 
-def _find_worst_card(incident: Incident) -> Card:
-    return (list_outcomes(incident.cards) or incident.cards)[0]
+def _find_worst_tile(incident: Incident) -> Tile:
+    return (list_outcomes(incident.tiles) or incident.tiles)[0]
 
 
-def _list_roots(incident: Incident) -> list[Card]:
+def _list_roots(incident: Incident) -> list[Tile]:
     """Return the root causes of the worst step, and of the same step on other nodes."""
-    kind = _find_worst_card(incident).kind
-    roots = {root for card in incident.cards if card.kind == kind for root in card.roots}
-    return sorted(roots, key=lambda card: card.number)
+    kind = _find_worst_tile(incident).kind
+    roots = {root for tile in incident.tiles if tile.kind == kind for root in tile.roots}
+    return sorted(roots, key=lambda tile: tile.number)
 
 
 def _rank_incident(incident: Incident) -> tuple[int, int]:
@@ -238,7 +238,7 @@ def _rank_incident(incident: Incident) -> tuple[int, int]:
 
     If a node left the membership on request, the incident ranks the same as a stopped corosync.
     """
-    worst = _find_worst_card(incident)
+    worst = _find_worst_tile(incident)
     is_requested = worst.span.state in _RESULTS_OF_STOPPING and any(
         root.span.state in _REQUESTS for root in worst.roots
     )
@@ -246,24 +246,24 @@ def _rank_incident(incident: Incident) -> tuple[int, int]:
     return rank, -incident.start_ns
 
 
-def _list_earlier_host_problems(incident: Incident) -> list[Card]:
+def _list_earlier_host_problems(incident: Incident) -> list[Tile]:
     """Return the problems that the affected hosts logged before the worst step. They never have an arrow."""
-    worst = _find_worst_card(incident)
+    worst = _find_worst_tile(incident)
     if worst.span.state is State.HOST_PROBLEM:
         return []
     nodes = {span.node for span in worst.spans}
-    problems = (card for card in incident.cards[: worst.number] if card.span.state is State.HOST_PROBLEM)
-    return [card for card in problems if any(span.node in nodes for span in card.spans)][:_MAX_HOST_PROBLEMS]
+    problems = (tile for tile in incident.tiles[: worst.number] if tile.span.state is State.HOST_PROBLEM)
+    return [tile for tile in problems if any(span.node in nodes for span in tile.spans)][:_MAX_HOST_PROBLEMS]
 
 
-def _list_unrelated_problems(incident: Incident) -> list[Card]:
+def _list_unrelated_problems(incident: Incident) -> list[Tile]:
     """Return the problems that have no known cause and are unrelated to the worst step."""
-    worst = _find_worst_card(incident)
-    uncaused = (card for card in incident.cards if card.is_problem and not card.causes)
+    worst = _find_worst_tile(incident)
+    uncaused = (tile for tile in incident.tiles if tile.is_problem and not tile.causes)
     roots = _list_roots(incident)
-    return [card for card in uncaused if card.span.state is not worst.span.state and card not in roots]
+    return [tile for tile in uncaused if tile.span.state is not worst.span.state and tile not in roots]
 
 
-def _select_steps(incident: Incident) -> list[Card]:
-    cards = {*incident.main_chain(MAX_STEPS), *_list_earlier_host_problems(incident)}
-    return sorted(cards, key=lambda card: card.number)
+def _select_steps(incident: Incident) -> list[Tile]:
+    tiles = {*incident.main_chain(MAX_STEPS), *_list_earlier_host_problems(incident)}
+    return sorted(tiles, key=lambda tile: tile.number)

@@ -231,8 +231,8 @@ def _open_on_timeline_if_troubled(session: Session) -> None:
     is_indexed = history.update(session.now_ns, MAX_EVENTS_BEFORE_OPENING)
     if not is_indexed or history.has_problem or session.cursor.state.is_from_logs:
         session.panel = Page.TIMELINE
-        if history.cards and session.cursor.position == 0:
-            session.cursor.move_to(history.cards[0].event_id)
+        if history.tiles and session.cursor.position == 0:
+            session.cursor.move_to(history.tiles[0].event_id)
 
 
 def _split_paths(text: str) -> list[str]:

@@ -8,7 +8,7 @@ from textual import events, work
 from textual.geometry import Offset
 from textual.reactive import var
 
-from totemviz.model.analysis.why import Change, Topic, choose_topic, explain, find_card
+from totemviz.model.analysis.why import Change, Topic, choose_topic, explain, find_tile
 from totemviz.model.steps.focus import get_focus
 from totemviz.model.steps.layers import CASCADE_LAYERS
 from totemviz.model.steps.step import Step
@@ -165,8 +165,8 @@ class TimelineView(CanvasWidget, Navigable):
         self._viewport.reset()
         self._topic = topic
         self._scrolled_rows = 0
-        card = find_card(history, topic) if isinstance(topic, Change) else None
-        title = "Causes of one event" if card is None else f"Causes of “{history.describe(card)}”"
+        tile = find_tile(history, topic) if isinstance(topic, Change) else None
+        title = "Causes of one event" if tile is None else f"Causes of “{history.describe(tile)}”"
         self._explanation = Explanation(title, explain(history, session.cursor, topic, now_ns=context.now_ns))
         if isinstance(session, Simulation):
             self._rerun(session, topic)
@@ -233,7 +233,7 @@ class TimelineView(CanvasWidget, Navigable):
         steps = [*filter(focus.stops_at, cascade.steps)] or cascade.steps
         return {Stop(*step.moment): step for step in steps}
 
-    def _seek_to_card(self, context: RenderContext, time_ns: int, event_id: int) -> None:
+    def _seek_to_tile(self, context: RenderContext, time_ns: int, event_id: int) -> None:
         """Request a move to the step that shows an event, or to the event itself if there is no such step."""
         steps = (step for step in self._index_steps(context).values() if step.is_about(event_id))
         if step := next(steps, None):
@@ -298,7 +298,7 @@ class TimelineView(CanvasWidget, Navigable):
     def on_mouse_down(self, event: events.MouseDown) -> None:
         target = next((hotspot for hotspot in self.find_hotspots(event) if hotspot.tooltip), None)
         if target is not None and target.time_ns is not None and self.render_context is not None:
-            self._seek_to_card(self.render_context, target.time_ns, target.event_id)
+            self._seek_to_tile(self.render_context, target.time_ns, target.event_id)
         elif (time_ns := self._find_time_ns(event.offset)) is not None:
             self._seek(time_ns)
 

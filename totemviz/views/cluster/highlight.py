@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
 
-from totemviz.events.actions import describe_action_card
+from totemviz.events.actions import describe_action_tile
 from totemviz.events.status import Part
 from totemviz.model.narration.formatting import format_guest, format_nodes
 from totemviz.model.narration.status_text import fill_wording, list_labels
@@ -107,10 +107,10 @@ def _choose_label(scene: ClusterScene, span: Span, shown: Label) -> Label:
     """Return the label for a span. `shown` is the label that would otherwise appear in the same position."""
     name_nodes = partial(format_nodes, scene.state)
     if span.intervention is not None:
-        lines = describe_action_card(span.intervention, name_nodes)
+        lines = describe_action_tile(span.intervention, name_nodes)
         return create_label("action", Tone.DATA, " ".join(lines), lines[-1])
     if span.has_recovered:
-        wording = span.row.end_card[1] if span.row.end_card else span.row.end_label
+        wording = span.row.end_tile[1] if span.row.end_tile else span.row.end_label
         label = create_label("recovered", Tone.SUCCESS, fill_wording(wording, [span], name_nodes, scene.now_ns), "OK")
     elif shown.kind == span.state and span.status.part is Part.GUEST:  # The existing label lists all affected guests.
         return shown

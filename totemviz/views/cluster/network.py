@@ -35,7 +35,7 @@ def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
             text = node.link.fit(layout.plan.width - 2)
             x = layout.find_middle(node.nodeid) - cell_len(text) // 2
             if y > layout.plan.top:  # Erase the token's label first.
-                canvas.fill(Region(layout.columns[node.nodeid], y, layout.plan.width, 1), Tone.CARD)
+                canvas.fill(Region(layout.columns[node.nodeid], y, layout.plan.width, 1), Tone.BOX)
             canvas.put(x - 1, y, f" {text} ", node.link.tone, bold=True)
             canvas.hotspots.append(node.link.create_hotspot(Region(x, y, cell_len(text), 1)))
 

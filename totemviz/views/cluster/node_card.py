@@ -27,7 +27,7 @@ def draw_card(
     frame = Region(x, plan.top, plan.width, plan.bottom - plan.top)
     card = Card(canvas, scene, node, frame, plan.card_rows, has_neighbors=not plan.is_alone)
     canvas.hotspots.append(Hotspot(frame, nodeid=node.nodeid))
-    canvas.shade(*frame, Tone.CARD)
+    canvas.shade(*frame, Tone.BOX)
     if canvas.flat:
         for y in frame.line_range:
             left, middle, right = "┌─┐" if y == frame.y else "└─┘" if y == frame.bottom - 1 else "│ │"

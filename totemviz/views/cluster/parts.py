@@ -144,7 +144,7 @@ class Card:
         """Return the background of a layer whose status is `state`."""
         if state.tone in (Tone.PROBLEM, Tone.MEMBERSHIP) or state.solid or state.kind == "client_waits":
             return Blend(Tone.PAGE, state.tone, TINT)
-        return Tone.CARD if self.node.is_offline else Tone.BLOCK
+        return Tone.BOX if self.node.is_offline else Tone.BLOCK
 
     def fill(self, state: Label) -> None:
         """Give all lines of the row the background of a layer whose status is `state`."""

@@ -60,7 +60,7 @@ def draw_stage_panel(canvas: Canvas, scene: ClusterScene, region: Region) -> Non
     """Draw the panel for the scene's `active_ring` in a region that has one of the `ring_layout.PANEL_HEIGHTS`."""
     assert scene.active_ring is not None
     contents = _describe(scene, scene.active_ring)
-    canvas.fill(region, Tone.CARD)
+    canvas.fill(region, Tone.BOX)
     _draw_header(canvas, contents, region)
     stage_height, padding = divmod(region.height - _HEADER_HEIGHT, len(contents.stages))
     for index in range(len(contents.stages)):

@@ -107,7 +107,7 @@ class ChainPanel:
     def _draw_title(self, area: Region) -> None:
         canvas = self._canvas
         model = self._chain.model.value
-        canvas.fill(area, Tone.CARD)
+        canvas.fill(area, Tone.BOX)
         canvas.fill(Region(area.x, area.y, area.width, 1), Tone.BLOCK)
         name = f"{model.upper()} MODEL"
         if self._is_marked:

@@ -20,7 +20,7 @@ from totemviz.views.drawing.theme import Theme
 class Tone(StrEnum):
     """The role of a color in a drawing, which a `Palette` turns into an actual color.
 
-    `PAGE`, `CARD`, and `BLOCK` are the backgrounds of the screen, of a box on it, and of a part of that box. `HEAD`,
+    `PAGE`, `BOX`, and `BLOCK` are the backgrounds of the screen, of a box on it, and of a part of that box. `HEAD`,
     `TEXT`, `DIM`, and `FAINT` are text colors, from the strongest to the weakest. `LINE` is for lines and is too faint
     for text, and `INK` is for text on a colored background. By default, `TOKEN` is amber, `DATA` (writes and messages)
     is blue, `PROBLEM` is red, `SUCCESS` is green, and `MEMBERSHIP` (a membership change) is violet. The `SENDER` tones
@@ -28,7 +28,7 @@ class Tone(StrEnum):
     """
 
     PAGE = "page"
-    CARD = "card"
+    BOX = "box"
     BLOCK = "block"
     HEAD = "head"
     TEXT = "text"

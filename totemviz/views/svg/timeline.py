@@ -11,7 +11,7 @@ from totemviz.views.drawing.palette import Palette
 from totemviz.views.svg.renderer import Frame, render_svg
 from totemviz.views.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.views.timeline.scene_renderer import draw_timeline
-from totemviz.views.timeline.time_axis import TimeAxis, list_card_times
+from totemviz.views.timeline.time_axis import TimeAxis, list_tile_times
 
 if TYPE_CHECKING:
     from totemviz.session.comparison_runs import ComparisonRun
@@ -30,7 +30,7 @@ def build_incident_scene(
     runs = [DisplayedRun(history)]
     if comparison is not None:
         runs.append(DisplayedRun(comparison.history, comparison.offset_ns, comparison.label))
-    ends_ns = list_card_times(TimelineScene(tuple(runs), start_ns))
+    ends_ns = list_tile_times(TimelineScene(tuple(runs), start_ns))
     return TimelineScene(tuple(runs), max(ends_ns, default=history.end_ns))
 
 

@@ -1,4 +1,4 @@
-"""The drawing of the lines that lead from each card to its time, and down to its lane."""
+"""The drawing of the lines that lead from each tile to its time, and down to its lane."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from totemviz.views.timeline.run_canvas import RunCanvas, tint
 
 
 class Connector(NamedTuple):
-    """A line that leads from the card of an incident's step down to its time on the axis. See `draw_connectors`.
+    """A line that leads from the tile of an incident's step down to its time on the axis. See `draw_connectors`.
 
     Attributes:
-        card_x: The canvas column at which the line leaves the bottom of the card.
+        tile_x: The canvas column at which the line leaves the bottom of the tile.
         time_x: The canvas column of the step's time, down which the line continues.
         badge_y: The canvas row in which the step's number is drawn, where the line ends.
         tone: The color of the line.
     """
 
-    card_x: int
+    tile_x: int
     time_x: int
     badge_y: int
     tone: Tone
@@ -42,13 +42,13 @@ _SIDES = {(0, 1): (_Side.DOWN, _Side.UP), (1, 0): (_Side.RIGHT, _Side.LEFT), (-1
 
 
 def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[Connector]) -> None:
-    """Draw the lines that connect the card of each step of an incident to the step's number in the rows below.
+    """Draw the lines that connect the tile of each step of an incident to the step's number in the rows below.
 
     A line that would run into the line to another time is left out, because neither could be followed.
 
     Args:
         surface: The drawing area of the run.
-        top: The canvas row just below the cards.
+        top: The canvas row just below the tiles.
         height: The number of rows, from `top`, in which the lines can bend sideways. Below these rows, each line
             continues straight down as a dotted line, in empty cells only.
         connectors: The lines, from left to right.
@@ -71,7 +71,7 @@ def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[
             sides[there] |= entering
             tones[there] = connector.tone
         for row in range(top + height, connector.badge_y):
-            if canvas.get_cell(end, row) == (" ", Tone.CARD) and surface.is_clear(end, row):
+            if canvas.get_cell(end, row) == (" ", Tone.BOX) and surface.is_clear(end, row):
                 canvas.put(end, row, "┊", tint(connector.tone, 0.3))
     for (x, y), connected in sides.items():
         if top <= y < top + height:
@@ -80,7 +80,7 @@ def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[
 
 def _make_path(connector: Connector, top: int, height: int, level: int) -> list[tuple[int, int]]:
     """Return the cells of a line that runs sideways `level` rows below `top`."""
-    start = connector.card_x
+    start = connector.tile_x
     end = connector.time_x
     y = top + level
     return [
@@ -95,11 +95,11 @@ def _assign_levels(connectors: list[Connector], height: int) -> dict[Connector, 
     levels: dict[Connector, int] = {}
     for direction in (1, -1):
         bent = [
-            connector for connector in connectors[::-direction] if (connector.time_x - connector.card_x) * direction > 0
+            connector for connector in connectors[::-direction] if (connector.time_x - connector.tile_x) * direction > 0
         ]
         for previous, connector in pairwise([None, *bent]):
             assert connector is not None
-            if previous is None or (connector.time_x - previous.card_x) * direction < 0:
+            if previous is None or (connector.time_x - previous.tile_x) * direction < 0:
                 levels[connector] = 0
             else:
                 levels[connector] = min(height - 1, levels[previous] + (connector.time_x != previous.time_x))

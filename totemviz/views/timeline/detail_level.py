@@ -10,18 +10,18 @@ class DetailLevel(NamedTuple):
     """How much of each run the Timeline view draws. The defaults give the smallest picture.
 
     Attributes:
-        card_height: The rows of a card, which is 2 or 3.
-        arc_height: The rows for the arrows that pass over a card, which is 0 or 1.
-        connector_height: The rows for the lines from the cards to the lanes.
+        tile_height: The rows of a tile, which is 2 or 3.
+        arc_height: The rows for the arrows that pass over a tile, which is 0 or 1.
+        connector_height: The rows for the lines from the tiles to the lanes.
         lane_count: The maximum number of lanes.
         token_height: The rows of the token plot.
         plot_count: The maximum number of other plots.
         plot_height: The rows of each other plot.
-        section_gap: The empty rows above the cards, and between nodes and plots.
+        section_gap: The empty rows above the tiles, and between nodes and plots.
         lane_gap: The empty rows between the lanes of one node.
     """
 
-    card_height: int = 2
+    tile_height: int = 2
     arc_height: int = 0
     connector_height: int = 0
     lane_count: int = 0
@@ -33,7 +33,7 @@ class DetailLevel(NamedTuple):
 
 
 _UPGRADES = (
-    ("card_height", 3),
+    ("tile_height", 3),
     ("arc_height", 1),
     ("token_height", 1),
     ("lane_count", 4),

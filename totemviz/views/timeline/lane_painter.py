@@ -27,7 +27,7 @@ _MIN_TIMER_COLUMNS = 16
 """The minimum length of a labeled deadline line. For a shorter line, the remaining time appears on the bar."""
 
 _MAX_POINTER_GAP = 3
-"""The number of columns between a bar and a label that points to it, which leaves room for a card's number."""
+"""The number of columns between a bar and a label that points to it, which leaves room for a tile's number."""
 
 
 def draw_lane(surface: RunCanvas, y: int, lane: Lane) -> None:
@@ -72,7 +72,7 @@ def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
 
 
 def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
-    """Name the states of a lane where there is room. Labels avoid other text, so draw the cards' numbers first."""
+    """Name the states of a lane where there is room. Labels avoid other text, so draw the tiles' numbers first."""
     unnamed = []
     named: set[State] = set()
     for segment in lane.problems:

@@ -8,7 +8,7 @@ from functools import partial
 from typing import NamedTuple
 
 from totemviz.events.status import Part, State
-from totemviz.model.analysis.cards import Card
+from totemviz.model.analysis.tiles import Tile
 from totemviz.model.state.spans import Span, SpanLog
 from totemviz.views.timeline.run_canvas import RunCanvas, group_columns
 
@@ -22,7 +22,7 @@ _CALM_PARTS = (Part.COROSYNC, Part.QUORUM)
 """The lanes of a run without problems."""
 
 _ECHOES = (Part.TOKEN, Part.KNET, Part.HA)
-"""The parts that react to a problem on any node. Without a card, their lanes would only repeat that problem."""
+"""The parts that react to a problem on any node. Without a tile, their lanes would only repeat that problem."""
 
 
 class LaneKey(NamedTuple):
@@ -76,9 +76,9 @@ def get_lane_key(span: Span) -> LaneKey:
     return LaneKey(span.node, part, span.status.name if part is Part.GUEST else "")
 
 
-def list_marked_spans(card: Card) -> list[Span]:
-    """Return the spans whose lanes show a card's number. For an action, these are the states that it set."""
-    return card.restated if card.is_action else card.spans
+def list_marked_spans(tile: Tile) -> list[Span]:
+    """Return the spans whose lanes show a tile's number. For an action, these are the states that it set."""
+    return tile.restated if tile.is_action else tile.spans
 
 
 def list_lanes(surface: RunCanvas, plotted: set[Part]) -> list[Lane]:
@@ -120,11 +120,11 @@ def _collect_visible_spans(surface: RunCanvas) -> dict[LaneKey, list[Span]]:
 
 
 def _rank_keys(surface: RunCanvas, spans: dict[LaneKey, list[Span]]) -> list[LaneKey]:
-    """Return the lanes of the cards, each followed by its context, and then the other lanes that have a problem."""
+    """Return the lanes of the tiles, each followed by its context, and then the other lanes that have a problem."""
     scene = surface.scene
     keys = []
-    for card in scene.rank_cards(surface.run):
-        for key in dict.fromkeys(map(get_lane_key, list_marked_spans(card))):
+    for tile in scene.rank_tiles(surface.run):
+        for key in dict.fromkeys(map(get_lane_key, list_marked_spans(tile))):
             keys += [key, *_list_context(key)]
     if scene.explanation is None:
         troubled = [key for key in sorted(spans) if not all(span.is_neutral for span in spans[key])]

@@ -1,4 +1,4 @@
-"""The panel of one run: its title, cards, lanes, and plots, from top to bottom."""
+"""The panel of one run: its title, tiles, lanes, and plots, from top to bottom."""
 
 from __future__ import annotations
 
@@ -7,18 +7,18 @@ from itertools import groupby
 from typing import NamedTuple
 
 from totemviz.events.status import Part, State
-from totemviz.model.analysis.cards import Card
+from totemviz.model.analysis.tiles import Tile
 from totemviz.short_names import shorten_names
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import truncate
-from totemviz.views.timeline.card_row import CardRow, choose_card_tone, draw_number
 from totemviz.views.timeline.connectors import Connector, draw_connectors
 from totemviz.views.timeline.detail_level import DetailLevel
 from totemviz.views.timeline.lane_painter import draw_lane, draw_lane_labels
 from totemviz.views.timeline.lanes import Lane, get_lane_key, list_lanes, list_marked_spans
 from totemviz.views.timeline.plots import TokenPlot, choose_plots, draw_plot
 from totemviz.views.timeline.run_canvas import RunCanvas
+from totemviz.views.timeline.tile_row import TileRow, choose_tile_tone, draw_number
 from totemviz.views.timeline.title import draw_title
 
 NAME_WIDTH = 13
@@ -34,7 +34,7 @@ _LOWER_PARTS = (Part.MEMBERSHIP, Part.GUEST)
 class _Rows(NamedTuple):
     """The canvas rows at which the parts of a panel begin, and the row after its end."""
 
-    cards: int
+    tiles: int
     body: int
     lanes: dict[Lane, int]
     token_plot: int | None
@@ -52,7 +52,7 @@ class Panel:
         self._has_token_plot = is_visible and surface.history.series.token_waits.get_peak(edges_ns[0], edges_ns[-1]) > 0
         self._plots = choose_plots(surface)
         self._lanes = list_lanes(surface, {Part.TOKEN} if self._has_token_plot else set())
-        self._get_cards = cache(lambda height: CardRow(surface, height))
+        self._get_tiles = cache(lambda height: TileRow(surface, height))
         self._get_groups = cache(self._group_lanes)
 
     def measure(self, detail: DetailLevel) -> int:
@@ -69,10 +69,10 @@ class Panel:
         return groups, [lane for lane in lanes if lane.part in _LOWER_PARTS]
 
     def _assign_rows(self, top: int, detail: DetailLevel) -> _Rows:
-        cards = self._get_cards(detail.card_height)
-        cards_y = y = top + 1 + max(detail.section_gap, detail.arc_height if cards.arcs else 0)
-        if cards.boxes:
-            y += detail.card_height + detail.connector_height
+        tiles = self._get_tiles(detail.tile_height)
+        tiles_y = y = top + 1 + max(detail.section_gap, detail.arc_height if tiles.arcs else 0)
+        if tiles.boxes:
+            y += detail.tile_height + detail.connector_height
         body_y = y
 
         groups, lower = self._get_groups(min(detail.lane_count, len(self._lanes)))
@@ -94,18 +94,18 @@ class Panel:
             lane_rows[lane] = y
             y += 1 + detail.lane_gap
         last_gap = detail.lane_gap if lower else detail.section_gap
-        return _Rows(cards_y, body_y, lane_rows, token_y, plot_rows, max(body_y, y - last_gap))
+        return _Rows(tiles_y, body_y, lane_rows, token_y, plot_rows, max(body_y, y - last_gap))
 
     def draw(self, top: int, detail: DetailLevel) -> None:
         """Draw the run at a level of detail, from the canvas row `top`."""
         surface = self.surface
         rows = self._assign_rows(top, detail)
-        cards = self._get_cards(detail.card_height)
-        surface.canvas.fill(Region(0, top, surface.canvas.width, rows.end - top), Tone.CARD)
-        draw_title(surface, top, [box.card for box in cards.boxes])
-        cards.draw(rows.cards)
+        tiles = self._get_tiles(detail.tile_height)
+        surface.canvas.fill(Region(0, top, surface.canvas.width, rows.end - top), Tone.BOX)
+        draw_title(surface, top, [box.tile for box in tiles.boxes])
+        tiles.draw(rows.tiles)
         if detail.arc_height:
-            cards.draw_arcs(rows.cards - 1)
+            tiles.draw_arcs(rows.tiles - 1)
 
         self._draw_lanes(rows)
         for plot, y in zip(self._plots, rows.plots, strict=False):
@@ -115,13 +115,13 @@ class Panel:
             token_plot = TokenPlot(surface, rows.token_plot, detail.token_height)
             token_plot.draw()
 
-        connectors = self._draw_numbers(cards, rows, token_plot)
+        connectors = self._draw_numbers(tiles, rows, token_plot)
         for lane, y in rows.lanes.items():
             draw_lane_labels(surface, y, lane)
         if token_plot is not None:
             token_plot.draw_labels()
         if detail.connector_height:
-            draw_connectors(surface, rows.cards + detail.card_height, detail.connector_height, connectors)
+            draw_connectors(surface, rows.tiles + detail.tile_height, detail.connector_height, connectors)
         self._draw_cursor(rows)
 
     def _draw_lanes(self, rows: _Rows) -> None:
@@ -138,21 +138,21 @@ class Panel:
             previous_nodes = lane.nodes
             draw_lane(surface, y, lane)
 
-    def _draw_numbers(self, cards: CardRow, rows: _Rows, token_plot: TokenPlot | None) -> list[Connector]:
-        """Put the number of each card in its lane, and return the lines that connect the cards with these numbers."""
+    def _draw_numbers(self, tiles: TileRow, rows: _Rows, token_plot: TokenPlot | None) -> list[Connector]:
+        """Put the number of each tile in its lane, and return the lines that connect the tiles with these numbers."""
         surface = self.surface
         connectors = []
-        for box in cards.boxes:
-            card = box.card
-            time_x = surface.left + surface.to_column(card.time_ns)
-            y = _find_row(card, rows, token_plot)
+        for box in tiles.boxes:
+            tile = box.tile
+            time_x = surface.left + surface.to_column(tile.time_ns)
+            y = _find_row(tile, rows, token_plot)
             if y is None or not surface.left <= time_x < surface.canvas.width - 1:
                 continue
-            card_x = min(max(time_x, box.x), box.right - 1)
-            connectors.append(Connector(card_x, time_x, y, choose_card_tone(card)))
+            tile_x = min(max(time_x, box.x), box.right - 1)
+            connectors.append(Connector(tile_x, time_x, y, choose_tile_tone(tile)))
             for x in range(time_x, time_x + MAX_NUMBER_SHIFT + 1):
-                if surface.is_clear(x, y) and surface.is_clear(x + len(str(card.number)) - 1, y):
-                    draw_number(surface, x, y, card)
+                if surface.is_clear(x, y) and surface.is_clear(x + len(str(tile.number)) - 1, y):
+                    draw_number(surface, x, y, tile)
                     break
         return connectors
 
@@ -167,12 +167,12 @@ class Panel:
                 surface.canvas.put(x, y, "│", Tone.HEAD)
 
 
-def _find_row(card: Card, rows: _Rows, token_plot: TokenPlot | None) -> int | None:
-    """Return the canvas row of the lane or the plot in which a card is marked, or None if that isn't shown."""
-    for span in list_marked_spans(card)[:1]:
+def _find_row(tile: Tile, rows: _Rows, token_plot: TokenPlot | None) -> int | None:
+    """Return the canvas row of the lane or the plot in which a tile is marked, or None if that isn't shown."""
+    for span in list_marked_spans(tile)[:1]:
         key = get_lane_key(span)
         if key.part is Part.TOKEN and token_plot is not None and span.state is not State.SERVICES_SYNCING:
-            return token_plot.find_y(card.time_ns)
+            return token_plot.find_y(tile.time_ns)
         for lane, y in rows.lanes.items():
             if key in lane.keys:
                 return y

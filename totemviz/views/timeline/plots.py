@@ -47,7 +47,7 @@ def choose_plots(surface: RunCanvas) -> list[Plot]:
     series = surface.history.series
     format_rate = "{}/s".format
     # If only one run had the plots of normal activity, the runs would seem to differ.
-    is_calm = not any(incident.cards for incident in surface.scene.incidents.values())
+    is_calm = not any(incident.tiles for incident in surface.scene.incidents.values())
     plots = [
         Plot("fsync time", "fsync", series.fsync_waits, format_duration, 50 * MS),
         Plot("write time", "client", series.write_waits, format_duration, 1 if is_calm else 20 * MS),
@@ -57,7 +57,7 @@ def choose_plots(surface: RunCanvas) -> list[Plot]:
     if is_calm:
         plots.append(Plot("messages", "multicast", series.messages_sent, format_rate, 1))
     # Nodes resend the token during every stall. That is part of the story only if it replaces lost packets.
-    if any(card.span.state is State.TOKEN_RESENT and card.count > 1 for card in surface.incident.cards):
+    if any(tile.span.state is State.TOKEN_RESENT and tile.count > 1 for tile in surface.incident.tiles):
         plots.append(Plot("token retry", "token", series.tokens_resent, format_rate, 1, Tone.TOKEN))
     return [plot for plot in plots if plot.series.get_peak(surface.edges_ns[0], surface.edges_ns[-1]) >= plot.threshold]
 
@@ -76,7 +76,7 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> None:
         surface.put_name(name_y + 1, label, Tone.FAINT)
     else:
         room = max(surface.list_rooms(top, range(surface.axis.width), " ▁"), key=len, default=range(0))
-        surface.put(min(room.start, surface.axis.width - len(label) - 1), top, f" {label} ", Tone.DIM, Tone.CARD)
+        surface.put(min(room.start, surface.axis.width - len(label) - 1), top, f" {label} ", Tone.DIM, Tone.BOX)
 
 
 def _draw_bars(surface: RunCanvas, top: int, height: int, heights: list[float], colors: Sequence[Blend]) -> None:
@@ -174,7 +174,7 @@ class TokenPlot:
         y = self._to_y(peak_ns)
         duration = format_duration(round(peak_ns, -8))
         for room in surface.list_rooms(y, range(column + 1, surface.axis.width), " ╌▁▂"):
-            if room.start <= column + 3:  # A card's number might be in between.
+            if room.start <= column + 3:  # A tile's number might be in between.
                 text = choose_label([f" no token for {duration} ", f" {duration} "], len(room))
                 surface.put(room.start, y, text, surface.shade(self._tones[column], 1, column))
 

@@ -35,11 +35,11 @@ _Value = TypeVar("_Value")
 
 def tint(tone: Tone, share: float) -> Blend:
     """Return the background color of the Timeline view with a fraction `share` (0 to 1) of `tone` mixed in."""
-    return Blend(Tone.CARD, tone, round(share, 2))
+    return Blend(Tone.BOX, tone, round(share, 2))
 
 
 def choose_tone(span: Span) -> Tone:
-    """Return the color of the card and the bar of a span that isn't neutral."""
+    """Return the color of the tile and the bar of a span that isn't neutral."""
     default = Tone.DIM if span.row.severity is Severity.INFO else Tone.PROBLEM
     return _STATE_TONES.get(span.state) or _PART_TONES.get(span.status.part, default)
 

@@ -7,8 +7,8 @@ from functools import cached_property
 from typing import NamedTuple
 
 from totemviz.formatting import format_time_of_day
-from totemviz.model.analysis.cards import Card, Incident, locate
 from totemviz.model.analysis.history import History
+from totemviz.model.analysis.tiles import Incident, Tile, locate
 from totemviz.model.analysis.why import Reason
 from totemviz.model.steps.step import Step
 from totemviz.units import SECOND
@@ -36,7 +36,7 @@ class DisplayedRun:
         history: The states, plots, and incidents of the run.
         origin_ns: The run's own virtual time at time 0 of the axis. Subtract it to get a time on the axis.
         label: The title that distinguishes the run from the other one, or "" for the run's own title.
-        fault: The fault from which the times on the cards are counted, if it isn't the first card.
+        fault: The fault from which the times on the tiles are counted, if it isn't the first tile.
     """
 
     history: History
@@ -55,7 +55,7 @@ class Explanation(NamedTuple):
 
     Attributes:
         title: The heading, such as `Causes of “C fenced”`.
-        reasons: The lines of text. Their cards are the only ones that are drawn.
+        reasons: The lines of text. Their tiles are the only ones that are drawn.
         rerun_progress: The progress of the reruns that test the user's actions, from 0 to 1, or None if none runs.
     """
 
@@ -78,7 +78,7 @@ class TimelineScene:
         can_grow: Whether the runs might continue, so that the axis should leave room for that.
         planned_end_ns: The time at which a scripted run ends, or 0 if no end is planned.
         explanation: If set, the first run shows the causes of one event instead of the whole incident.
-        lists_all_steps: Whether all cards of the first run's incident are listed below the axis.
+        lists_all_steps: Whether all tiles of the first run's incident are listed below the axis.
         scroll: The number of rows by which the text below the axis is scrolled down.
         in_lesson: Whether a lesson is running, which needs less room for the future.
         is_behind: Whether the first run's history has yet to read some events, as after a long jump.
@@ -102,36 +102,36 @@ class TimelineScene:
         return {run: run.history.find_incident(self.cursor_ns + run.origin_ns) for run in self.runs}
 
     @cached_property
-    def selected_card(self) -> Card | None:
-        """The card of the first run whose event is at the cursor, or None."""
-        for card in self.incidents[self.runs[0]].cards:
-            event_ids = (locate(span, card.edge)[1] for span in card.spans)
+    def selected_tile(self) -> Tile | None:
+        """The tile of the first run whose event is at the cursor, or None."""
+        for tile in self.incidents[self.runs[0]].tiles:
+            event_ids = (locate(span, tile.edge)[1] for span in tile.spans)
             if self.step is not None and any(map(self.step.is_about, event_ids)):
-                return card
-            if Stop(card.time_ns, card.event_id) == (self.cursor_ns, self.cursor_event_id):
-                return card
+                return tile
+            if Stop(tile.time_ns, tile.event_id) == (self.cursor_ns, self.cursor_event_id):
+                return tile
         return None
 
-    def rank_cards(self, run: DisplayedRun) -> list[Card]:
-        """Return the cards that a run can show, starting with the most important one."""
+    def rank_tiles(self, run: DisplayedRun) -> list[Tile]:
+        """Return the tiles that a run can show, starting with the most important one."""
         ranking = self.incidents[run].ranking
         if self.explanation is None or run is not self.runs[0]:
             return ranking
-        event_ids = [reason.card.event_id for reason in self.explanation.reasons if reason.card is not None]
-        explained = [card for card in ranking if card.event_id in event_ids]
-        return sorted(explained, key=lambda card: card.event_id not in (event_ids[0], event_ids[-1]))
+        event_ids = [reason.tile.event_id for reason in self.explanation.reasons if reason.tile is not None]
+        explained = [tile for tile in ranking if tile.event_id in event_ids]
+        return sorted(explained, key=lambda tile: tile.event_id not in (event_ids[0], event_ids[-1]))
 
     def list_stops(self) -> list[Stop]:
         """Return additional stops for the arrow keys.
 
-        These are the causes if an explanation is shown, and the second run's cards otherwise.
+        These are the causes if an explanation is shown, and the second run's tiles otherwise.
         """
         if self.explanation is not None:
             events = (reason.event for reason in self.explanation.reasons)
             return sorted(Stop(event.time_ns, event.id) for event in events if event is not None)
         first, *others = self.runs
-        other_times_ns = {card.time_ns - run.origin_ns for run in others for card in run.history.cards}
-        other_times_ns -= {card.time_ns for card in first.history.cards}
+        other_times_ns = {tile.time_ns - run.origin_ns for run in others for tile in run.history.tiles}
+        other_times_ns -= {tile.time_ns for tile in first.history.tiles}
         return sorted(Stop(time_ns) for time_ns in other_times_ns if 0 <= time_ns <= first.end_ns)
 
     @property

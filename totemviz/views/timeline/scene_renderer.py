@@ -18,7 +18,7 @@ from totemviz.views.timeline.time_axis import TimeAxis, fit_axis_to_incident
 TALL_ROWS = 26
 """From this height on, the ruler has two rows and stacked runs have a gap."""
 
-_DETAIL_ABOVE_TEXT = DetailLevel(card_height=3, arc_height=1)
+_DETAIL_ABOVE_TEXT = DetailLevel(tile_height=3, arc_height=1)
 """The minimum level of detail for the picture above a long explanation."""
 
 

@@ -8,17 +8,17 @@ from typing import NamedTuple
 
 from totemviz.events.events import Event
 from totemviz.formatting import join_with_and
-from totemviz.model.analysis.cards import Card
+from totemviz.model.analysis.tiles import Tile
 from totemviz.model.analysis.why import Reason
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.timeline.card_row import draw_number, format_repeats
 from totemviz.views.timeline.run_canvas import RunCanvas
+from totemviz.views.timeline.tile_row import draw_number, format_repeats
 
 _TIME_WIDTH = 15
 _TEXT_X = _TIME_WIDTH + 4
-"""The canvas column of the text, which follows the time and the number of a card."""
+"""The canvas column of the text, which follows the time and the number of a tile."""
 
 
 class TextLine(NamedTuple):
@@ -29,14 +29,14 @@ class TextLine(NamedTuple):
         remark: Fainter text that follows it.
         event: The event that the row describes, or None.
         time: The label to the left of the text.
-        card: The card whose number precedes the text, or None.
+        tile: The tile whose number precedes the text, or None.
     """
 
     text: str
     remark: str = ""
     event: Event | None = None
     time: str = ""
-    card: Card | None = None
+    tile: Tile | None = None
 
 
 def list_step_lines(surface: RunCanvas, max_rows: int | None) -> list[TextLine]:
@@ -46,7 +46,7 @@ def list_step_lines(surface: RunCanvas, max_rows: int | None) -> list[TextLine]:
     """
     scene = surface.scene
     if scene.explanation is None:
-        return [_describe_card(surface, card) for card in surface.incident.cards if scene.lists_all_steps]
+        return [_describe_tile(surface, tile) for tile in surface.incident.tiles if scene.lists_all_steps]
     reasons = scene.explanation.reasons
     lines = [line for reason in reasons for line in _wrap(surface, reason)]
     if max_rows is None or len(lines) <= max_rows:
@@ -56,13 +56,13 @@ def list_step_lines(surface: RunCanvas, max_rows: int | None) -> list[TextLine]:
     return [line for reason in brief for line in _wrap(surface, reason)]
 
 
-def _describe_card(surface: RunCanvas, card: Card) -> TextLine:
-    numbers = sorted(cause.number for cause in card.causes if cause in surface.incident.cards)
+def _describe_tile(surface: RunCanvas, tile: Tile) -> TextLine:
+    numbers = sorted(cause.number for cause in tile.causes if cause in surface.incident.tiles)
     relation = "likely due to" if surface.incident.is_uncertain else "due to"
     remark = f" ({relation} {join_with_and(map(str, numbers))})" if numbers else ""
-    event = surface.history.timeline[card.event_id]
-    text = ("≈ " if event.inferred else "") + surface.history.describe(card) + format_repeats(card)
-    return TextLine(text, remark, event, surface.format_delay(card.time_ns, card.spread_ns), card)
+    event = surface.history.timeline[tile.event_id]
+    text = ("≈ " if event.inferred else "") + surface.history.describe(tile) + format_repeats(tile)
+    return TextLine(text, remark, event, surface.format_delay(tile.time_ns, tile.spread_ns), tile)
 
 
 def _wrap(surface: RunCanvas, reason: Reason) -> list[TextLine]:
@@ -74,9 +74,9 @@ def _wrap(surface: RunCanvas, reason: Reason) -> list[TextLine]:
         remaining = max(0, remaining - len(row) - 1)
     if lines and reason.event is not None:
         time_ns = reason.event.time_ns
-        has_cards = bool(surface.scene.rank_cards(surface.run))
-        time = surface.format_delay(time_ns, reason.spread_ns) if has_cards else surface.scene.format_time(time_ns, 3)
-        lines[0] = lines[0]._replace(time=time, card=reason.card)
+        has_tiles = bool(surface.scene.rank_tiles(surface.run))
+        time = surface.format_delay(time_ns, reason.spread_ns) if has_tiles else surface.scene.format_time(time_ns, 3)
+        lines[0] = lines[0]._replace(time=time, tile=reason.tile)
     return lines
 
 
@@ -131,5 +131,5 @@ def _draw_line(surface: RunCanvas, y: int, line: TextLine, tone: Tone) -> None:
             tone = Tone.FAINT
     canvas.put_right(_TIME_WIDTH, y, line.time, Tone.FAINT)
     canvas.put_line(_TEXT_X, y, [(line.text, tone), (line.remark, Tone.FAINT)])
-    if line.card is not None:
-        draw_number(surface, _TEXT_X - 1 - len(str(line.card.number)), y, line.card)
+    if line.tile is not None:
+        draw_number(surface, _TEXT_X - 1 - len(str(line.tile.number)), y, line.tile)

@@ -10,7 +10,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from totemviz.events.status import Part, State
-from totemviz.model.analysis.cards import locate
+from totemviz.model.analysis.tiles import locate
 from totemviz.model.analysis.time_series import RESOLUTION_NS
 from totemviz.units import SECOND
 from totemviz.views.timeline.scene import TimelineScene
@@ -146,7 +146,7 @@ def fit_axis_to_incident(scene: TimelineScene, width: int) -> TimeAxis:
     Long periods without changes can be compressed. Without an incident, the axis covers the time around the cursor if
     the runs can still grow, and otherwise the whole runs.
     """
-    times_ns = list_card_times(scene)
+    times_ns = list_tile_times(scene)
     if not times_ns and not scene.can_grow:
         return fit_axis_to_whole_run(scene, width)
     start_ns, end_ns = _choose_period(scene, times_ns)
@@ -164,13 +164,13 @@ def fit_axis_to_incident(scene: TimelineScene, width: int) -> TimeAxis:
     return TimeAxis(start_ns, column_ns, width, tuple(waits))
 
 
-def list_card_times(scene: TimelineScene) -> list[int]:
-    """Return the times on the axis of all occurrences of the scene's cards."""
+def list_tile_times(scene: TimelineScene) -> list[int]:
+    """Return the times on the axis of all occurrences of the scene's tiles."""
     return [
-        locate(span, card.edge)[0] - run.origin_ns
+        locate(span, tile.edge)[0] - run.origin_ns
         for run in scene.runs
-        for card in scene.rank_cards(run)
-        for span in card.spans
+        for tile in scene.rank_tiles(run)
+        for span in tile.spans
     ]
 
 

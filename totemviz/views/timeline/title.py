@@ -8,14 +8,14 @@ from rich.cells import cell_len
 
 from totemviz.events.status import State
 from totemviz.events.timeline import detect_recording_source
-from totemviz.model.analysis.cards import Card, list_outcomes
+from totemviz.model.analysis.tiles import Tile, list_outcomes
 from totemviz.units import SECOND
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.host_model_labels import MODEL_EXPLANATIONS
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import choose_label, truncate
-from totemviz.views.timeline.card_row import format_card_time
 from totemviz.views.timeline.run_canvas import RunCanvas
+from totemviz.views.timeline.tile_row import format_tile_time
 
 _RECORDING_CHIPS = {"capture": "REAL CAPTURE", "log": "REAL LOGS"}
 
@@ -23,8 +23,8 @@ _FIRST_DATED_S = 366 * 86_400
 """Earlier Unix times come from logs whose timestamps have no date."""
 
 
-def draw_title(surface: RunCanvas, y: int, shown: list[Card]) -> None:
-    """Draw the title in the canvas row `y`. `shown` has the cards that are drawn below it."""
+def draw_title(surface: RunCanvas, y: int, shown: list[Tile]) -> None:
+    """Draw the title in the canvas row `y`. `shown` has the tiles that are drawn below it."""
     canvas = surface.canvas
     history = surface.history
     canvas.fill(Region(0, y, canvas.width, 1), Tone.BLOCK)
@@ -46,7 +46,7 @@ def draw_title(surface: RunCanvas, y: int, shown: list[Card]) -> None:
 
 
 def _list_required_notes(surface: RunCanvas) -> list[str]:
-    """Return the notes that the user needs to interpret the cards correctly."""
+    """Return the notes that the user needs to interpret the tiles correctly."""
     run = surface.run
     notes = [run.label] if run.label else []
     if run.fault is not None:
@@ -56,15 +56,15 @@ def _list_required_notes(surface: RunCanvas) -> list[str]:
     return notes
 
 
-def _list_optional_notes(surface: RunCanvas, shown: list[Card]) -> list[str]:
+def _list_optional_notes(surface: RunCanvas, shown: list[Tile]) -> list[str]:
     history = surface.history
     notes = []
     if {run.history.start.host_model for run in surface.scene.runs} == MODEL_EXPLANATIONS.keys():
         notes.append(MODEL_EXPLANATIONS[history.start.host_model][0].capitalize())
-    if any(history.timeline[card.event_id].inferred for card in shown):
+    if any(history.timeline[tile.event_id].inferred for tile in shown):
         notes.append("≈ inferred")
-    if len(shown) < len(surface.incident.cards) and surface.scene.explanation is None:
-        notes.append(f"{len(shown)} of {len(surface.incident.cards)} steps")
+    if len(shown) < len(surface.incident.tiles) and surface.scene.explanation is None:
+        notes.append(f"{len(shown)} of {len(surface.incident.tiles)} steps")
     incidents = history.incidents
     if len(incidents) > 1 and surface.incident in incidents:
         notes.append(f"incident {incidents.index(surface.incident) + 1} of {len(incidents)}")
@@ -86,17 +86,17 @@ def _list_summaries(surface: RunCanvas) -> list[str]:
         if progress is None:
             return [scene.explanation.title, "Causes"]
         return [f"Testing which actions mattered… {progress:.0%}", f"Testing… {progress:.0%}"]
-    if len(scene.runs) > 1 and not surface.incident.cards:
+    if len(scene.runs) > 1 and not surface.incident.tiles:
         return ["No problem found"]
-    outcomes = list_outcomes(card for card in surface.incident.cards if card.time_ns <= surface.cursor_ns)
+    outcomes = list_outcomes(tile for tile in surface.incident.tiles if tile.time_ns <= surface.cursor_ns)
     return [_summarize(surface, outcomes[:count]) for count in range(len(outcomes), 0, -1)]
 
 
-def _summarize(surface: RunCanvas, outcomes: list[Card]) -> str:
+def _summarize(surface: RunCanvas, outcomes: list[Tile]) -> str:
     phrases = []
-    for card in sorted(outcomes, key=lambda card: card.number):
-        phrase = surface.history.describe(card)
-        if card.span.state is not State.WRITE_SLOW:  # The card for a slow write shows the duration instead.
-            phrase += f" at {format_card_time(surface, card)}"
+    for tile in sorted(outcomes, key=lambda tile: tile.number):
+        phrase = surface.history.describe(tile)
+        if tile.span.state is not State.WRITE_SLOW:  # The tile for a slow write shows the duration instead.
+            phrase += f" at {format_tile_time(surface, tile)}"
         phrases.append(phrase)
     return " · ".join(phrases)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from totemviz.views.timeline.scene import TimelineScene
-from totemviz.views.timeline.time_axis import TimeAxis, fit_axis_to_incident, fit_axis_to_whole_run, list_card_times
+from totemviz.views.timeline.time_axis import TimeAxis, fit_axis_to_incident, fit_axis_to_whole_run, list_tile_times
 
 ZOOM_FACTOR = 4
 ZOOM_STEPS = 2
@@ -96,6 +96,6 @@ class Viewport:
 
 def _shows_everything(axis: TimeAxis, scene: TimelineScene) -> bool:
     """Return whether the cursor and all steps are on the axis, and no step lies in a compressed wait."""
-    times_ns = list_card_times(scene)
+    times_ns = list_tile_times(scene)
     is_compressed = any(map(axis.is_compressed, times_ns))
     return not is_compressed and all(map(axis.contains, (scene.cursor_ns, *times_ns)))

@@ -58,7 +58,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     pitch = (region.width + _GAP) // count
     for index, node in enumerate(sorted(ranked[:count], key=lambda node: node.nodeid)):
         frame = Region(region.x + index * pitch, region.y, pitch - _GAP, region.height)
-        canvas.fill(frame, Tone.CARD)
+        canvas.fill(frame, Tone.BOX)
         canvas.hotspots.append(Hotspot(frame, nodeid=node.nodeid))
         card = Card(canvas, scene, node, frame, {}, has_neighbors=False)
         status = _read_status(scene, node.nodeid, message, message.seq)

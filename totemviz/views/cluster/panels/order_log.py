@@ -114,7 +114,7 @@ class _BlockPainter:
         canvas = self._canvas
         region = self._region
         nodeids = self._block.nodeids
-        canvas.shade(*region, Tone.CARD)
+        canvas.shade(*region, Tone.BOX)
         canvas.put(region.x + 1, region.y, _TITLE, Tone.DIM)
         canvas.explain(region.x, region.y, region.width, "total order")
         longest_name = max(cell_len(self._scene.nodes[nodeid].short_name) for nodeid in nodeids)
@@ -253,12 +253,12 @@ class _BlockPainter:
             self._draw_message(cell, column, y)
         elif isinstance(cell, Configuration):
             text = f"{'┇' if cell.is_transitional else '┃'} {self._label_configuration(cell, width - 2)}"
-            canvas.put(x, y, fit_text(text, width), Tone.MEMBERSHIP, Blend(Tone.CARD, Tone.MEMBERSHIP, TINT))
+            canvas.put(x, y, fit_text(text, width), Tone.MEMBERSHIP, Blend(Tone.BOX, Tone.MEMBERSHIP, TINT))
         elif cell is Absence.NEVER and (self._scene.nodes[nodeid].is_offline or not self._is_change(column.item)):
             canvas.put(x + 1, y, "–", Tone.FAINT)  # Nothing depends on this message, or the card explains the reason.
         else:
             tone, wordings = _ABSENCES[cell]
-            background = Blend(Tone.CARD, tone, TINT) if tone is Tone.PROBLEM else None
+            background = Blend(Tone.BOX, tone, TINT) if tone is Tone.PROBLEM else None
             text = fit_text(f" {choose_fitting_wording(width - 1, *wordings)}", width)
             canvas.put(x, y, text, tone, background, bold=tone is Tone.PROBLEM)
 
@@ -281,12 +281,12 @@ class _BlockPainter:
         text = fit_text(f" {choose_fitting_wording(width - 1, *self._label_message(message))}", width)
         if message is not column.item:  # The node delivered another message in this place.
             canvas.put(column.x, y, sender, Tone.INK, tone, bold=True)
-            canvas.put(column.x + sender_width, y, f"✕{text[1:]}", Tone.PROBLEM, Blend(Tone.CARD, Tone.PROBLEM, TINT))
+            canvas.put(column.x + sender_width, y, f"✕{text[1:]}", Tone.PROBLEM, Blend(Tone.BOX, Tone.PROBLEM, TINT))
         elif self._is_highlighted(message):
             canvas.put(column.x, y, sender, Tone.INK, tone, bold=True)
-            canvas.put(column.x + sender_width, y, text, Tone.HEAD, Blend(Tone.CARD, tone, 0.28))
+            canvas.put(column.x + sender_width, y, text, Tone.HEAD, Blend(Tone.BOX, tone, 0.28))
         else:
-            background = Blend(Tone.CARD, tone, 0.1) if message.file_changes else Tone.BLOCK
+            background = Blend(Tone.BOX, tone, 0.1) if message.file_changes else Tone.BLOCK
             canvas.put(column.x, y, sender, tone, background)
             canvas.put(column.x + sender_width, y, text, Tone.FAINT, background)
         if message is not column.item:

@@ -1,6 +1,6 @@
-"""Cards, which group the notable spans into the numbered steps of an incident.
+"""Tiles, which group the notable spans into the numbered steps of an incident.
 
-A card is numbered when it first becomes notable, so later events never change its number. Everything that is specific
+A tile is numbered when it first becomes notable, so later events never change its number. Everything that is specific
 to a state comes from `states.toml`.
 """
 
@@ -16,7 +16,7 @@ from itertools import chain, filterfalse
 from operator import attrgetter
 from typing import Any
 
-from totemviz.events.actions import describe_action_card, get_action_row
+from totemviz.events.actions import describe_action_tile, get_action_row
 from totemviz.events.events import EventId
 from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
@@ -26,13 +26,13 @@ from totemviz.model.state.causes import import_networkx
 from totemviz.model.state.spans import Span, SpanLog
 from totemviz.units import SECOND
 
-MAX_MAIN_CARDS = 9
+MAX_MAIN_TILES = 9
 
 INCIDENT_GAP_NS = 180 * SECOND
-"""After this long without a card, a card without a cause begins a new incident."""
+"""After this long without a tile, a tile without a cause begins a new incident."""
 
 SPREAD_NS = 15 * SECOND
-"""Nodes that reach a state within this time share a card. The rounds of their HA daemons can be 10 s apart."""
+"""Nodes that reach a state within this time share a tile. The rounds of their HA daemons can be 10 s apart."""
 
 _OUTCOME_PARTS = (Part.MEMBERSHIP, Part.CLIENT)
 """The parts whose problems are included in the outcome even if a more severe problem has occurred."""
@@ -48,22 +48,22 @@ class Edge(IntEnum):
 
 
 @dataclass(eq=False)
-class Card:
+class Tile:
     """One step of an incident: an action, the start of a state on some nodes, or their recovery.
 
     Attributes:
-        edge: Whether the card is about the start of its spans or about their end.
+        edge: Whether the tile is about the start of its spans or about their end.
         spans: The spans of all its nodes and of all repeats. They state the same fact.
-        causes: The earlier cards that led directly to its first occurrence.
-        origin: The cards that show the `Span.roots` of each of its spans. It is empty for a root or a recovery.
+        causes: The earlier tiles that led directly to its first occurrence.
+        origin: The tiles that show the `Span.roots` of each of its spans. It is empty for a root or a recovery.
         number: Its position in the incident, from 1.
-        restated: The spans that have no card because they only restate this one, such as a disk that was made to hang.
+        restated: The spans that have no tile because they only restate this one, such as a disk that was made to hang.
     """
 
     edge: Edge
     spans: list[Span]
-    causes: list[Card] = field(repr=False)
-    origin: frozenset[Card] = field(default=frozenset(), repr=False)
+    causes: list[Tile] = field(repr=False)
+    origin: frozenset[Tile] = field(default=frozenset(), repr=False)
     number: int = 0
     restated: list[Span] = field(default_factory=list, repr=False)
 
@@ -81,12 +81,12 @@ class Card:
 
     @property
     def is_action(self) -> bool:
-        """Whether the card is an intervention."""
+        """Whether the tile is an intervention."""
         return self.span.state is State.ACTION
 
     @property
     def is_problem(self) -> bool:
-        """Whether the card is the start of a fault or a warning."""
+        """Whether the tile is the start of a fault or a warning."""
         return self.edge is Edge.START and self.span.row.severity in (Severity.FAULT, Severity.WARNING)
 
     @property
@@ -122,17 +122,17 @@ class Card:
         return len(self.spans) if most > 1 and self.span.row.is_moment else most
 
     @cached_property
-    def roots(self) -> frozenset[Card]:
-        """The cards at which the chains of its causes begin. This is empty if it has no cause."""
+    def roots(self) -> frozenset[Tile]:
+        """The tiles at which the chains of its causes begin. This is empty if it has no cause."""
         return frozenset(root for cause in self.causes for root in cause.roots or [cause])
 
     def describe(self, format_nodes: NodeFormatter, now_ns: int) -> list[str]:
-        """Return the two lines of the card, such as `C disk` and `hangs`. Durations are measured up to `now_ns`."""
+        """Return the two lines of the tile, such as `C disk` and `hangs`. Durations are measured up to `now_ns`."""
         if self.span.intervention is not None:
-            return describe_action_card(self.span.intervention, format_nodes)
+            return describe_action_tile(self.span.intervention, format_nodes)
         row = self.span.row
         title = load_table().parts[self.span.status.part].title
-        lines = (row.end_card if self.edge is Edge.END else row.card) or (f"{{who}} {title}", row.labels[-1])
+        lines = (row.end_tile if self.edge is Edge.END else row.tile) or (f"{{who}} {title}", row.labels[-1])
         names = {span.status.name for span in self.spans}
         overrides = {"name": f"{len(names)} guests"} if len(names) > 1 else {}
         subject, verb = (fill_wording(line, self.spans, format_nodes, now_ns, **overrides) for line in lines)
@@ -141,61 +141,61 @@ class Card:
 
 @dataclass(eq=False)
 class Incident:
-    """Cards that belong together because of their causes or their times. `cards` has them in numerical order."""
+    """Tiles that belong together because of their causes or their times. `tiles` has them in numerical order."""
 
-    cards: list[Card] = field(default_factory=list)
+    tiles: list[Tile] = field(default_factory=list)
 
     @property
     def start_ns(self) -> int:
-        """The time of the first card, from which the times of the other cards are counted."""
-        return self.cards[0].time_ns
+        """The time of the first tile, from which the times of the other tiles are counted."""
+        return self.tiles[0].time_ns
 
     @property
     def end_ns(self) -> int:
-        """The time of the last occurrence of any card."""
-        return max(card.last_ns for card in self.cards)
+        """The time of the last occurrence of any tile."""
+        return max(tile.last_ns for tile in self.tiles)
 
     @cached_property
     def is_uncertain(self) -> bool:
         """Whether the causes are only likely, because the problems don't all stem from one known action."""
-        effects = [card for card in self.cards if card.is_problem and card.causes]
-        faults = {card for card in self.cards if card.is_action and card.restated}
-        faults.update(*(card.roots for card in effects))
+        effects = [tile for tile in self.tiles if tile.is_problem and tile.causes]
+        faults = {tile for tile in self.tiles if tile.is_action and tile.restated}
+        faults.update(*(tile.roots for tile in effects))
         is_single_action = [fault.is_action for fault in faults] == [True]
         return bool(effects) and not is_single_action
 
     @cached_property
     def _closure(self) -> Any:
-        """A graph with an edge from each card to all its direct and indirect effects."""
+        """A graph with an edge from each tile to all its direct and indirect effects."""
         networkx = import_networkx()
         graph = networkx.DiGraph()
-        graph.add_nodes_from(self.cards)
-        graph.add_edges_from((cause, card) for card in self.cards for cause in card.causes)
+        graph.add_nodes_from(self.tiles)
+        graph.add_edges_from((cause, tile) for tile in self.tiles for cause in tile.causes)
         return networkx.transitive_closure_dag(graph)
 
-    def list_ancestors(self, card: Card) -> list[Card]:
-        """Return the cards of this incident that led to a card, directly or indirectly, in numerical order."""
-        return [other for other in self.cards if self._closure.has_edge(other, card)]
+    def list_ancestors(self, tile: Tile) -> list[Tile]:
+        """Return the tiles of this incident that led to a tile, directly or indirectly, in numerical order."""
+        return [other for other in self.tiles if self._closure.has_edge(other, tile)]
 
-    def list_arrows(self, cards: Iterable[Card]) -> list[tuple[Card, Card]]:
-        """Return the (cause, effect) pairs among `cards`, including those that are linked through omitted cards."""
-        reduced = import_networkx().transitive_reduction(self._closure.subgraph(cards))
+    def list_arrows(self, tiles: Iterable[Tile]) -> list[tuple[Tile, Tile]]:
+        """Return the (cause, effect) pairs among `tiles`, including those that are linked through omitted tiles."""
+        reduced = import_networkx().transitive_reduction(self._closure.subgraph(tiles))
         return sorted(reduced.edges, key=lambda arrow: (arrow[1].number, -arrow[0].number))
 
     @cached_property
-    def ranking(self) -> list[Card]:
-        """All cards in order of importance, starting with the outcomes, their root causes, and the steps in between."""
-        outcomes = list_outcomes(self.cards)
-        ancestors = [card for outcome in outcomes for card in self.list_ancestors(outcome)]
-        roots = [card for card in ancestors if not card.causes]
-        actions = [card for card in self.cards if card.is_action]
-        writes = [card for card in self.cards if card.span.status.part is Part.CLIENT]
+    def ranking(self) -> list[Tile]:
+        """All tiles in order of importance, starting with the outcomes, their root causes, and the steps in between."""
+        outcomes = list_outcomes(self.tiles)
+        ancestors = [tile for outcome in outcomes for tile in self.list_ancestors(outcome)]
+        roots = [tile for tile in ancestors if not tile.causes]
+        actions = [tile for tile in self.tiles if tile.is_action]
+        writes = [tile for tile in self.tiles if tile.span.status.part is Part.CLIENT]
         tiers = (
             outcomes[:1],
             roots[:1],
-            [card for card in outcomes if card not in writes],
+            [tile for tile in outcomes if tile not in writes],
             roots,
-            self.cards[:1],
+            self.tiles[:1],
             actions[-1:],
             self._list_recoveries(outcomes[:1]),
             sorted([*ancestors, *self._list_motives(roots)], key=_prefer_early_faults),
@@ -203,41 +203,41 @@ class Incident:
             writes,
             self._list_recoveries(outcomes),
             actions,
-            sorted(self.cards, key=lambda card: (card.span.row.severity is not Severity.FAULT, card.span.rank)),
+            sorted(self.tiles, key=lambda tile: (tile.span.row.severity is not Severity.FAULT, tile.span.rank)),
         )
         return list(dict.fromkeys(chain.from_iterable(tiers)))
 
-    def _list_recoveries(self, problems: list[Card]) -> list[Card]:
+    def _list_recoveries(self, problems: list[Tile]) -> list[Tile]:
         spans = [problem.span for problem in problems]
-        return [card for card in self.cards if card.edge is Edge.END and card.span in spans]
+        return [tile for tile in self.tiles if tile.edge is Edge.END and tile.span in spans]
 
-    def _list_motives(self, actions: list[Card]) -> list[Card]:
+    def _list_motives(self, actions: list[Tile]) -> list[Tile]:
         """Return the problems that `actions` resolved, such as a loss of quorum that `pvecm expected` ended."""
         action_ids = {action.span.id for action in actions}
-        return [card for card in self.cards if card.is_problem and action_ids.intersection(card.span.ended_by)]
+        return [tile for tile in self.tiles if tile.is_problem and action_ids.intersection(tile.span.ended_by)]
 
-    def main_chain(self, limit: int = MAX_MAIN_CARDS) -> list[Card]:
-        """Return at most `limit` cards that lead from the root cause to the outcome, in numerical order."""
-        return sorted(self.ranking[:limit], key=lambda card: card.number)
-
-
-def _prefer_early_faults(card: Card) -> tuple[bool, int]:
-    return card.span.row.severity is not Severity.FAULT, card.number
+    def main_chain(self, limit: int = MAX_MAIN_TILES) -> list[Tile]:
+        """Return at most `limit` tiles that lead from the root cause to the outcome, in numerical order."""
+        return sorted(self.ranking[:limit], key=lambda tile: tile.number)
 
 
-def list_outcomes(cards: Iterable[Card]) -> list[Card]:
-    """Return the worst problems among some cards, followed by the worst ones of the membership and of the writes."""
-    problems = [card for card in cards if card.is_problem and card.span.is_outcome]
-    problems.sort(key=lambda card: (card.span.rank, card.spans[-1].has_recovered))
-    outcomes = [card for card in problems[:_MAX_WORST_OUTCOMES] if card.span.rank == problems[0].span.rank]
+def _prefer_early_faults(tile: Tile) -> tuple[bool, int]:
+    return tile.span.row.severity is not Severity.FAULT, tile.number
+
+
+def list_outcomes(tiles: Iterable[Tile]) -> list[Tile]:
+    """Return the worst problems among some tiles, followed by the worst ones of the membership and of the writes."""
+    problems = [tile for tile in tiles if tile.is_problem and tile.span.is_outcome]
+    problems.sort(key=lambda tile: (tile.span.rank, tile.spans[-1].has_recovered))
+    outcomes = [tile for tile in problems[:_MAX_WORST_OUTCOMES] if tile.span.rank == problems[0].span.rank]
     for part in _OUTCOME_PARTS:
-        outcomes += [card for card in problems if card.span.status.part is part][:1]
+        outcomes += [tile for tile in problems if tile.span.status.part is part][:1]
     return list(dict.fromkeys(outcomes))
 
 
 def list_incidents(spans: SpanLog, now_ns: int) -> list[Incident]:
     """Return the incidents that a timeline's spans show by the virtual time `now_ns`, oldest first."""
-    builder = _CardBuilder(spans)
+    builder = _TileBuilder(spans)
     for time_ns, _, edge, span_id in sorted(_iter_notable_edges(spans, now_ns)):
         builder.add(spans[span_id], edge, time_ns)
     return builder.incidents
@@ -283,113 +283,113 @@ def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[tuple[int, Even
 def _is_ordinary_use(span: Span) -> bool:
     """Return whether a span is routine client activity, such as a successful write.
 
-    Such a span gets a card only if nothing else has happened.
+    Such a span gets a tile only if nothing else has happened.
     """
     return span.status.part is Part.CLIENT and span.row.severity is Severity.INFO and not span.causes
 
 
-class _CardBuilder:
-    """Assigns each span to a new card, an existing card, or the cards of its causes."""
+class _TileBuilder:
+    """Assigns each span to a new tile, an existing tile, or the tiles of its causes."""
 
     def __init__(self, spans: SpanLog) -> None:
         self.incidents: list[Incident] = []
         self._spans = spans
         self._now_ns = 0
-        self._incident_of: dict[Card, Incident] = {}
-        self._starts: dict[EventId, list[Card]] = {}
-        """The cards for the start of each span. A span without its own card maps to the cards of its nearest causes."""
-        self._ends: dict[EventId, list[Card]] = {}
-        """The cards for the end of each span."""
+        self._incident_of: dict[Tile, Incident] = {}
+        self._starts: dict[EventId, list[Tile]] = {}
+        """The tiles for the start of each span. A span without its own tile maps to the tiles of its nearest causes."""
+        self._ends: dict[EventId, list[Tile]] = {}
+        """The tiles for the end of each span."""
 
     def add(self, span: Span, edge: Edge, now_ns: int) -> None:
         self._now_ns = now_ns
         if edge is Edge.END:
             self._ends[span.id] = self._add_end(span)
         elif span.state is not State.ACTION or _is_injected(span):
-            self._find_cards([span.id])
+            self._find_tiles([span.id])
 
-    def _find_cards(self, span_ids: Iterable[EventId]) -> list[Card]:
-        """Return the cards that represent the given spans, creating them if necessary. Causes are created first."""
-        cards = []
+    def _find_tiles(self, span_ids: Iterable[EventId]) -> list[Tile]:
+        """Return the tiles that represent the given spans, creating them if necessary. Causes are created first."""
+        tiles = []
         for span_id in span_ids:
             if span_id not in self._starts:
                 self._starts[span_id] = []  # The state that replaces a brief cause can depend on this span.
                 self._starts[span_id] = self._add_start(self._spans[span_id])
-            cards += self._starts[span_id]
-        return list(dict.fromkeys(cards))
+            tiles += self._starts[span_id]
+        return list(dict.fromkeys(tiles))
 
-    def _add_start(self, span: Span) -> list[Card]:
-        causes = self._find_cards(span.causes)
+    def _add_start(self, span: Span) -> list[Tile]:
+        causes = self._find_tiles(span.causes)
         settled = skip_transition(self._spans, span)
         if settled is not span:
-            return self._find_cards([settled.id]) or causes
+            return self._find_tiles([settled.id]) or causes
         if span.has_ended(self._now_ns) and not span.is_notable(self._now_ns):
             return causes
-        if span.row.card or not causes:
-            origin = frozenset(self._find_cards(span.roots))
-            return [self._place(Card(Edge.START, [span], causes, origin))]
+        if span.row.tile or not causes:
+            origin = frozenset(self._find_tiles(span.roots))
+            return [self._place(Tile(Edge.START, [span], causes, origin))]
         for cause in causes:
             if cause.is_action and self._spans[span.causes[0]].state is State.ACTION:
                 cause.restated.append(span)
         return causes
 
-    def _add_end(self, span: Span) -> list[Card]:
-        repairs = self._find_cards(span.ended_by)
+    def _add_end(self, span: Span) -> list[Tile]:
+        repairs = self._find_tiles(span.ended_by)
         obstacles = [cause for cause in span.causes if not span.is_triggered_by(self._spans[cause])]
-        causes = repairs or [card for cause in obstacles for card in self._ends.get(cause, ())]
-        restates_repair = repairs and not span.row.card
-        if restates_repair or not span.row.end_card:
+        causes = repairs or [tile for cause in obstacles for tile in self._ends.get(cause, ())]
+        restates_repair = repairs and not span.row.tile
+        if restates_repair or not span.row.end_tile:
             return causes
-        return [self._place(Card(Edge.END, [span], list(dict.fromkeys(causes))))]
+        return [self._place(Tile(Edge.END, [span], list(dict.fromkeys(causes))))]
 
-    def _place(self, card: Card) -> Card:
-        """Add a new card to its incident, or merge it into an equivalent card. Return the card that has its span."""
-        incident = self._choose_incident(card)
-        for earlier in reversed(incident.cards):
-            if _is_same_step(earlier, card):
-                _merge(earlier, card)
+    def _place(self, tile: Tile) -> Tile:
+        """Add a new tile to its incident, or merge it into an equivalent tile. Return the tile that has its span."""
+        incident = self._choose_incident(tile)
+        for earlier in reversed(incident.tiles):
+            if _is_same_step(earlier, tile):
+                _merge(earlier, tile)
                 return earlier
-        incident.cards.append(card)
-        card.number = len(incident.cards)
-        self._incident_of[card] = incident
-        return card
+        incident.tiles.append(tile)
+        tile.number = len(incident.tiles)
+        self._incident_of[tile] = incident
+        return tile
 
-    def _choose_incident(self, card: Card) -> Incident:
-        related = card.causes or self._starts.get(card.span.id)
+    def _choose_incident(self, tile: Tile) -> Incident:
+        related = tile.causes or self._starts.get(tile.span.id)
         if related:
             return max((self._incident_of[other] for other in related), key=lambda incident: incident.start_ns)
-        if not self.incidents or self._begins_incident(card, self.incidents[-1]):
+        if not self.incidents or self._begins_incident(tile, self.incidents[-1]):
             self.incidents.append(Incident())
         return self.incidents[-1]
 
-    def _begins_incident(self, card: Card, latest: Incident) -> bool:
-        is_first_fault = _is_injected(card.span) and not latest.cards[0].is_action
-        return is_first_fault or card.time_ns - latest.end_ns > INCIDENT_GAP_NS
+    def _begins_incident(self, tile: Tile, latest: Incident) -> bool:
+        is_first_fault = _is_injected(tile.span) and not latest.tiles[0].is_action
+        return is_first_fault or tile.time_ns - latest.end_ns > INCIDENT_GAP_NS
 
 
-def _is_same_step(earlier: Card, card: Card) -> bool:
-    """Return whether a new card repeats an earlier one, or is the same step on another node."""
-    if (earlier.edge, earlier.origin) != (card.edge, card.origin) or earlier.span.fact != card.span.fact:
+def _is_same_step(earlier: Tile, tile: Tile) -> bool:
+    """Return whether a new tile repeats an earlier one, or is the same step on another node."""
+    if (earlier.edge, earlier.origin) != (tile.edge, tile.origin) or earlier.span.fact != tile.span.fact:
         return False
-    if _is_simultaneous(earlier, card):
+    if _is_simultaneous(earlier, tile):
         return True
-    if card.span.state is State.KNET_DOWN:
-        return _collect_links(card) <= _collect_links(earlier)
-    return card.span.subject in map(attrgetter("subject"), earlier.spans)
+    if tile.span.state is State.KNET_DOWN:
+        return _collect_links(tile) <= _collect_links(earlier)
+    return tile.span.subject in map(attrgetter("subject"), earlier.spans)
 
 
-def _collect_links(card: Card) -> set[frozenset[int]]:
-    return {frozenset((span.node, peer)) for span in card.spans for peer in span.status.peers}
+def _collect_links(tile: Tile) -> set[frozenset[int]]:
+    return {frozenset((span.node, peer)) for span in tile.spans for peer in span.status.peers}
 
 
-def _is_simultaneous(earlier: Card, card: Card) -> bool:
-    return -SAME_TIME_NS < card.time_ns - earlier.time_ns <= SPREAD_NS
+def _is_simultaneous(earlier: Tile, tile: Tile) -> bool:
+    return -SAME_TIME_NS < tile.time_ns - earlier.time_ns <= SPREAD_NS
 
 
-def _merge(earlier: Card, card: Card) -> None:
-    insort(earlier.spans, card.span, lo=1, key=lambda span: locate(span, card.edge))
-    if _is_simultaneous(earlier, card):
-        known = [cause for cause in card.causes if cause.number < earlier.number]
+def _merge(earlier: Tile, tile: Tile) -> None:
+    insort(earlier.spans, tile.span, lo=1, key=lambda span: locate(span, tile.edge))
+    if _is_simultaneous(earlier, tile):
+        known = [cause for cause in tile.causes if cause.number < earlier.number]
         earlier.causes = list(dict.fromkeys([*earlier.causes, *known]))
 
 
@@ -400,4 +400,4 @@ def _get_owner(span: Span) -> int | str:
 
 def _is_injected(span: Span) -> bool:
     """Return whether a span is an intervention, excluding normal operations such as writes."""
-    return span.intervention is not None and get_action_row(span.intervention).card is not None
+    return span.intervention is not None and get_action_row(span.intervention).tile is not None

@@ -1,0 +1,198 @@
+"""The row of numbered tiles, with arrows from causes to effects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from rich.cells import cell_len
+
+from totemviz.model.analysis.tiles import MAX_MAIN_TILES, Edge, Tile
+from totemviz.views.drawing.canvas import Hotspot
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import truncate
+from totemviz.views.timeline.run_canvas import FADED_SHARE, RunCanvas, choose_tone, tint
+
+FULL_HEIGHT = 3
+"""The height of a tile that shows its time. A shorter tile shows only its text and number."""
+
+MAX_TEXT_WIDTH = 28
+_SPACINGS = ((2, 3), (2, 2), (2, 1), (1, 1), (0, 1))
+"""The columns of padding in a tile and of the gap between two tiles, from the most to the least generous."""
+
+_ARROWS = {1: "▸", 2: "─▶", 3: " ▶"}
+
+
+@dataclass(eq=False)
+class TileBox:
+    """A tile with its `lines` of text, from the canvas column `x`. Its number precedes the last line."""
+
+    tile: Tile
+    lines: list[str]
+    x: int = 0
+    padding: int = 0
+
+    @property
+    def width(self) -> int:
+        """The number of columns."""
+        *upper, last = self.lines
+        numbered_width = cell_len(f"{self.tile.number} {last}") + min(1, self.padding)
+        return max(numbered_width, *(cell_len(line) + self.padding for line in upper))
+
+    @property
+    def right(self) -> int:
+        """The canvas column after the tile."""
+        return self.x + self.width
+
+
+def choose_tile_tone(tile: Tile) -> Tone:
+    """Return the color of a tile."""
+    return Tone.SUCCESS if tile.edge is Edge.END else choose_tone(tile.span)
+
+
+def format_tile_time(surface: RunCanvas, tile: Tile, preposition: str = "") -> str:
+    """Return a tile's time, which is absolute for the fault (`5.0 s`) and relative for other tiles (`+60.0 s`).
+
+    If the times of the tile's nodes differ, the result is a range. `preposition` precedes the exact time of a fault.
+    """
+    mark = "≈ " if surface.history.timeline[tile.event_id].inferred else ""
+    if tile.number > 1 or surface.run.fault is not None:
+        return mark + surface.format_delay(tile.time_ns, tile.spread_ns)
+    return (mark or preposition) + surface.format_time(tile.time_ns, tile.spread_ns)
+
+
+def format_repeats(tile: Tile) -> str:
+    """Return a suffix such as ` ×3` for a step that happened more than once, or else ""."""
+    return f" ×{tile.count}" if tile.count > 1 else ""
+
+
+def draw_number(surface: RunCanvas, x: int, y: int, tile: Tile) -> None:
+    """Draw a tile's number in the tile's color at a position of the canvas. A click on it selects the tile."""
+    tone = choose_tile_tone(tile)
+    if tile.time_ns > surface.cursor_ns:
+        end = surface.canvas.put(x, y, str(tile.number), tone, tint(tone, 0.2), bold=True)
+    else:
+        end = surface.canvas.put(x, y, str(tile.number), Tone.INK, tone, bold=True)
+    _add_hotspot(surface, Region(x, y, end - x, 1), tile)
+
+
+def _add_hotspot(surface: RunCanvas, region: Region, tile: Tile) -> None:
+    lines = [f"{surface.history.describe(tile)} at {surface.format_time(tile.time_ns, tile.spread_ns)}"]
+    if tile.edge is Edge.START:
+        lines.append(tile.span.row.meaning)
+    axis_ns = tile.time_ns - surface.run.origin_ns
+    event_id = tile.event_id if surface.has_cursor else -1
+    surface.canvas.hotspots.append(Hotspot(region, tooltip="\n".join(lines), time_ns=axis_ns, event_id=event_id))
+
+
+class TileRow:
+    """The most important tiles of a run that fit side by side if each is `height` rows tall.
+
+    Attributes:
+        boxes: The tiles from left to right.
+        arcs: The (cause, effect) of the arrows that pass over another tile. They need the row above the tiles.
+    """
+
+    def __init__(self, surface: RunCanvas, height: int) -> None:
+        self._surface = surface
+        self._height = height
+        self.boxes = sorted(self._select(), key=lambda box: box.tile.number)
+        self._arrange()
+        by_tile = {box.tile: box for box in self.boxes}
+        arrows = surface.incident.list_arrows(by_tile) if by_tile else []
+        self._arrows = [(by_tile[cause], by_tile[effect]) for cause, effect in arrows]
+        self.arcs = list(self._iter_arcs())
+
+    def _select(self) -> list[TileBox]:
+        """Return as many tiles as fit. The tile at the cursor displaces the least important one if necessary."""
+        ranking = self._surface.scene.rank_tiles(self._surface.run)
+        ranking = sorted(ranking, key=lambda tile: tile is not self._surface.scene.selected_tile)
+        boxes = [self._create_box(tile) for tile in ranking[:MAX_MAIN_TILES]]
+        while len(boxes) > 1 and _measure(boxes, gap=1) > self._surface.canvas.width:
+            boxes.pop()
+        return boxes
+
+    def _create_box(self, tile: Tile) -> TileBox:
+        history = self._surface.history
+        subject, verb = tile.describe(history.abbreviate_nodes, history.end_ns)
+        if len(subject) == 1:
+            subject = f"node {subject}"
+        lines = [truncate(subject, MAX_TEXT_WIDTH), truncate(verb, MAX_TEXT_WIDTH) + format_repeats(tile)]
+        if self._height == FULL_HEIGHT:
+            lines.append(format_tile_time(self._surface, tile, "at "))
+        return TileBox(tile, lines)
+
+    def _arrange(self) -> None:
+        """Place the tiles side by side with the widest spacing that fits, starting near the first tile's time."""
+        surface = self._surface
+        if not self.boxes:
+            return
+        for padding, gap in _SPACINGS:
+            for box in self.boxes:
+                box.padding = padding
+            spare = surface.canvas.width - _measure(self.boxes, gap)
+            if spare >= 0:
+                break
+        first = self.boxes[0]
+        time_x = surface.left + surface.to_column(first.tile.time_ns)
+        x = max(0, min(time_x - first.width // 2, spare - 1))
+        for box in self.boxes:
+            box.x = x
+            x = box.right + gap
+
+    def _are_adjacent(self, cause: TileBox, effect: TileBox) -> bool:
+        return self.boxes.index(effect) == self.boxes.index(cause) + 1
+
+    def _iter_arcs(self) -> Iterator[tuple[TileBox, TileBox]]:
+        """Yield the long arrows that fit in one row. Two arrows can share it if they have an end in common."""
+        ranking = self._surface.incident.ranking
+        drawn: list[tuple[TileBox, TileBox]] = []
+        for cause, effect in sorted(self._arrows, key=lambda arrow: ranking.index(arrow[1].tile)):
+            overlapping = [(start, end) for start, end in drawn if start.x < effect.x and cause.x < end.x]
+            is_readable = all(start is cause or end is effect for start, end in overlapping)
+            if is_readable and not self._are_adjacent(cause, effect):
+                drawn.append((cause, effect))
+                yield cause, effect
+
+    def draw(self, top: int) -> None:
+        """Draw the tiles and the arrows between neighbors, from the canvas row `top`."""
+        for box in self.boxes:
+            self._draw_tile(box, top)
+        for cause, effect in self._arrows:
+            if self._are_adjacent(cause, effect):
+                arrow = _ARROWS[effect.x - cause.right]
+                self._surface.canvas.put(cause.right, top + self._height - 2, arrow, Tone.DIM)
+
+    def draw_arcs(self, y: int) -> None:
+        """Draw the arrows that pass over other tiles in the canvas row `y`."""
+        for cause, effect in sorted(self.arcs, key=lambda arc: arc[0].x - arc[1].x):
+            start = cause.right - 2
+            self._surface.canvas.put(start, y, f"╭{'─' * (effect.x - start)}▼", Tone.DIM)
+
+    def _draw_tile(self, box: TileBox, top: int) -> None:
+        surface = self._surface
+        canvas = surface.canvas
+        tile = box.tile
+        tone = choose_tile_tone(tile)
+        is_ahead = tile.time_ns > surface.cursor_ns
+        is_selected = tile is surface.scene.selected_tile
+        share = 0.15 if tile.is_action else 0.26
+        if is_selected:
+            share += 0.16
+        region = Region(box.x, top, box.width, self._height)
+        canvas.fill(region, tint(tone, share * FADED_SHARE if is_ahead else share))
+        _add_hotspot(surface, region, tile)
+
+        *upper, last = box.lines
+        indent = min(1, box.padding)
+        for y, line in enumerate(upper, top):
+            if canvas.flat:
+                canvas.put(box.x + indent - 1, y, "█" if is_selected else "┃", tone)
+            canvas.put(box.x + indent, y, line, Tone.TEXT if is_ahead else Tone.HEAD, bold=not is_ahead)
+        canvas.put_right(box.right - indent, region.bottom - 1, last, tone)
+        draw_number(surface, box.x, region.bottom - 1, tile)
+
+
+def _measure(boxes: list[TileBox], gap: int) -> int:
+    return sum(box.width + gap for box in boxes) - gap
