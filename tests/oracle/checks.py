@@ -66,7 +66,7 @@ def _read_daemons(host: Host) -> Iterator[tuple[Part, list[State], bool]]:
     # A blocked daemon is ahead of its effects.
     if host.daemon is not None and not corosync.blocked:
         yield Part.QUORUM, [State.OK, State.QUORUM_FORCED], host.daemon.quorum.quorate
-        if host.daemon.ring.state is not OPERATIONAL:
+        if host.daemon.totem.state is not OPERATIONAL:
             yield Part.TOKEN, [State.OK], False
         else:
             yield Part.TOKEN, [State.TOKEN_TIMEOUT, State.FORMING, State.TOKEN_STUCK], False
@@ -74,14 +74,16 @@ def _read_daemons(host: Host) -> Iterator[tuple[Part, list[State], bool]]:
 
 def _check_membership(world: World, spans: SpanLog, host: Host) -> Iterator[str]:
     """If a majority agrees on a ring, its members are reported as members, and no other node is."""
-    if host.ring is None or len(host.ring.members) <= max(1, len(world.hosts) / 2):
+    if host.totem is None or len(host.totem.members) <= max(1, len(world.hosts) / 2):
         return
-    rings = [world.hosts[member].ring for member in host.ring.members]
-    if not all(ring and ring.state is OPERATIONAL and ring.ring_id == host.ring.ring_id for ring in rings):
+    machines = [world.hosts[member].totem for member in host.totem.members]
+    if not all(
+        machine and machine.state is OPERATIONAL and machine.ring_id == host.totem.ring_id for machine in machines
+    ):
         return
     members = [node for node in world.hosts if spans.get_state(node, Part.MEMBERSHIP) is State.OK]
-    if sorted(members) != sorted(host.ring.members):
-        yield f"the members are {host.ring.members}, but {members} report that they are"
+    if sorted(members) != sorted(host.totem.members):
+        yield f"the members are {host.totem.members}, but {members} report that they are"
 
 
 def check_timers(world: World, spans: SpanLog) -> Iterator[str]:

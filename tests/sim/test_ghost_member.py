@@ -62,7 +62,7 @@ def find_crash_time_s() -> float:
 def test_survivors_wait_for_a_ghost_member(faithful: bool) -> None:
     world = run_with_crash_at(find_crash_time_s(), quirks=Quirks(barrier_abort_keeps_joinlists=faithful))
     survivors = {node: host.pmxcfs for node, host in world.hosts.items() if node != GHOST}
-    assert all(host.daemon.ring.members == (1, 2, 3) for node, host in world.hosts.items() if node != GHOST)
+    assert all(host.daemon.totem.members == (1, 2, 3) for node, host in world.hosts.items() if node != GHOST)
     for pmxcfs in survivors.values():
         assert pmxcfs.quorate
         assert (GHOST in [member.nodeid for member in pmxcfs.dcdb.members]) is faithful

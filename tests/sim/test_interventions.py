@@ -158,7 +158,7 @@ def test_all_keys_except_heartbeat_keys_are_reloadable() -> None:
     session = start_simulation()
     session.intervene(do.SetTimeout(key="send_join", value=80))
     session.intervene(do.SetTimeout(key="token_coefficient", value=1000))
-    assert {host.ring.config.send_join_ms for host in session.world.hosts.values()} == {80}
+    assert {host.totem.config.send_join_ms for host in session.world.hosts.values()} == {80}
     assert session.cursor.state.nodes[1].token_ms == 4000
     for key in heartbeat:
         with pytest.raises(ValueError, match="can't be changed by a reload"):

@@ -9,7 +9,7 @@ from tests.tiers import mark_all_but
 from totemviz.events.summary import summarize_run
 from totemviz.events.timeline import CompressedTimeline
 from totemviz.protocols.corosync.effects import CpgDelivered
-from totemviz.protocols.pmxcfs.clusterlog import RING_BYTES
+from totemviz.protocols.pmxcfs.clusterlog import BUFFER_BYTES
 from totemviz.protocols.totem.effects import PacketDelivered
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World, build_node_infos
@@ -28,7 +28,7 @@ def test_every_node_has_its_own_label(count: int, last_label: str) -> None:
 @pytest.mark.parametrize("nodes", mark_all_but((10, 20), (*range(1, 21), 24, 28, 32, 48, 64), pytest.mark.nightly))
 def test_cluster_starts_without_a_timeout(nodes: int) -> None:
     world = run_faults(3, nodes=nodes)
-    assert all(len(host.ring.members) == nodes and host.processes.is_quorate for host in world.hosts.values())
+    assert all(len(host.totem.members) == nodes and host.processes.is_quorate for host in world.hosts.values())
     assert {host.pmxcfs.dcdb.mode.name for host in world.hosts.values()} == {"SYNCED"}
 
 
@@ -41,7 +41,7 @@ def test_timeline_omits_the_unused_part_of_the_cluster_log() -> None:
     states = [body for _, body in find_events(run_cluster(2).timeline, CpgDelivered) if body.omitted_zeros]
     assert states
     assert all(len(body.payload) < 1000 for body in states)
-    assert {len(body.payload) + body.omitted_zeros for body in states} == {RING_BYTES + 32}
+    assert {len(body.payload) + body.omitted_zeros for body in states} == {BUFFER_BYTES + 32}
 
 
 def test_summary_of_compressed_events_matches_the_full_timeline() -> None:

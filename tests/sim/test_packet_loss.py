@@ -39,4 +39,4 @@ def test_merge_does_not_lose_the_same_race_indefinitely() -> None:
     faults = ("power_loss node=4", "stall_disk node=2 duration=30s at=25s", "restart node=4 at=60s")
     world = run_faults(70, *faults, nodes=5, ha=True)
     assert world.event_count < 200_000
-    assert {len(host.ring.members) for host in world.hosts.values()} == {5}
+    assert {len(host.totem.members) for host in world.hosts.values()} == {5}

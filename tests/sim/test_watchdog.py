@@ -189,4 +189,4 @@ def test_a_master_that_exits_is_no_longer_reported_as_the_master() -> None:
 def test_a_daemon_that_is_killed_while_paused_starts_again_without_the_pause() -> None:
     pause = PauseProcess(at=seconds(1), node=3, duration=seconds(30))
     world = run_cluster(4, pause, KillPermanently(at=seconds(1.5), node=3), StartNode(at=seconds(2), node=3))
-    assert world.hosts[3].ring.listening
+    assert world.hosts[3].totem.listening

@@ -215,7 +215,7 @@ async def test_a_branch_is_simulated_up_to_the_time_at_which_it_is_compared() ->
         await user.press("up", "c")
         assert "Comparison of two branches" in user.text
         main = session.branches[0]
-        assert (main.world.now_ns, main.world.hosts[1].ring.members) == (session.cursor_time_ns, (1, 2))
+        assert (main.world.now_ns, main.world.hosts[1].totem.members) == (session.cursor_time_ns, (1, 2))
 
 
 @pytest.mark.slow

@@ -75,7 +75,7 @@ def test_the_view_knows_the_aru_of_every_node_at_every_moment() -> None:
             view.apply(world.timeline[index])
         for nodeid, host in world.hosts.items():
             node = view.nodes[nodeid]
-            if host.ring is not None and host.ring.state is MembershipState.OPERATIONAL and node.aru >= 0:
-                assert node.aru == host.ring.aru, (world.now_ns, nodeid)
+            if host.totem is not None and host.totem.state is MembershipState.OPERATIONAL and node.aru >= 0:
+                assert node.aru == host.totem.aru, (world.now_ns, nodeid)
                 compared += 1
     assert compared > 3_000

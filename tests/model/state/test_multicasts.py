@@ -76,7 +76,7 @@ def test_derived_receive_state_matches_daemons(seed):
             if host.daemon is None:
                 assert receive_state is None
                 continue
-            machine = host.daemon.ring
+            machine = host.daemon.totem
             node = cursor.state.nodes[nodeid]
             if receive_state is None:  # The node has never been in a ring.
                 continue

@@ -76,7 +76,7 @@ def check_slots(line: str, machine, seen: Counter) -> None:
 
 
 def check_bar(line: str, host, now_ns: int) -> None:
-    machine = host.daemon.ring
+    machine = host.daemon.totem
     timer = totem.TotemTimer.CONSENSUS if machine.state is GATHER else totem.TotemTimer.TOKEN_LOSS
     length_ms = machine.config.consensus_ms if machine.state is GATHER else machine.config.token_ms
     share = (host.processes.timers.get_deadline_ns("corosync", timer) - now_ns) / (length_ms * MS)
@@ -108,7 +108,7 @@ def test_slots_queues_and_bars_match_the_daemons_under_packet_loss_and_across_a_
             if host.daemon is None:
                 assert not re.search(r"[\d─━]", slots + bar)
                 continue
-            machine = host.daemon.ring
+            machine = host.daemon.totem
             seen[machine.state] += 1
             check_bar(bar, host, now_ns)
             packets = (*machine.new_queue, *machine.new_trans_queue, deepcopy(machine.packer).flush())

@@ -105,8 +105,8 @@ class PuzzleCluster:
 
     def list_members(self, node: Node) -> list[Node]:
         """Return the members of a node's membership, or an empty list if its corosync isn't running."""
-        ring = self.world.hosts[NODE_IDS[node]].ring
-        return [NODES[nodeid] for nodeid in ring.members] if ring else []
+        machine = self.world.hosts[NODE_IDS[node]].totem
+        return [NODES[nodeid] for nodeid in machine.members] if machine else []
 
     def allows(self, verb: Verb, node: Node) -> bool:
         """Return whether a verb can be applied to a node, or to a packet that is on its way to that node."""

@@ -250,7 +250,7 @@ class Story:
     def _read_arrival(self, packet: Packet, node: Node) -> Iterator[Moment]:
         world = self._cluster.world
         copy = (packet.sent_event, node)
-        ring = world.hosts[NODE_IDS[node]].ring
+        machine = world.hosts[NODE_IDS[node]].totem
         step_end = world.event_count - 1
         if copy in self._arrived:
             yield Moment(MomentKind.DUPLICATE, step_end, (node,))
@@ -258,22 +258,22 @@ class Story:
         self._arrived.add(copy)
         if self._verbs.get(copy) is Verb.DELAY:
             yield Moment(MomentKind.LATE, step_end, (node,))
-        if packet.cue.kind is CueKind.TOKEN or packet.is_recovery or packet.message is None or ring is None:
+        if packet.cue.kind is CueKind.TOKEN or packet.is_recovery or packet.message is None or machine is None:
             return
-        if ring.high_delivered < packet.message.seq and ring.config.rules.total_order:
-            kind = MomentKind.HELD if ring.config.quirks.only_agreed_delivery else MomentKind.HELD_UNTIL_SAFE
+        if machine.high_delivered < packet.message.seq and machine.config.rules.total_order:
+            kind = MomentKind.HELD if machine.config.quirks.only_agreed_delivery else MomentKind.HELD_UNTIL_SAFE
             yield from self._report_once(Moment(kind, step_end, (node,), packet.cue.value))
 
     def _read_aru(self, event: ev.Event, node: Node, aru: int) -> Iterator[Moment]:
         """Yield what a node did with aru while some node lacked a write."""
-        rings = {each: self._cluster.world.hosts[NODE_IDS[each]].ring for each in self._cluster.running}
+        machines = {each: self._cluster.world.hosts[NODE_IDS[each]].totem for each in self._cluster.running}
         for value, message in self._list_messages(node):
-            lacking = [each for each, ring in rings.items() if ring and ring.aru < message.seq]
+            lacking = [each for each, machine in machines.items() if machine and machine.aru < message.seq]
             if isinstance(event.body, totem.TokenPassed):
                 if node in lacking and aru < message.seq:
                     yield from self._report_once(Moment(MomentKind.ARU_LOWERED, event.id, (node,), value, aru))
-            elif lacking and node not in lacking and (ring := rings[node]):
-                has_copy = message.seq in ring.regular.slots
+            elif lacking and node not in lacking and (machine := machines[node]):
+                has_copy = message.seq in machine.regular.slots
                 if aru >= message.seq:
                     kind = MomentKind.KEPT if has_copy else MomentKind.DISCARDED
                 elif has_copy:
@@ -284,8 +284,8 @@ class Story:
 
     def _list_messages(self, node: Node) -> list[tuple[int, Mcast]]:
         """Return (value, message) for each write that was sent in the node's current ring."""
-        ring = self._cluster.world.hosts[NODE_IDS[node]].ring
-        return [(value, sent) for value, sent in self._messages.items() if ring and sent.ring_id == ring.ring_id]
+        machine = self._cluster.world.hosts[NODE_IDS[node]].totem
+        return [(value, sent) for value, sent in self._messages.items() if machine and sent.ring_id == machine.ring_id]
 
     def _report_once(self, moment: Moment) -> Iterator[Moment]:
         if (key := (moment.kind, moment.nodes[0], moment.value)) not in self._reported:

@@ -13,7 +13,7 @@ callback each time the token is sent. This package builds on these:
 - `wire`, `effects`, `log_messages`: message formats, observations, and fixed log messages.
 - `conf`, `conf_parser`, `conf_schema`, `votequorum_options`: parsing and validation of corosync.conf.
 
-Start reading at `CorosyncDaemon._process_ring_outputs`, and then read `sync` and one service, such as `cpg`. These
+Start reading at `CorosyncDaemon._process_totem_outputs`, and then read `sync` and one service, such as `cpg`. These
 rules apply throughout:
 
 - A request takes effect only when the ring delivers it. Joins, leaves, messages, and votes are delivered in the same

@@ -62,7 +62,7 @@ class CfgService(ServiceEngine):
         """Make `conf` the active configuration, including its Totem settings, but leave votes and quorum unchanged."""
         self.conf = conf
         self.interfaces = conf.format_interfaces()
-        self._core.ring.reconfigure(conf.totem)
+        self._core.totem.reconfigure(conf.totem)
         self._cmap.config_version = conf.config_version
 
     def request_reload(self) -> None:

@@ -16,11 +16,11 @@ class CoreApi(Protocol):
 
     Attributes:
         nodeid: The ID of this node.
-        ring: This node's Totem state machine.
+        totem: This node's Totem state machine.
     """
 
     nodeid: int
-    ring: TotemStateMachine
+    totem: TotemStateMachine
 
     def multicast(self, *parts: bytes) -> None:
         """Queue a service message for all members, in total order. The message is the concatenation of `parts`."""

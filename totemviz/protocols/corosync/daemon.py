@@ -1,7 +1,7 @@
-"""The corosync daemon, which connects the ring to totempg, the sync service, and the services.
+"""The corosync daemon, which connects Totem to totempg, the sync service, and the services.
 
 The daemon performs no I/O, and is single-threaded like corosync. Each input method returns an ordered list of outputs.
-Most outputs of the ring pass through unchanged. Deliveries, configuration changes, and token-sent callbacks go to the
+Most outputs of Totem pass through unchanged. Deliveries, configuration changes, and token-sent callbacks go to the
 services, whose outputs are inserted at that point in the list. As a result, log messages appear in the same order as in
 corosync.
 """
@@ -62,7 +62,7 @@ class CorosyncDaemon:
     Args:
         nodeid: The ID of this node.
         conf: The node's corosync.conf.
-        ring: The node's Totem state machine.
+        totem: The node's Totem state machine.
         wall_ms: Converts a virtual time in nanoseconds to the host's Unix time in milliseconds. It is used only in one
             log message.
         read_conf: Reads and validates the host's corosync.conf for a reload. If it is None, a reload uses `conf` again.
@@ -75,12 +75,12 @@ class CorosyncDaemon:
         self,
         nodeid: int,
         conf: CorosyncConf,
-        ring: TotemStateMachine,
+        machine: TotemStateMachine,
         wall_ms: Callable[[int], int] = lambda now_ns: now_ns // MS,
         read_conf: Callable[[], CorosyncConf] | None = None,
     ) -> None:
         self.nodeid = nodeid
-        self.ring = ring
+        self.totem = machine
         self.connections_allowed = False
         self.exited = False
         self.reassembler = Reassembler()
@@ -127,14 +127,14 @@ class CorosyncDaemon:
     def start(self, now_ns: int) -> list[totem.Output]:
         """Start the daemon at the virtual time `now_ns`, and return the effects for the host to execute.
 
-        The services are loaded when the ring's startup delay has passed.
+        The services are loaded when Totem's startup delay has passed.
         """
         self._now_ns = now_ns
         self.reassembler.waiting_trans_ack = True
         self._out.extend(log_messages.STARTUP_MESSAGES)
         self._log_trans_ack()
-        self._out.extend(log_messages.make_ring_initialized_messages(self.conf))
-        self._process_ring_outputs(self.ring.start(now_ns))
+        self._out.extend(log_messages.make_totem_initialized_messages(self.conf))
+        self._process_totem_outputs(self.totem.start(now_ns))
         return self._finish()
 
     def receive(self, now_ns: int, datagram: bytes) -> list[totem.Output]:
@@ -145,7 +145,7 @@ class CorosyncDaemon:
         if self.exited:
             return []
         self._now_ns = now_ns
-        self._process_ring_outputs(self.ring.receive(now_ns, datagram))
+        self._process_totem_outputs(self.totem.receive(now_ns, datagram))
         return self._finish()
 
     def expire(self, now_ns: int, timer: str) -> list[totem.Output]:
@@ -157,11 +157,11 @@ class CorosyncDaemon:
         if handle is not None:
             handle()
             return self._finish()
-        outputs = self.ring.expire(now_ns, timer)
+        outputs = self.totem.expire(now_ns, timer)
         if timer == totem.TotemTimer.STARTUP and not self._loaded:
             self._load_services(outputs)
         else:
-            self._process_ring_outputs(outputs)
+            self._process_totem_outputs(outputs)
         return self._finish()
 
     def shutdown(self, now_ns: int) -> list[totem.Output]:
@@ -343,10 +343,10 @@ class CorosyncDaemon:
     def _submit(self, *parts: bytes) -> None:
         """Add a message to the ring's send queue. If the queue is full, drop it, as corosync does."""
         try:
-            outputs = self.ring.submit(self._now_ns, *parts)
+            outputs = self.totem.submit(self._now_ns, *parts)
         except OverflowError:
             return
-        self._process_ring_outputs(outputs)
+        self._process_totem_outputs(outputs)
 
     def emit(self, output: totem.Observation) -> None:
         """Report an observation (a fact for the timeline) by adding it to the list that the daemon next returns."""
@@ -377,7 +377,7 @@ class CorosyncDaemon:
 
     # Outputs of the ring
 
-    def _process_ring_outputs(self, outputs: Iterable[totem.Output]) -> None:
+    def _process_totem_outputs(self, outputs: Iterable[totem.Output]) -> None:
         """Pass each output of the ring to its handler, or forward it to the host if it has none."""
         out = self._out
         consumers = self._consumers
@@ -398,15 +398,15 @@ class CorosyncDaemon:
     def _exit(self, event: DaemonExited) -> None:
         """Unload the services, leave the ring, and exit (`util.c: _corosync_exit_error`)."""
         self._out.extend(log_messages.make_services_unloaded_messages(self.conf))
-        self._process_ring_outputs(self.ring.leave(self._now_ns))
+        self._process_totem_outputs(self.totem.leave(self._now_ns))
         self._out.append(log_messages.EXITING)
         self.emit(event)
         self.exited = True
 
     def _load_services(self, outputs: list[totem.Output]) -> None:
-        """Load the services directly after the ring logs that it has loaded its ID.
+        """Load the services directly after Totem logs that it has loaded its ID.
 
-        `outputs` are the ring's startup outputs. See `main.c: main_service_ready`.
+        `outputs` are Totem's startup outputs. See `main.c: main_service_ready`.
         """
         # Totem first reports its ring ID, and all further outputs come from entering GATHER.
         ring_id_report = outputs[:1]
@@ -414,7 +414,7 @@ class CorosyncDaemon:
         self._out.extend(log_messages.make_interface_up_messages(self.conf, self.nodeid))
         self._scheduler_watch.start(self._now_ns)
         self._formation_watch.start(self._now_ns)
-        self._process_ring_outputs(ring_id_report)
+        self._process_totem_outputs(ring_id_report)
         for name in log_messages.LOADED_BEFORE_QUORUM:
             self._out.extend(log_messages.make_service_loaded_messages(name))
         if self.conf.has_quorum:
@@ -424,7 +424,7 @@ class CorosyncDaemon:
         self._out.extend(log_messages.make_service_loaded_messages("quorum"))
         self._loaded = True
         self._out.extend(log_messages.make_links_configured_messages(self.conf, self.nodeid))
-        self._process_ring_outputs(gather_outputs)
+        self._process_totem_outputs(gather_outputs)
 
     def _deliver(self, delivery: totem.DeliverPacket) -> None:
         """Reassemble an ordered totempg packet, and pass each complete message to its service."""
@@ -477,8 +477,8 @@ class CorosyncDaemon:
         # The ring runs ahead of this code. If these deliveries are the last of the old ring, the ring has already
         # installed a new one and is waiting for its sync. Corosync would acknowledge first and then revoke the
         # acknowledgment.
-        if self.sync.ring_id == self.ring.ring_id:
-            self.ring.trans_ack()
+        if self.sync.ring_id == self.totem.ring_id:
+            self.totem.trans_ack()
         self.reassembler.waiting_trans_ack = False
         self._log_trans_ack()
         self.emit(SyncCompleted(self.sync.ring_id))

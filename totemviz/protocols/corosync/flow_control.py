@@ -75,7 +75,7 @@ class FlowControl:
         Nothing is added to the queue. If the request fits, `level` is recomputed as if it had been added.
         """
         slots = (size + GROUP_NAME_LENGTH) // self._slot_size + 1
-        has_room = self._core.ring.send_queue_free >= slots
+        has_room = self._core.totem.send_queue_free >= slots
         self.update_level(slots if has_room else 0)
         return has_room
 
@@ -85,9 +85,9 @@ class FlowControl:
         A change emits `QueueLevelChanged`, and a change to CRITICAL also starts `RECHECK_TIMER`. The source is
         `totempg.c: check_q_level`.
         """
-        free = self._core.ring.send_queue_free - RESERVED_SLOTS - reserved
+        free = self._core.totem.send_queue_free - RESERVED_SLOTS - reserved
         old_level = self.level
-        percent = 100 - free * 100 // self._core.ring.send_queue_size
+        percent = 100 - free * 100 // self._core.totem.send_queue_size
         if percent >= 75:
             self.level = QueueLevel.CRITICAL
         elif percent < 30:

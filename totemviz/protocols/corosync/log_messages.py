@@ -107,7 +107,7 @@ def make_services_unloaded_messages(conf: CorosyncConf) -> Iterator[Log]:
         yield Log(LogLevel.NOTICE, "SERV", f"Service engine unloaded: {SERVICE_DESCRIPTIONS[name]}")
 
 
-def make_ring_initialized_messages(conf: CorosyncConf) -> Iterator[Log]:
+def make_totem_initialized_messages(conf: CorosyncConf) -> Iterator[Log]:
     """Yield the log messages that list the Totem parameters and the transport at startup."""
     for text in _format_totem_parameters(conf.totem, is_startup=True):
         yield Log(LogLevel.DEBUG, "TOTEM", text)

@@ -377,7 +377,7 @@ class Votequorum(ServiceEngine):
             self._set_waiting_for_all(False)
         # Without quorum, both sides of a partition would accept writes
         # (puzzle `break-quorum`).
-        quorate = total >= self.quorum or not self._core.ring.config.rules.quorum
+        quorate = total >= self.quorum or not self._core.totem.config.rules.quorum
         if quorate:
             self.table.record_lowest_and_highest()
         self._set_quorate(self._wins_tie() or quorate)

@@ -18,15 +18,15 @@ import msgspec
 from totemviz.protocols.corosync.wire import align_to_8
 from totemviz.protocols.pmxcfs.tree_entry import to_signed
 
-RING_BYTES = 131_072
+BUFFER_BYTES = 131_072
 ENTRY_BYTES_MAX = 4096
 _NAME_BYTES_MAX = 255
 
-_RING_HEADER = struct.Struct("<II")  # Buffer size and offset of the newest entry.
+_BUFFER_HEADER = struct.Struct("<II")  # Buffer size and offset of the newest entry.
 _NEIGHBORS = struct.Struct("<II")  # Offsets of the previous and next entry.
 # Fields: prev, next, uid, time, two digests, pid, priority, and four lengths.
 _ENTRY = struct.Struct("<IIIIQQIBBBBI")
-_MERGE_BYTES_MAX = RING_BYTES - _RING_HEADER.size - ENTRY_BYTES_MAX
+_MERGE_BYTES_MAX = BUFFER_BYTES - _BUFFER_HEADER.size - ENTRY_BYTES_MAX
 _UNUSED_BYTES = 4  # The size of an entry includes four bytes that aren't used.
 
 _FNV_OFFSET = 0xCBF29CE484222325
@@ -109,13 +109,13 @@ def decode_entry(data: bytes) -> ClusterLogEntry:
 class _StoredEntry:
     """The raw bytes of an entry in the ring buffer, with the fields that it is sorted by."""
 
-    def __init__(self, ring: bytes | bytearray, position: int) -> None:
-        _, _, uid, time_s, node_digest, _, _, _, *lengths = _ENTRY.unpack_from(ring, position)
+    def __init__(self, buffer: bytes | bytearray, position: int) -> None:
+        _, _, uid, time_s, node_digest, _, _, _, *lengths = _ENTRY.unpack_from(buffer, position)
         self.uid = uid
         self.time_s = time_s
         self.node_digest = node_digest
         size = _ENTRY.size + _UNUSED_BYTES + sum(lengths)
-        self.data = bytes(ring[position : position + min(size, ENTRY_BYTES_MAX)])
+        self.data = bytes(buffer[position : position + min(size, ENTRY_BYTES_MAX)])
 
 
 def _compare_entries(left: _StoredEntry, right: _StoredEntry) -> int:
@@ -153,14 +153,14 @@ class ClusterLog:
     """
 
     def __init__(self) -> None:
-        self._ring = _new_ring()
+        self._buffer = _new_buffer()
         # The (time, UID) of each node's newest entry, by node digest.
         self._newest: dict[int, tuple[int, int]] = {}
 
     @property
     def entries(self) -> list[ClusterLogEntry]:
         """The entries in the order in which they were stored, oldest first."""
-        return decode_log_buffer(bytes(self._ring))
+        return decode_log_buffer(bytes(self._buffer))
 
     def insert(self, data: bytes) -> bool:
         """Append an entry in the format of `encode_entry`, unless it is a duplicate.
@@ -171,20 +171,20 @@ class ClusterLog:
         stored = _StoredEntry(data, 0)
         if not _record_if_newer(self._newest, stored):
             return False
-        _append(self._ring, stored.data)
+        _append(self._buffer, stored.data)
         return True
 
-    def merge(self, rings: Sequence[bytes | None], local: int) -> None:
+    def merge(self, buffers: Sequence[bytes | None], local: int) -> None:
         """Replace the log with the newest entries from the logs of all members, as many as fit in the buffer.
 
         Source: `logger.c: clusterlog_merge`.
 
         Args:
-            rings: Each member's buffer from `get_state`, or None if a member's buffer is invalid.
-            local: The zero-based index of this node in `rings`. This log's current content is used in place of that
+            buffers: Each member's buffer from `get_state`, or None if a member's buffer is invalid.
+            local: The zero-based index of this node in `buffers`. This log's current content is used in place of that
                 item.
         """
-        sources = [self._ring if number == local else ring for number, ring in enumerate(rings)]
+        sources = [self._buffer if number == local else buffer for number, buffer in enumerate(buffers)]
         merged: list[_StoredEntry] = []
         self._newest = {}
         used = 0
@@ -194,71 +194,71 @@ class ClusterLog:
             if _insert_sorted(merged, stored):
                 _record_if_newer(self._newest, stored)
                 used += align_to_8(len(stored.data))
-        self._ring = _new_ring(merged)
+        self._buffer = _new_buffer(merged)
 
     def get_state(self) -> bytes:
         """Sort the log, and return its raw 128 KiB buffer to send in a sync (`logger.c: clusterlog_get_state`)."""
         entries: list[_StoredEntry] = []
-        for stored in _iter_entries(self._ring):
+        for stored in _iter_entries(self._buffer):
             _insert_sorted(entries, stored)
-        self._ring = _new_ring(entries)
-        return bytes(self._ring)
+        self._buffer = _new_buffer(entries)
+        return bytes(self._buffer)
 
 
-def check_log_buffer(ring: bytes) -> None:
+def check_log_buffer(buffer: bytes) -> None:
     """Raise `MalformedLogError` if the size of a received cluster log buffer doesn't match the size in its header."""
-    if len(ring) <= _RING_HEADER.size or _RING_HEADER.unpack_from(ring)[0] != len(ring):
-        raise MalformedLogError(f"received log with wrong size {len(ring)}")
+    if len(buffer) <= _BUFFER_HEADER.size or _BUFFER_HEADER.unpack_from(buffer)[0] != len(buffer):
+        raise MalformedLogError(f"received log with wrong size {len(buffer)}")
 
 
-def decode_log_buffer(ring: bytes) -> list[ClusterLogEntry]:
+def decode_log_buffer(buffer: bytes) -> list[ClusterLogEntry]:
     """Return the entries of a raw cluster log buffer, oldest first, or raise `MalformedLogError` if it is invalid."""
-    check_log_buffer(ring)
-    return [decode_entry(stored.data) for stored in _iter_entries(ring)][::-1]
+    check_log_buffer(buffer)
+    return [decode_entry(stored.data) for stored in _iter_entries(buffer)][::-1]
 
 
-def _new_ring(entries: Iterable[_StoredEntry] = ()) -> bytearray:
-    ring = bytearray(RING_BYTES)
-    _RING_HEADER.pack_into(ring, 0, RING_BYTES, 0)
+def _new_buffer(entries: Iterable[_StoredEntry] = ()) -> bytearray:
+    buffer = bytearray(BUFFER_BYTES)
+    _BUFFER_HEADER.pack_into(buffer, 0, BUFFER_BYTES, 0)
     for stored in entries:
-        _append(ring, stored.data)
-    return ring
+        _append(buffer, stored.data)
+    return buffer
 
 
-def _iter_entries(ring: bytes | bytearray) -> Iterator[_StoredEntry]:
+def _iter_entries(buffer: bytes | bytearray) -> Iterator[_StoredEntry]:
     """Yield the entries of a ring buffer, newest first."""
-    return (_StoredEntry(ring, position) for position in _iter_positions(ring))
+    return (_StoredEntry(buffer, position) for position in _iter_positions(buffer))
 
 
-def _iter_positions(ring: bytes | bytearray) -> Iterator[int]:
+def _iter_positions(buffer: bytes | bytearray) -> Iterator[int]:
     """Yield the offsets of the entries, from the newest to the oldest that hasn't been overwritten.
 
     pmxcfs trusts the offsets. This function also stops at an offset that is outside the buffer.
     """
-    newest = _RING_HEADER.unpack_from(ring)[1]
+    newest = _BUFFER_HEADER.unpack_from(buffer)[1]
     position = newest
     steps = 0
     while position and (position <= newest or position > newest + ENTRY_BYTES_MAX):
         steps += 1
-        if position + _ENTRY.size > len(ring) or steps > RING_BYTES // _ENTRY.size:
+        if position + _ENTRY.size > len(buffer) or steps > BUFFER_BYTES // _ENTRY.size:
             return
-        previous = _NEIGHBORS.unpack_from(ring, position)[0]
+        previous = _NEIGHBORS.unpack_from(buffer, position)[0]
         yield position
         if position < previous <= newest:
             return
         position = previous
 
 
-def _append(ring: bytearray, data: bytes) -> None:
+def _append(buffer: bytearray, data: bytes) -> None:
     """Store an entry after the newest one, wrapping around if needed (`logger.c: clog_alloc_entry`)."""
     padded_size = align_to_8(len(data))
-    newest = _RING_HEADER.unpack_from(ring)[1]
-    position = _NEIGHBORS.unpack_from(ring, newest)[1] if newest else _RING_HEADER.size
-    if newest and position + padded_size >= len(ring):
-        position = _RING_HEADER.size
-    ring[position : position + len(data)] = data
-    _NEIGHBORS.pack_into(ring, position, newest, position + padded_size)
-    _RING_HEADER.pack_into(ring, 0, len(ring), position)
+    newest = _BUFFER_HEADER.unpack_from(buffer)[1]
+    position = _NEIGHBORS.unpack_from(buffer, newest)[1] if newest else _BUFFER_HEADER.size
+    if newest and position + padded_size >= len(buffer):
+        position = _BUFFER_HEADER.size
+    buffer[position : position + len(data)] = data
+    _NEIGHBORS.pack_into(buffer, position, newest, position + padded_size)
+    _BUFFER_HEADER.pack_into(buffer, 0, len(buffer), position)
 
 
 def _record_if_newer(newest: dict[int, tuple[int, int]], entry: _StoredEntry) -> bool:

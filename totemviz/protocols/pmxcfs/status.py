@@ -142,20 +142,20 @@ class ClusterStatusData(DfsmCallbacks):
         An invalid log is reported and skipped. No updates are needed, so `send` is unused.
         """
         sync.mark_all_synced()
-        rings: list[bytes | None] = []
+        buffers: list[bytes | None] = []
         for member in sync.members:
-            ring = member.state or b""
+            buffer = member.state or b""
             try:
-                clusterlog.check_log_buffer(ring)
-                rings.append(ring)
+                clusterlog.check_log_buffer(buffer)
+                buffers.append(buffer)
             except clusterlog.MalformedLogError as error:
                 self._process.critical(DOMAIN, str(error))
-                rings.append(None)
+                buffers.append(None)
         local = sync.members.index(sync.local)
-        for number, usable in enumerate(rings):
+        for number, usable in enumerate(buffers):
             if usable is None and number != local:
                 self._process.critical("main", "log pointer is NULL!")
-        self.log.merge(rings, local)
+        self.log.merge(buffers, local)
         yield from ()
 
     def deliver(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:

@@ -101,7 +101,7 @@ class HostStorage:
         """Record this node's blocked corosync as the reason why the new membership can't form."""
         blocked = self._processes.threads[COROSYNC].blocked_event
         if self._processes.daemon is not None:
-            self._processes.stall_causes.note_formation_blocked(self._processes.daemon.ring.ring_id, blocked)
+            self._processes.stall_causes.note_formation_blocked(self._processes.daemon.totem.ring_id, blocked)
 
     def _handle_disk_io(self, process: str, io: pmxcfs.DiskIo, cause: EventId) -> EventId:
         """Execute one SQLite I/O operation. A plain write can block only in the `measured` host model."""

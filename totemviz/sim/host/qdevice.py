@@ -235,7 +235,7 @@ class QdeviceDaemon:
         self._incarnation = 0
         self._connection: QnetdConnection | None = None
         self._is_connected = self._is_answered = self._is_polling = False
-        self._ring: corosync.QdeviceVoteRequested | None = None
+        self._membership: corosync.QdeviceVoteRequested | None = None
         self._vote: bool | None = None
         self._voted_by = -1
         self.listeners: ObservationListeners = {corosync.QdeviceVoteRequested: self._on_new_membership}
@@ -265,7 +265,7 @@ class QdeviceDaemon:
             self._send(QnetdServer.disconnect, cause)
         self.changed_by = cause
         self._incarnation += 1
-        self._connection = self._ring = self._vote = None
+        self._connection = self._membership = self._vote = None
         self._is_connected = self._is_polling = False
 
     def _schedule(self, delay_ns: int, handler: Callable[..., None], *args: Any) -> None:
@@ -293,9 +293,9 @@ class QdeviceDaemon:
 
         self._call_votequorum(cause, lambda votequorum: votequorum.device.register(QDEVICE_NAME), retry_on_error)
 
-    def _on_new_membership(self, ring: corosync.QdeviceVoteRequested, event: EventId) -> None:
+    def _on_new_membership(self, membership: corosync.QdeviceVoteRequested, event: EventId) -> None:
         """Ask QNetd to vote on a new membership. A node that isn't connected loses the vote."""
-        self._ring = ring
+        self._membership = membership
         if self._connection is None:
             self._connect(event)
         elif self._is_connected:
@@ -325,11 +325,11 @@ class QdeviceDaemon:
 
     def _poll(self) -> None:
         vote = bool(self._vote)
-        ring = self._ring
+        membership = self._membership
 
         def poll(votequorum: Votequorum) -> CpgError:
             # Corosync ignores a poll for an old membership.
-            is_old = ring is None or votequorum.ring_id != ring.ring_id
+            is_old = membership is None or votequorum.ring_id != membership.ring_id
             return CpgError.INVALID_PARAM if is_old else votequorum.device.poll(vote)
 
         def finish_poll(_: CpgError) -> None:
@@ -371,12 +371,14 @@ class QdeviceDaemon:
 
     def _send_membership(self, cause: EventId) -> None:
         daemon = self._processes.daemon
-        ring = self._ring
-        if daemon is not None and ring is not None:
+        membership = self._membership
+        if daemon is not None and membership is not None:
             self._set_vote(None, cause)
             nodes = frozenset(node.nodeid for node in daemon.conf.nodes)
-            members = frozenset(ring.members)
-            self._send_message(lambda qnetd: qnetd.handle_membership(self.nodeid, nodes, ring.ring_id, members), cause)
+            members = frozenset(membership.members)
+            self._send_message(
+                lambda qnetd: qnetd.handle_membership(self.nodeid, nodes, membership.ring_id, members), cause
+            )
 
     def _send_heartbeat(self, connection: QnetdConnection) -> None:
         if not self._is_current(connection):
@@ -405,9 +407,9 @@ class QdeviceDaemon:
         `vote` is True if the vote is granted, False if it is withheld, or None if QNetd hasn't decided yet. A vote for
         an old membership is only acknowledged, and a vote on a closed or replaced connection is ignored.
         """
-        if not self._is_current(connection) or self._ring is None:
+        if not self._is_current(connection) or self._membership is None:
             return
-        if ring_id == self._ring.ring_id:
+        if ring_id == self._membership.ring_id:
             if vote is not None:
                 daemon = self._processes.daemon  # The number changes when a node is added.
                 votes = daemon.votequorum.table.qdevice.votes if vote and daemon is not None else 0

@@ -112,7 +112,7 @@ class NetworkReporter(Reporter):
         assert knet is not None and daemon is not None
         peers = tuple(peer for peer in unreachable if knet.is_reconnecting(node, peer))
         is_long = daemon.conf.totem.token_ms >= LONG_TOKEN_TIMEOUT_MS
-        is_needed = not set(peers).isdisjoint(daemon.ring.members)
+        is_needed = not set(peers).isdisjoint(daemon.totem.members)
         is_reported = self._board.get_state(node, Part.KNET) is State.KNET_RECONNECTING
         return peers if is_long or is_needed or is_reported else ()
 

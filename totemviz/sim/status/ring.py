@@ -85,10 +85,10 @@ class RingReporter(Reporter):
 
     def _on_blocked(self, node: int, body: ev.ProcessBlocked) -> None:
         host = self._world.hosts[node]
-        ring = host.ring
-        if COROSYNC not in body.processes or not _is_stalled(host) or ring is None or ring.state is OPERATIONAL:
+        machine = host.totem
+        if COROSYNC not in body.processes or not _is_stalled(host) or machine is None or machine.state is OPERATIONAL:
             return
-        for member in set(ring.proc) - {node, *ring.failed}:
+        for member in set(machine.proc) - {node, *machine.failed}:
             self._observed[member].awaited |= {node}
             self._board.refresh(self._report_token, member)
 
@@ -121,13 +121,13 @@ class RingReporter(Reporter):
 
     def _check_hold(self, waiting: Host) -> None:
         """Report the token hold if it is the reason why the token is late on a host."""
-        assert waiting.ring is not None
-        holder = self._world.hosts[waiting.ring.ring_id.rep]
-        ring = holder.ring
-        if ring is None or ring.state is not OPERATIONAL or not self._share_ring(waiting.nodeid, holder.nodeid):
+        assert waiting.totem is not None
+        holder = self._world.hosts[waiting.totem.ring_id.rep]
+        machine = holder.totem
+        if machine is None or machine.state is not OPERATIONAL or not self._share_ring(waiting.nodeid, holder.nodeid):
             return
-        is_holding = ring.hold_running and self._world.stall_causes.is_holding_token(holder.nodeid)
-        if is_holding and ring.config.hold_ms > waiting.ring.config.token_ms // 2:  # It is normally a fifth.
+        is_holding = machine.hold_running and self._world.stall_causes.is_holding_token(holder.nodeid)
+        if is_holding and machine.config.hold_ms > waiting.totem.config.token_ms // 2:  # It is normally a fifth.
             self._observed[holder.nodeid].is_hold_too_long = True
             self._report_token(holder.nodeid)
 
@@ -150,8 +150,8 @@ class RingReporter(Reporter):
 
     def _share_ring(self, *nodes: int) -> bool:
         """Return whether nodes are in the same ring. A restarted corosync gets the token of a ring of its own."""
-        rings = (self._world.hosts[node].ring for node in nodes)
-        return len({ring and ring.ring_id for ring in rings}) == 1
+        machines = (self._world.hosts[node].totem for node in nodes)
+        return len({machine and machine.ring_id for machine in machines}) == 1
 
     def _on_drop(self, node: int, body: ev.DatagramDropped) -> None:
         action = self._board.event_cause if body.reason == ev.MANUAL_DROP_REASON else None
@@ -168,7 +168,7 @@ class RingReporter(Reporter):
     def _is_new_token_loss(self, node: int, drop: ev.DatagramDropped) -> bool:
         """Return whether a ring still needs a dropped token, and nothing has reported that the token is missing."""
         sender = self._world.hosts[drop.source]
-        is_obsolete = sender.ring is not None and node not in _list_ring_nodes(sender)
+        is_obsolete = sender.totem is not None and node not in _list_ring_nodes(sender)
         is_obsolete |= self._has_removed(self._world.hosts[node], drop.source)
         is_stuck = self._board.get_state(node, Part.TOKEN) is State.TOKEN_STUCK
         is_reported = is_stuck or self._resenders.get(node) == drop.source or self._observed[node].has_exited
@@ -177,7 +177,7 @@ class RingReporter(Reporter):
     def _has_removed(self, host: Host, peer: int) -> bool:
         """Return whether a host's ring has continued without a peer, which might not have noticed that yet."""
         is_apart = self._board.get_state(peer, Part.MEMBERSHIP) in (State.REMOVED, State.SEPARATED)
-        return is_apart and host.ring is not None and peer not in _list_ring_nodes(host)
+        return is_apart and host.totem is not None and peer not in _list_ring_nodes(host)
 
     def _report_token(self, node: int) -> None:
         self._board.report(node, self._read_token(self._world.hosts[node]))
@@ -191,7 +191,7 @@ class RingReporter(Reporter):
             return Status(Part.TOKEN, State.TOKEN_STUCK if has_token and not is_removed else State.INACTIVE)
 
         observed = self._observed[host.nodeid]
-        is_forming = host.daemon.ring.state is not OPERATIONAL
+        is_forming = host.daemon.totem.state is not OPERATIONAL
         if is_forming and host.join_limiter.is_storming(self._world.now_ns):
             observed.timeout_peers = ()  # Otherwise, the end of the storm would look like another token timeout.
             return Status(Part.TOKEN, State.JOIN_STORM)
@@ -278,8 +278,8 @@ def _is_stalled(host: Host) -> bool:
 
 def _list_ring_nodes(host: Host) -> tuple[int, ...]:
     """Return the members of the node's ring, and of any ring that it is forming."""
-    assert host.ring is not None
-    return tuple(sorted({*host.ring.members, *host.ring.new_members}))
+    assert host.totem is not None
+    return tuple(sorted({*host.totem.members, *host.totem.new_members}))
 
 
 def _read_consensus_deadline_ns(host: Host, observed: _Corosync) -> int | None:

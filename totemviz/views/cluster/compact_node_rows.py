@@ -12,12 +12,7 @@ from typing import NamedTuple
 
 from totemviz.model.state.rings import RingStatus
 from totemviz.model.steps.layers import Layer
-from totemviz.views.cluster.contents import CARD_ROWS
-from totemviz.views.cluster.layout import CardGeometry, LayoutRow, lay_out_panels, lay_out_single_card
-from totemviz.views.cluster.node_card import draw_card
-from totemviz.views.cluster.panels.trail import draw_trail
-from totemviz.views.cluster.parts import Column
-from totemviz.views.cluster.ring import (
+from totemviz.views.cluster.card_ring import (
     PathCell,
     choose_ring_color,
     draw_captions,
@@ -29,6 +24,11 @@ from totemviz.views.cluster.ring import (
     fit_labels,
     list_loop_cells,
 )
+from totemviz.views.cluster.contents import CARD_ROWS
+from totemviz.views.cluster.layout import CardGeometry, LayoutRow, lay_out_panels, lay_out_single_card
+from totemviz.views.cluster.node_card import draw_card
+from totemviz.views.cluster.panels.trail import draw_trail
+from totemviz.views.cluster.parts import Column
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, PacketScene, RingScene, TokenMotion
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region

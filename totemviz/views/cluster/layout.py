@@ -14,7 +14,7 @@ from typing import NamedTuple, TypeAlias
 from totemviz.model.steps.layers import ROUND_RING_LAYERS, Layer
 from totemviz.views.cluster.contents import CARD_ROWS, PANELS
 from totemviz.views.cluster.parts import CardRow, Panel
-from totemviz.views.cluster.ring_layout import measure_panel_below
+from totemviz.views.cluster.round_ring_layout import measure_panel_below
 from totemviz.views.cluster.rows import high_availability, pmxcfs, storage
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.geometry import Region

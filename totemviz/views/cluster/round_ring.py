@@ -12,10 +12,10 @@ from totemviz.events.status import State
 from totemviz.model.state.rings import RingStatus
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import GATHER
+from totemviz.views.cluster.card_ring import choose_ring_color, draw_token_labels
 from totemviz.views.cluster.circle import Curve, Point, choose_arrow, clip, find_point, plot, trace_hop, trace_route
-from totemviz.views.cluster.ring import choose_ring_color, draw_token_labels
-from totemviz.views.cluster.ring_layout import lay_out_ring
-from totemviz.views.cluster.ring_node import draw_ring_node, find_title
+from totemviz.views.cluster.round_ring_layout import lay_out_ring
+from totemviz.views.cluster.round_ring_node import draw_ring_node, find_title
 from totemviz.views.cluster.scene import (
     ClusterScene,
     Label,

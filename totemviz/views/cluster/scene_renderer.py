@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from totemviz.model.state.guarantees import Status
 from totemviz.model.state.rings import RingStatus
+from totemviz.views.cluster.card_ring import draw_card_ring
 from totemviz.views.cluster.compact_node_rows import draw_node_rows
 from totemviz.views.cluster.layout import MARGIN, CardLayout, LayoutRow, lay_out_cards, lay_out_round_ring
 from totemviz.views.cluster.marked_packets import draw_marked_packets
@@ -13,7 +14,6 @@ from totemviz.views.cluster.network import draw_network, draw_qdevice
 from totemviz.views.cluster.node_card import draw_card
 from totemviz.views.cluster.panels.guarantees import draw_broken_guarantees
 from totemviz.views.cluster.panels.trail import draw_trail
-from totemviz.views.cluster.ring import draw_ring
 from totemviz.views.cluster.round_ring import RoundRing
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
@@ -60,7 +60,7 @@ def _draw_cards(canvas: Canvas, scene: ClusterScene, layout: CardLayout, selecte
     are_captions_covered = has_packet_on_ring or (is_broken and LayoutRow.TRAIL not in layout.plan.rows)
     for ring in scene.rings:
         if scene.shows_ring and ring.status is not RingStatus.NONE:
-            draw_ring(canvas, scene, replace(ring, captions=()) if are_captions_covered else ring, layout)
+            draw_card_ring(canvas, scene, replace(ring, captions=()) if are_captions_covered else ring, layout)
     if not any(contents):
         draw_network(canvas, scene, layout)
     draw_marked_packets(canvas, scene, layout)

@@ -29,7 +29,7 @@ _MAX_HEIGHT_SHARE = 0.3
 """The largest fractions of the ring's width and height that one node can take."""
 
 
-class RingLayout(NamedTuple):
+class RoundRingLayout(NamedTuple):
     """The fixed parts of the round ring.
 
     Attributes:
@@ -50,7 +50,7 @@ def measure_panel_below(layers: frozenset[Layer], width: int) -> int:
 
 
 @lru_cache(maxsize=32)
-def lay_out_ring(region: Region, node_count: int, layers: frozenset[Layer]) -> RingLayout:
+def lay_out_ring(region: Region, node_count: int, layers: frozenset[Layer]) -> RoundRingLayout:
     """Return the layout with the largest nodes that fit in `region` with enough space between them."""
     area, panel = _split_off_panel(region, layers)
     for width, height in _DETAILED_NODE_SIZES if layers & NODE_DETAIL_LAYERS else _PLAIN_NODE_SIZES:
@@ -63,7 +63,7 @@ def lay_out_ring(region: Region, node_count: int, layers: frozenset[Layer]) -> R
         is_crowded = any(first.grow(_NODE_MARGIN).overlaps(second) for first, second in combinations(boxes, 2))
         if not is_crowded and width <= _MAX_WIDTH_SHARE * area.width and height <= _MAX_HEIGHT_SHARE * area.height:
             break
-    return RingLayout(area, circle, boxes, panel)
+    return RoundRingLayout(area, circle, boxes, panel)
 
 
 def _split_off_panel(region: Region, layers: frozenset[Layer]) -> tuple[Region, Region]:

@@ -214,7 +214,7 @@ def _list_detour_cells(detour: Region) -> list[PathCell]:
     return [PathCell(detour.x, y, "╯"), *reversed(upper_sides), PathCell(detour.right - 1, y, "╰")]
 
 
-def draw_ring(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout) -> None:
+def draw_card_ring(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout) -> None:
     """Draw a ring as a closed line through the cards of its nodes, with its captions and its token.
 
     Draw the cards first, because the line goes on top of them.
