@@ -17,7 +17,7 @@ from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.session.actions import apply_actions_job, show_actions
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
-from totemviz.session.stepper import Arrival, Stepper
+from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim.interventions import Intervention
 from totemviz.units import MS
 from totemviz.views.cluster.highlight import MARKER
@@ -91,11 +91,11 @@ class Tour:
         show_actions(self.stepper, run_job(apply_actions_job(self.session, [intervention])))
         self.frames.append(look(self.stepper))
 
-    def forward(self) -> Arrival:
-        arrival = self.stepper.forward()
+    def forward(self) -> MoveResult:
+        result = self.stepper.forward()
         if self.session.moment != self.frames[-1].moment:
             self.frames.append(look(self.stepper))
-        return arrival
+        return result
 
     def back(self) -> None:
         assert self.stepper.back()
@@ -105,7 +105,7 @@ class Tour:
     def finish(self, max_presses: int) -> None:
         """Step to the outcome."""
         for _ in range(max_presses):
-            if self.forward() is not Arrival.STEP:
+            if self.forward() is not MoveResult.STEP:
                 break
         assert self.stepper.is_at_outcome, "\n".join(frame.headline[0] for frame in self.frames)
 
@@ -121,10 +121,10 @@ class Tour:
             assert look(self.stepper) == frame
 
     def check_cascade(self) -> None:
-        """Check the cascade links up to the cursor against everything that the parts have reported."""
+        """Check the cascade steps up to the cursor against everything that the parts have reported."""
         session = self.session
-        links = [link for link in session.cascade.links if link.moment <= session.moment]
-        problems = [*_find_late_causes(links), *_find_omissions(session, links), *_find_stale_alarms(session, links)]
+        steps = [step for step in session.cascade.steps if step.moment <= session.moment]
+        problems = [*_find_late_causes(steps), *_find_omissions(session, steps), *_find_stale_alarms(session, steps)]
         assert not problems, "\n".join([*problems, *(frame.headline[0] for frame in self.frames)])
 
 
@@ -132,22 +132,22 @@ def _name(span: Span) -> str:
     return f"{span.state} on {span.node or span.status.name} at {span.start_ns / 1e9:.3f} s"
 
 
-def _find_late_causes(links: Sequence[Step]) -> Iterator[str]:
+def _find_late_causes(steps: Sequence[Step]) -> Iterator[str]:
     causes = set()
-    for link in links:
-        if link.kind is not StepKind.ENDS:
-            yield from (f"{_name(span)} follows its effect" for span in link.spans if span.id in causes)
-            causes.update(cause for span in link.spans for cause in span.causes)
+    for step in steps:
+        if step.kind is not StepKind.ENDS:
+            yield from (f"{_name(span)} follows its effect" for span in step.spans if span.id in causes)
+            causes.update(cause for span in step.spans for cause in span.causes)
 
 
-def _find_omissions(session: Simulation, links: Sequence[Step]) -> Iterator[str]:
+def _find_omissions(session: Simulation, steps: Sequence[Step]) -> Iterator[str]:
     """Find the lasting problems without a step. Only a repeat can lack one, after a step has said that they recur."""
-    shown = [span for link in links for span in (*link.spans, *link.effects)]
-    has_recurred = any(link.kind is StepKind.RECURS for link in links)
+    shown = [span for step in steps for span in (*step.spans, *step.effects)]
+    has_recurred = any(step.kind is StepKind.RECURS for step in steps)
     periods = list_periods(session.cursor.state.spans, session.cursor_time_ns)
     for period in periods:
         is_due = period.start_ns + period.row.after + period.row.spread < session.cursor_time_ns
-        if not period.row.card or period.row.is_moment or period.end_ns == period.start_ns or not is_due:
+        if not period.row.tile or period.row.is_moment or period.end_ns == period.start_ns or not is_due:
             continue
         earlier = [span for span in shown if (span.state, span.key) == (period.state, period.key)]
         ends_ns = (each.end_ns for each in periods if (each.state, each.key) == (period.state, period.key))
@@ -156,14 +156,14 @@ def _find_omissions(session: Simulation, links: Sequence[Step]) -> Iterator[str]
             yield f"{_name(period)} has no step"
 
 
-def _find_stale_alarms(session: Simulation, links: Sequence[Step]) -> Iterator[str]:
+def _find_stale_alarms(session: Simulation, steps: Sequence[Step]) -> Iterator[str]:
     """Find the problems that were announced and have ended well, but that the user must believe to be open."""
     alarms = {}
-    for link in links:
-        for span in (*link.spans, *link.effects):
-            if link.kind is StepKind.RECURS or span.end_ns is not None:
+    for step in steps:
+        for span in (*step.spans, *step.effects):
+            if step.kind is StepKind.RECURS or span.end_ns is not None:
                 alarms.pop(span.key, None)
-            elif span.row.card or span.row.end_text:
+            elif span.row.tile or span.row.end_text:
                 alarms[span.key] = span
     log = session.cursor.state.spans
     for key, alarm in alarms.items():

@@ -77,7 +77,7 @@ async def test_first_exercise(monkeypatch: pytest.MonkeyPatch) -> None:
         assert course.phase is Phase.TASK
 
         # A typo in finished code doesn't take the check mark away.
-        await save(user, STARTER + assemble_solution(1).replace(".name", ".nam"))
+        await save(user, STARTER + assemble_solution(1).replace(".name", ".namee"))
         assert "✓1" in user.lines[0] and "Did you mean name?" in user.text
         await save(user, "def (")
         assert "✓1" in user.lines[0] and "SyntaxError" in user.text

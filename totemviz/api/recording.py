@@ -107,7 +107,7 @@ class Recording:
         return "\n".join(explain_event(timeline, event_id))
 
     def chain(self) -> tuple[ChainStep, ...]:
-        """Return the steps that the Timeline view shows as cards, oldest first. A healthy cluster has none."""
+        """Return the steps that the Timeline view shows as tiles, oldest first. A healthy cluster has none."""
         return list_chain(self._session.cursor.state, self._session.cursor_time_ns)
 
     def outcome(self) -> Outcome:
@@ -143,7 +143,7 @@ class Recording:
         return self.picture("timeline" if self.chain() else "cluster").svg
 
     def _list_node_infos(self) -> list[ev.NodeInfo]:
-        return [node.info for _, node in sorted(self._session.cursor.state.nodes.items())]
+        return [node.info for node in self._session.cursor.state.sorted_nodes]
 
     def _find_nodeid(self, node: object) -> int:
         return find_nodeid(node, self._list_node_infos())

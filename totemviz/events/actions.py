@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from enum import StrEnum, auto
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -23,13 +24,32 @@ from totemviz.formatting import (
 from totemviz.templating import TemplateEngine
 
 
+class ActionTopic(StrEnum):
+    """What an action is about, which determines the picture that shows it.
+
+    Attributes:
+        MESSAGE: It sends a test message.
+        PACKET: It tampers with single packets.
+        WRITE: It changes /etc/pve.
+        DISK_FAULT: It can make a disk block the daemons.
+        OTHER: It is any other fault, repair, or command.
+    """
+
+    MESSAGE = auto()
+    PACKET = auto()
+    WRITE = auto()
+    DISK_FAULT = auto()
+    OTHER = auto()
+
+
 class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The templates for one kind of intervention.
 
     Attributes:
         text: A command, such as "isolate C".
         past: A clause that can follow "because", such as "C was isolated".
-        card: The two short lines of the card, or None for a normal operation such as a write.
+        tile: The two short lines of the tile, or None for a normal operation such as a write.
+        topic: What the action is about.
         is_lasting: Whether `past` can be followed by the duration of the fault.
         is_brief: Whether the action concerns only single messages, packets, or writes, and has no delayed effects.
         awaits_drop: Whether the action takes effect only when it drops a later packet.
@@ -38,7 +58,8 @@ class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     text: str = ""
     past: str = ""
-    card: tuple[str, str] | None = None
+    tile: tuple[str, str] | None = None
+    topic: ActionTopic = ActionTopic.OTHER
     is_lasting: bool = False
     is_brief: bool = False
     awaits_drop: bool = False
@@ -54,6 +75,12 @@ def load_actions() -> dict[str, ActionRow]:
 def get_action_row(action: Intervened) -> ActionRow:
     """Return the templates for an intervention, or empty templates if the action is unknown."""
     return load_actions().get(action.action, ActionRow())
+
+
+@cache
+def collect_actions(*topics: ActionTopic) -> frozenset[str]:
+    """Return the names of the actions that have any of these topics."""
+    return frozenset(name for name, row in load_actions().items() if row.topic in topics)
 
 
 def measure_action_ns(action: Intervened) -> int:
@@ -78,12 +105,12 @@ def describe_past_action(action: Intervened, format_nodes: NodeFormatter) -> str
     return _render(get_action_row(action).past, action, format_nodes)
 
 
-def describe_action_card(action: Intervened, format_nodes: NodeFormatter) -> list[str]:
-    """Return the two lines of an intervention's card.
+def describe_action_tile(action: Intervened, format_nodes: NodeFormatter) -> list[str]:
+    """Return the two lines of an intervention's tile.
 
-    A normal operation, such as a write, needs a card only if it has caused a problem.
+    A normal operation, such as a write, needs a tile only if it has caused a problem.
     """
-    lines = get_action_row(action).card or ("", "on {{ node|nodes }}")
+    lines = get_action_row(action).tile or ("", "on {{ node|nodes }}")
     return [_render(line, action, format_nodes) for line in lines]
 
 

@@ -9,7 +9,7 @@ from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
 from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.learner_actions import LessonAction, get_command_id
-from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import LessonStep, TaskCheck
 from totemviz.lessons.task_solver import perform_actions_job, wait_for_task_job
 from totemviz.lessons.task_tracker import is_membership_forming
@@ -19,7 +19,7 @@ from totemviz.model.steps.step import Moment
 from totemviz.protocols.totem.effects import TokenReceived
 from totemviz.session.jobs import run_job
 from totemviz.session.pacer import FRAME_S, Pacer
-from totemviz.session.stepper import Arrival, Stepper
+from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim.interventions import Intervention
 from totemviz.units import MS, SECOND
 
@@ -58,7 +58,7 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
     stops: list[int] = []
 
     def is_open() -> bool:
-        return run.index == index and run.phase is Phase.TASK
+        return run.is_at_task(index)
 
     for number, action in enumerate(step.solution, start=1):
         if is_open():
@@ -153,7 +153,7 @@ def measure_playback_s(stepper: Stepper, start: Moment, speed: float | None) -> 
     reading_s = wait_s = 0.0
     while session.moment < end and reading_s + wait_s <= MAX_PLAYBACK_S:
         before = session.moment
-        if run_job(pacer.play_job(stepper, FRAME_S)) is not Arrival.LIMIT:
+        if run_job(pacer.play_job(stepper, FRAME_S)) is not MoveResult.LIMIT:
             break
         if session.moment == before or stepper.step is not None:
             reading_s += FRAME_S

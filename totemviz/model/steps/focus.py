@@ -7,7 +7,8 @@ from functools import cache
 
 from totemviz.events.actions import get_action_row
 from totemviz.events.events import WORLD
-from totemviz.events.status import Part, State
+from totemviz.events.state_table import ProtocolStage
+from totemviz.events.status import Part
 from totemviz.model.steps.layers import HA_LAYERS, VALUE_ONLY, Layer
 from totemviz.model.steps.step import Step, StepKind
 
@@ -47,7 +48,7 @@ class Focus:
 
     @property
     def has_stages(self) -> bool:
-        """Whether the steps include protocol stages in addition to cascade links."""
+        """Whether the steps include protocol stages in addition to cascade steps."""
         return self.has_visits or self.has_phases or Layer.FILE in self.layers
 
     @property
@@ -63,26 +64,28 @@ class Focus:
         """
         return self.has_visits and Layer.FILE not in self.layers
 
-    def stops_at(self, link: Step, *, only_if_drawn: bool = False) -> bool:
-        """Return whether the cursor stops at a cascade link, which must not duplicate a stage.
+    def stops_at(self, step: Step, *, only_if_drawn: bool = False) -> bool:
+        """Return whether the cursor stops at a cascade step, which must not duplicate a stage.
 
         A part that isn't drawn is highlighted in the node's title. With `only_if_drawn`, it has no steps instead.
         """
-        if link.kind is StepKind.RECURS:
-            return not only_if_drawn or link.spans[0].status.part in self.parts
-        if action := link.spans[0].intervention:
-            is_ordinary_use = get_action_row(action).card is None
+        span = step.spans[0]
+        can_show = not only_if_drawn or span.status.part in self.parts
+        if step.kind is StepKind.RECURS:
+            return can_show
+        if action := span.intervention:
+            is_ordinary_use = get_action_row(action).tile is None
             return not (is_ordinary_use and self.has_stages)
-        match link.spans[0].state:
-            case State.FILE_WRITTEN:
+        match span.row.stage:
+            case ProtocolStage.WRITE:
                 return Layer.FILE in self.layers and not self.has_visits
-            case State.TOKEN_RESENT:
-                return not self.has_token_resends or link.spans[0].node == WORLD  # An unknown hop has no packet.
-            case State.MESSAGE_RESENT:
+            case ProtocolStage.TOKEN_RESEND:
+                return not self.has_token_resends or span.node == WORLD  # An unknown hop has no packet.
+            case ProtocolStage.MESSAGE_RESEND:
                 return not (self.has_visits and Layer.MESSAGES in self.layers)
-            case State.TOKEN_TIMEOUT:
-                return link.hides_repeats or not self.has_phases
-        return not only_if_drawn or link.spans[0].status.part in self.parts
+            case ProtocolStage.GATHER:
+                return step.hides_repeats or not self.has_phases
+        return can_show
 
 
 @cache

@@ -10,7 +10,7 @@ from functools import partial
 from itertools import groupby, islice, pairwise
 from typing import NamedTuple
 
-from totemviz.events.actions import apply_to_nodes, describe_action_card, get_action_row
+from totemviz.events.actions import apply_to_nodes, describe_action_tile, get_action_row
 from totemviz.events.state_table import Severity
 from totemviz.events.status import State
 from totemviz.formatting import pluralize
@@ -28,7 +28,7 @@ from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem.config import ProtocolRule
 
-_MAX_SEARCHED_LINKS = 20
+_MAX_SEARCHED_STEPS = 20
 
 
 class Crumb(NamedTuple):
@@ -47,7 +47,9 @@ class Crumb(NamedTuple):
     other_root: str = ""
 
 
-def list_trail(state: ClusterState, now_ns: int, focus: Focus, step: Step | None, links: Iterable[Step]) -> list[Crumb]:
+def list_trail(
+    state: ClusterState, now_ns: int, focus: Focus, step: Step | None, cascade_steps: Iterable[Step]
+) -> list[Crumb]:
     """Return the trail at the cursor, starting with the root cause. It is empty if nothing is going on.
 
     Args:
@@ -55,33 +57,37 @@ def list_trail(state: ClusterState, now_ns: int, focus: Focus, step: Step | None
         now_ns: The time at the cursor.
         focus: The visible contents of the picture.
         step: The step at the cursor, or None between two steps.
-        links: The cascade links up to the cursor, with the latest first.
+        cascade_steps: The cascade steps up to the cursor, with the latest first.
     """
     if not focus.parts:  # The lesson hasn't introduced any part of a node.
         return []
     trail = _Trail(state, now_ns)
-    link = next((each for each in islice(links, _MAX_SEARCHED_LINKS) if _has_entry(each)), None)
+    cascade_step = next((each for each in islice(cascade_steps, _MAX_SEARCHED_STEPS) if _has_entry(each)), None)
     if step is None:
-        return trail.trace_trouble(link, is_between_steps=True) or trail.trace_resync(focus) or trail.trace_write(focus)
+        return (
+            trail.trace_trouble(cascade_step, is_between_steps=True)
+            or trail.trace_resync(focus)
+            or trail.trace_write(focus)
+        )
     if step.spans:
-        return trail.trace_link(step)
+        return trail.trace_step(step)
     match step.kind:
         case StepKind.OUTCOME:
             return trail.trace_outcome(step) or trail.trace_write(focus)
         case StepKind.UNAFFECTED_TOKEN:
-            return [*trail.trace_link(link), Crumb("the token keeps moving")]
+            return [*trail.trace_step(cascade_step), Crumb("the token keeps moving")]
         case StepKind.MEMBERSHIP:
-            return trail.trace_phase(link)
+            return trail.trace_phase(cascade_step)
         case StepKind.SYNC:
             return trail.trace_resync(focus)
     if step.kind is StepKind.WRITE or list_followed_writes(state):
         return trail.trace_write(focus)
-    return trail.trace_trouble(link, is_between_steps=False) or trail.trace_write(focus)
+    return trail.trace_trouble(cascade_step, is_between_steps=False) or trail.trace_write(focus)
 
 
-def _has_entry(link: Step) -> bool:
-    action = link.spans[0].intervention
-    return action is None or get_action_row(action).card is not None
+def _has_entry(step: Step) -> bool:
+    action = step.spans[0].intervention
+    return action is None or get_action_row(action).tile is not None
 
 
 def _is_alike(first: Span, second: Span) -> bool:
@@ -97,15 +103,15 @@ class _Change(NamedTuple):
     is_end: bool = False
 
     @property
-    def card(self) -> tuple[str, str] | None:
+    def tile(self) -> tuple[str, str] | None:
         row = self.spans[0].row
-        return row.end_card if self.is_end else row.card
+        return row.end_tile if self.is_end else row.tile
 
     @property
     def wording(self) -> str:
         row = self.spans[0].row
-        if self.card is not None:
-            return " ".join(self.card)
+        if self.tile is not None:
+            return " ".join(self.tile)
         return row.end_text if self.is_end else row.text
 
     @property
@@ -124,34 +130,34 @@ class _Trail:
 
     # Faults
 
-    def trace_link(self, link: Step | None) -> list[Crumb]:
-        if link is None or link.spans[0].id not in self._spans:
+    def trace_step(self, step: Step | None) -> list[Crumb]:
+        if step is None or step.spans[0].id not in self._spans:
             return []
-        spans = [self._spans[span.id] for span in link.spans]
-        return self._trace(_Change(spans, link.kind is StepKind.ENDS))
+        spans = [self._spans[span.id] for span in step.spans]
+        return self._trace(_Change(spans, step.kind is StepKind.ENDS))
 
-    def trace_trouble(self, link: Step | None, *, is_between_steps: bool) -> list[Crumb]:
+    def trace_trouble(self, step: Step | None, *, is_between_steps: bool) -> list[Crumb]:
         """Return the chain of the latest change while any problem is open. Its step might still be to come."""
         problems = self._spans.list_problems(self._now_ns)
-        shown_id = link.moment.event_id if link else -1
-        unshown = [span for span in problems if span.row.card and span.id > shown_id]
+        shown_id = step.moment.event_id if step else -1
+        unshown = [span for span in problems if span.row.tile and span.id > shown_id]
         if unshown and is_between_steps:
             return self._trace(_Change([max(unshown, key=lambda span: span.id)]))
-        return self.trace_link(link) if problems else []
+        return self.trace_step(step) if problems else []
 
-    def trace_phase(self, link: Step | None) -> list[Crumb]:
+    def trace_phase(self, step: Step | None) -> list[Crumb]:
         """Return the chain that led to a membership change, followed by the phase of the node that has just acted."""
         assert self._state.last_event is not None
         node = self._state.nodes[self._state.last_event.node]
         timeouts = [span for span in self._spans.list_problems(self._now_ns) if span.state is State.TOKEN_TIMEOUT]
-        causes = self._trace(_Change(timeouts)) if timeouts else self.trace_link(link)
+        causes = self._trace(_Change(timeouts)) if timeouts else self.trace_step(step)
         return [*causes, Crumb(node.state.lower() if node.state in FORMING_STATES else "new membership")]
 
     def trace_outcome(self, step: Step) -> list[Crumb]:
         """Return the chain that led to the worst effect."""
         start_id = step.experiment.start_id if step.experiment else 0
         periods = list_periods(self._spans, self._now_ns)
-        effects = [period for period in periods if period.id >= start_id and period.row.card and period.is_outcome]
+        effects = [period for period in periods if period.id >= start_id and period.row.tile and period.is_outcome]
         worst = min(effects, key=lambda period: period.rank, default=None)
         if worst is None:
             return []
@@ -161,8 +167,8 @@ class _Trail:
         chain = [last]
         while cause := self._find_cause(chain[-1]):
             chain.append(cause)
-        # A state without a card only restates its cause.
-        shown = [each for each in reversed(chain) if each is last or each is chain[-1] or each.card]
+        # A state without a tile only restates its cause.
+        shown = [each for each in reversed(chain) if each is last or each is chain[-1] or each.tile]
         crumbs = [self._describe(shown[0], 0)]
         for cause, effect in pairwise(shown):
             if other := self._describe_other_root(cause, effect):
@@ -187,7 +193,7 @@ class _Trail:
         """Return the causes that recovered before `span` ended. Omit any recovery that the trail can't explain."""
         causes = (cause for cause in self._list_causes(span) if not span.is_triggered_by(cause))
         recovered = (cause for cause in causes if cause.has_recovered and (cause.end_id or 0) < (span.end_id or 0))
-        return [each for each in recovered if each.row.end_card or each.ended_by or self._list_recovered_causes(each)]
+        return [each for each in recovered if each.row.end_tile or each.ended_by or self._list_recovered_causes(each)]
 
     def _list_causes(self, span: Span) -> list[Span]:
         """Return the causes of a span, ending with the most direct one, which is usually the latest."""
@@ -229,11 +235,11 @@ class _Trail:
     def _describe_action(self, spans: Sequence[Span]) -> str:
         action = spans[0].intervention
         assert action is not None
-        if get_action_row(action).card is None:  # This is ordinary use, such as a write.
+        if get_action_row(action).tile is None:  # This is ordinary use, such as a write.
             return ""
         if spans[1:]:
             action = apply_to_nodes(action, sorted({span.node for span in spans}))
-        return " ".join(describe_action_card(action, self._name_nodes))
+        return " ".join(describe_action_tile(action, self._name_nodes))
 
     # Writes
 

@@ -42,6 +42,7 @@ from totemviz.tui.faults.catalog import (
 from totemviz.tui.faults.menu import FaultMenu
 from totemviz.tui.faults.suggested_write import suggest_write
 from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
+from totemviz.tui.workspace.notices import describe_pause
 from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
 from totemviz.views.drawing.node_glyphs import get_node_letter
@@ -68,7 +69,7 @@ class InterventionController:
         session = self.workspace.session
         if workspace.lesson is not None:
             workspace.lesson.seek_for_intervention()
-        workspace.cancel_boot()
+        workspace.playback.cancel_boot()
         old_branch = session.branch
 
         def on_applied(actions: AppliedActions) -> None:
@@ -88,27 +89,33 @@ class InterventionController:
         write = state.writes[state.write_step.write] if state.write_step else None
         is_rejected = is_write and write is not None and write.failed
         has_failed = is_rejected or find_refusal(state.spans, state.time_ns) is not None
-        is_narrated = is_write or has_failed or workspace.step is not None or workspace.guiding_lesson is not None
+        is_narrated = (
+            is_write or has_failed or workspace.playback.step is not None or workspace.guiding_lesson is not None
+        )
         sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
-        if (step := workspace.step) is not None and step.kind is StepKind.ACTION and workspace.guiding_lesson is None:
+        if (
+            (step := workspace.playback.step) is not None
+            and step.kind is StepKind.ACTION
+            and workspace.guiding_lesson is None
+        ):
             # The notice takes the place of the second sentence.
-            sentences = self._describe_passed_links(actions) or workspace.stepper.headline[1:2]
+            sentences = self._describe_passed_steps(actions) or workspace.stepper.headline[1:2]
         if isinstance(applied[0], SendMessage) and state.nodes[applied[0].node].queue > 1:
             sentences = ["Corosync packs small messages that wait together into one."]
         elif actions.held_stage:
             sentences = [f"{format_node(state, state.token.node)} has queued the message in time for this visit."]
         if is_new_branch:
             sentences.append("This is a new branch.")
-        if workspace.guiding_lesson is None and not (has_failed or workspace.clock.playing):
+        if workspace.guiding_lesson is None and not (has_failed or workspace.playback.is_moving):
             forward, play = map(workspace.keymap.describe, ("step.next", "play"))
-            sentences.append(workspace.describe_pause() or f"Press {forward} or {play} to see what happens.")
+            sentences.append(describe_pause(workspace) or f"Press {forward} or {play} to see what happens.")
         else:
-            sentences.append(workspace.describe_pause())
+            sentences.append(describe_pause(workspace))
         workspace.show_notice(" ".join(sentences).strip(), is_optional=is_narrated and not is_new_branch)
 
-    def _describe_passed_links(self, actions: AppliedActions) -> list[str]:
+    def _describe_passed_steps(self, actions: AppliedActions) -> list[str]:
         phraser = Phraser.with_labels(self.workspace.state, actions.start.time_ns)
-        changes = [phraser.describe(link.spans) for link in actions.passed_links if link.kind is StepKind.BEGINS]
+        changes = [phraser.describe(step.spans) for step in actions.passed_steps if step.kind is StepKind.BEGINS]
         return [f"In the same instant, {join_with_and(changes)}."] if changes else []
 
     def _describe(self, interventions: Sequence[AnyIntervention]) -> str:
@@ -138,7 +145,7 @@ class InterventionController:
     def send_message(self, nodeid: int) -> None:
         """Send a test message from a node. If `nodeid` is 0, use the running node that gets the token next."""
         holder = self.workspace.state.token.node
-        in_token_order = sorted(self.workspace.nodes, key=lambda node: node.info.nodeid <= holder)
+        in_token_order = sorted(self.workspace.state.sorted_nodes, key=lambda node: node.info.nodeid <= holder)
         sender = max(in_token_order, key=lambda node: (node.corosync_alive, holder in node.members))
         self.apply([SendMessage(node=nodeid or sender.info.nodeid)])
 
@@ -151,7 +158,7 @@ class InterventionController:
 
         `nodeid` is the node to suggest, as in `write_value`.
         """
-        nodes = self.workspace.nodes
+        nodes = self.workspace.state.sorted_nodes
         suggestion = suggest_write(self.workspace.state, nodeid)
         nodeid = suggestion.node
         path = suggestion.path
@@ -192,7 +199,7 @@ class InterventionController:
     def _show_menu(
         self, heading: str, groups: Mapping[str, Sequence[FaultMenuEntry]], nodeid: int = 0, search: str = ""
     ) -> None:
-        menu = FaultMenu(heading, groups, self.workspace.nodes, nodeid, check=self._check, search=search)
+        menu = FaultMenu(heading, groups, self.workspace.state.sorted_nodes, nodeid, check=self._check, search=search)
 
         def on_result(interventions: tuple[AnyIntervention, ...]) -> None:
             self._last_nodeid = menu.nodeid

@@ -8,7 +8,7 @@ from textual import events, work
 from textual.geometry import Offset
 from textual.reactive import var
 
-from totemviz.model.analysis.why import Change, Topic, choose_topic, explain, find_card
+from totemviz.model.analysis.why import Change, Topic, choose_topic, explain, find_tile
 from totemviz.model.steps.focus import get_focus
 from totemviz.model.steps.layers import CASCADE_LAYERS
 from totemviz.model.steps.step import Step
@@ -63,8 +63,8 @@ class TimelineView(CanvasWidget, Navigable):
     fault: var[KnownFault | None] = var(None, init=False)
     lists_all_steps = var(False, init=False)
 
-    def __init__(self, *, explains: bool = False, id: str | None = None) -> None:
-        super().__init__(id=id)
+    def __init__(self, *, explains: bool = False) -> None:
+        super().__init__()
         self._explains = explains
         self._viewport = Viewport()
         self._scene: TimelineScene | None = None
@@ -165,8 +165,8 @@ class TimelineView(CanvasWidget, Navigable):
         self._viewport.reset()
         self._topic = topic
         self._scrolled_rows = 0
-        card = find_card(history, topic) if isinstance(topic, Change) else None
-        title = "Causes of one event" if card is None else f"Causes of “{history.describe(card)}”"
+        tile = find_tile(history, topic) if isinstance(topic, Change) else None
+        title = "Causes of one event" if tile is None else f"Causes of “{history.describe(tile)}”"
         self._explanation = Explanation(title, explain(history, session.cursor, topic, now_ns=context.now_ns))
         if isinstance(session, Simulation):
             self._rerun(session, topic)
@@ -207,8 +207,8 @@ class TimelineView(CanvasWidget, Navigable):
             return
         # On a slow connection, keys arrive faster than frames are drawn, so the scene's cursor can be out of date.
         here = Stop(context.session.cursor_time_ns, context.session.cursor.position)
-        links = self._index_links(context)
-        stops = [stop for stop in (*links, *scene.list_stops()) if stop != Stop(here.time_ns)]
+        steps = self._index_steps(context)
+        stops = [stop for stop in (*steps, *scene.list_stops()) if stop != Stop(here.time_ns)]
         if rows > 0:
             target = min((stop for stop in stops if stop > here), default=None)
         else:
@@ -218,26 +218,26 @@ class TimelineView(CanvasWidget, Navigable):
                 self.post_message(CommandRequested("step.next"))
             return
         self._scrolled_rows = 0
-        if target in links:
-            self.post_message(SeekToStep(links[target]))
+        if target in steps:
+            self.post_message(SeekToStep(steps[target]))
         else:
             self._seek(*target)
 
-    def _index_links(self, context: RenderContext) -> dict[Stop, Step]:
+    def _index_steps(self, context: RenderContext) -> dict[Stop, Step]:
         """Return all steps of the run, keyed by position. Return {} while the view shows an explanation."""
         if self._explains:
             return {}
         cascade = context.session.cascade
         cascade.read_until(context.session.now_ns)
         focus = get_focus(CASCADE_LAYERS)
-        links = [*filter(focus.stops_at, cascade.links)] or cascade.links
-        return {Stop(*link.moment): link for link in links}
+        steps = [*filter(focus.stops_at, cascade.steps)] or cascade.steps
+        return {Stop(*step.moment): step for step in steps}
 
-    def _seek_to_card(self, context: RenderContext, time_ns: int, event_id: int) -> None:
+    def _seek_to_tile(self, context: RenderContext, time_ns: int, event_id: int) -> None:
         """Request a move to the step that shows an event, or to the event itself if there is no such step."""
-        links = (link for link in self._index_links(context).values() if link.is_about(event_id))
-        if link := next(links, None):
-            self.post_message(SeekToStep(link))
+        steps = (step for step in self._index_steps(context).values() if step.is_about(event_id))
+        if step := next(steps, None):
+            self.post_message(SeekToStep(step))
         else:
             self._seek(time_ns, event_id)
 
@@ -298,7 +298,7 @@ class TimelineView(CanvasWidget, Navigable):
     def on_mouse_down(self, event: events.MouseDown) -> None:
         target = next((hotspot for hotspot in self.find_hotspots(event) if hotspot.tooltip), None)
         if target is not None and target.time_ns is not None and self.render_context is not None:
-            self._seek_to_card(self.render_context, target.time_ns, target.event_id)
+            self._seek_to_tile(self.render_context, target.time_ns, target.event_id)
         elif (time_ns := self._find_time_ns(event.offset)) is not None:
             self._seek(time_ns)
 

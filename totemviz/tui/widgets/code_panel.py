@@ -42,7 +42,7 @@ class CodePanel(ScrollingPage):
             draw_row(canvas, y, end, rows[index], listing)
         for y, line in enumerate(values, top + min(len(rows) + 1, code_height)):
             canvas.put_line(1, y, line, end)
-            canvas.shade(0, y, width, 1, Tone.CARD)
+            canvas.shade(0, y, width, 1, Tone.BOX)
         return canvas
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 from itertools import combinations
 
+from totemviz.events.actions import ActionTopic, collect_actions
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_count, format_countdown
 from totemviz.model.narration.formatting import format_node
@@ -26,7 +27,6 @@ from totemviz.model.steps.trail import Crumb, list_trail
 from totemviz.protocols.totem.states import COMMIT, RECOVERY
 from totemviz.session.pictures import choose_opening_picture
 from totemviz.session.session import Session
-from totemviz.session.simulation import DISK_FAULT_ACTIONS
 from totemviz.units import MS
 from totemviz.views.cluster import ha_labels, network_labels, version_labels
 from totemviz.views.cluster.corosync_labels import (
@@ -35,7 +35,7 @@ from totemviz.views.cluster.corosync_labels import (
     label_token_fields,
     measure_token_delay_ns,
 )
-from totemviz.views.cluster.highlight import highlight_link
+from totemviz.views.cluster.highlight import highlight_step
 from totemviz.views.cluster.scene import (
     NO_LABEL,
     ClusterScene,
@@ -79,7 +79,7 @@ def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, p
     if layers == ALL_LAYERS:
         layers = PICTURE_LAYERS[choose_opening_picture(context.session)]
     scene = _SceneBuilder(context, layers, phase).build()
-    return highlight_link(scene, context.step) if context.step and context.step.spans else scene
+    return highlight_step(scene, context.step) if context.step and context.step.spans else scene
 
 
 def _find_absent_layers(session: Session) -> set[Layer]:
@@ -137,7 +137,7 @@ class _SceneBuilder:
     def _concerns_storage(self, problem: Span) -> bool:
         """Return whether a problem is in pmxcfs or a disk, or began with a disk fault."""
         actions = {self._state.spans[root].status.name for root in problem.roots}
-        return problem.status.part in _STORAGE_PARTS or not actions.isdisjoint(DISK_FAULT_ACTIONS)
+        return problem.status.part in _STORAGE_PARTS or not actions.isdisjoint(collect_actions(ActionTopic.DISK_FAULT))
 
     def build(self) -> ClusterScene:
         state = self._state
@@ -170,8 +170,8 @@ class _SceneBuilder:
         context = self._context
         focus = get_focus(self._layers | self._absent)
         moment = context.session.moment
-        links = context.session.cascade.iter_before(moment._replace(event_id=moment.event_id + 1))
-        return list_trail(self._state, self._now_ns, focus, context.step, links)
+        cascade_steps = context.session.cascade.iter_before(moment._replace(event_id=moment.event_id + 1))
+        return list_trail(self._state, self._now_ns, focus, context.step, cascade_steps)
 
     # Nodes
 

@@ -10,8 +10,8 @@ from totemviz.model.state.node import FORMING_STATES
 from totemviz.model.state.rings import RingStatus
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import OPERATIONAL, GatherReason
+from totemviz.views.cluster.card_ring import draw_token_labels
 from totemviz.views.cluster.corosync_labels import STAGE_NAMES
-from totemviz.views.cluster.ring import draw_token_labels
 from totemviz.views.cluster.scene import ClusterScene, Label, RingScene, TokenMotion, create_label, join_labels
 from totemviz.views.cluster.stage_labels import label_phases, label_stages
 from totemviz.views.drawing.canvas import Canvas
@@ -60,7 +60,7 @@ def draw_stage_panel(canvas: Canvas, scene: ClusterScene, region: Region) -> Non
     """Draw the panel for the scene's `active_ring` in a region that has one of the `ring_layout.PANEL_HEIGHTS`."""
     assert scene.active_ring is not None
     contents = _describe(scene, scene.active_ring)
-    canvas.fill(region, Tone.CARD)
+    canvas.fill(region, Tone.BOX)
     _draw_header(canvas, contents, region)
     stage_height, padding = divmod(region.height - _HEADER_HEIGHT, len(contents.stages))
     for index in range(len(contents.stages)):

@@ -1,4 +1,4 @@
-"""The headline of a cascade link: what has changed and when, and what has caused it."""
+"""The headline of a cascade step: what has changed and when, and what has caused it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_duration, join_with_and
 from totemviz.model.narration import token_text
-from totemviz.model.narration.cause_text import MAX_CAUSES, SYMPTOMS
+from totemviz.model.narration.cause_text import MAX_CAUSES
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import format_clock
 from totemviz.model.state.cluster import ClusterState
@@ -25,8 +25,8 @@ MAX_UNDATED_NS = 500 * MS
 """If a change is further than this before its step, the headline gives its time."""
 
 
-def describe_link(step: Step, state: ClusterState, phraser: Phraser) -> tuple[str, list[str], list[str]]:
-    """Return the main clause of a cascade link, the notes that follow it in parentheses, and further sentences."""
+def describe_cascade_step(step: Step, state: ClusterState, phraser: Phraser) -> tuple[str, list[str], list[str]]:
+    """Return the main clause of a cascade step, the notes that follow it in parentheses, and further sentences."""
     if step.kind is StepKind.ACTION:
         commands = (describe_action(action, phraser.name_nodes) for action in _merge_actions(step.spans))
         return f"action: {join_with_and(commands)}", [], _explain_action(step, state)
@@ -133,7 +133,7 @@ def _is_explanation(cause: Span) -> bool:
         return not get_action_row(cause.intervention).is_brief
     if cause.state is State.LOSSY and cause.is_inferred:  # The losses are the only evidence for it.
         return False
-    return cause.state not in SYMPTOMS or bool(cause.causes)
+    return not cause.row.is_symptom or bool(cause.causes)
 
 
 def _explain_recovery(step: Step, state: ClusterState, phraser: Phraser) -> list[str]:
