@@ -155,6 +155,15 @@ async def test_only_a_held_key_loses_its_presses_during_a_wait(monkeypatch, inte
         assert stepper.session.moment == start
 
 
+def test_burst_after_a_single_press_is_not_a_held_key() -> None:
+    queue = open_sandbox().input_queue
+    for time_s in 0.0, *[0.2] * 5:
+        key = events.Key("right", None)
+        key.time = time_s
+        queue.admit(key)
+    assert not queue.is_key_held
+
+
 async def test_recording_reaches_the_fence_and_the_timeline_has_the_same_steps() -> None:
     async with drive(open_example("hung-disk"), (80, 24)) as user:
         await user.press("1")

@@ -41,7 +41,7 @@ SYMBOLS = (
     ("▲", "An action that you took."),
     ("✖", "A failure, such as a lost packet or a node that is offline."),
     ("◂", "In the Timeline view, a label for the short bar on its left."),
-    ("×3", "In the Timeline view, how often a step happened. The card has the time of the first occurrence."),
+    ("×3", "In the Timeline view, how often a step happened. The tile has the time of the first occurrence."),
     ("≈", "Something that a recording only implies, so it is inferred."),
     ("?", "A value that the recording doesn't contain."),
 )

@@ -16,7 +16,7 @@ _PAGE_KEYS = {
         KeyHint("compare.next"),
         KeyHint("tab.why"),
         KeyHint("timeline.steps"),
-        KeyHint("down", "card"),
+        KeyHint("down", "tile"),
         KeyHint("zoom"),
     ),
     Page.WHY: (KeyHint("down", "cause", priority=1), KeyHint("back", "back", priority=1), KeyHint("page.down")),

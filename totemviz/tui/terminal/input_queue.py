@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from contextlib import suppress
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 from textual import events
@@ -56,8 +57,9 @@ class InputQueue:
         keys = self._latest_keys
         if sum(event.key == keys[-1].key for event in keys) < HELD_KEY_COUNT:
             return False
-        interval_s = (keys[-1].time - keys[0].time) / (HELD_KEY_COUNT - 1)
-        return MIN_REPEAT_INTERVAL_S <= interval_s <= MAX_REPEAT_INTERVAL_S
+        intervals_s = [later.time - earlier.time for earlier, later in pairwise(keys)]
+        median_s = sorted(intervals_s)[len(intervals_s) // 2]
+        return all(MIN_REPEAT_INTERVAL_S <= each_s <= MAX_REPEAT_INTERVAL_S for each_s in (median_s, intervals_s[-1]))
 
     def open(self) -> None:
         """Start to deliver input, beginning with whatever was typed during startup."""
