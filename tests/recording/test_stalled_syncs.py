@@ -136,6 +136,20 @@ def test_excerpt_from_the_next_day_neither_shows_nor_hides_a_stall(later: str) -
     assert [span.next_state for span in spans if span.state is State.PMXCFS_SYNCING] == [State.UNKNOWN]
 
 
+@pytest.mark.parametrize(("pid", "ends"), [(3880, [State.OK]), (4000, [])])
+def test_stall_ends_after_a_long_silence_only_in_the_same_process(pid: int, ends: list[State]) -> None:
+    start = "".join(line for line in read_real_logs()[0].splitlines(keepends=True) if "pmxcfs[" in line)
+    end = f"2027-01-01T23:56:10.0+00:00 pve1 pmxcfs[{pid}]: [dcdb] notice: received all states\n"
+    spans = collect_spans(open_logs(start + end).merged.notable_events)
+    assert [span.next_state for span in spans if span.state is State.PMXCFS_SYNCING] == ends
+
+
+def test_synchronization_in_another_partition_does_not_clear_the_blocked_member() -> None:
+    texts = "members: 4/44, 5/55", "starting data syncronisation", "received all states"
+    other = "".join(f"2027-01-01T23:45:20.0+00:00 pve4 pmxcfs[44]: [dcdb] notice: {text}\n" for text in texts)
+    assert find_nodes(State.PMXCFS_BLOCKED, *read_real_logs()[:2], other) == {3}
+
+
 def test_member_is_not_blamed_while_messages_are_being_resent() -> None:
     resent = "2027-01-01T23:45:08.5+00:00 pve1 corosync[7]:   [TOTEM ] Retransmit List: 2a\n" * 5
     assert not find_nodes(State.PMXCFS_BLOCKED, resent, read_real_logs()[1])

@@ -88,9 +88,10 @@ def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
 
 
 def _identify_missed_hosts(logs: Logs, known: dict[str, set[int]]) -> dict[str, set[int]]:
-    """Return the possible IDs of the hosts that HA mentions, except for those that have some in `known`.
+    """Return the possible node IDs of each host that HA mentions, unless `known` already has IDs for the host.
 
-    HA can also miss a healthy node, so a departure identifies no host if too many hosts match it.
+    A host that HA reports as missing might be any node that left just before the report. However, HA can also report
+    a healthy host. So if it reports more hosts than have left, each of these hosts gets an empty set.
     """
     missed: dict[str, set[int]] = {}
     for host, departed in chain.from_iterable(map(_match_departures, logs.by_host.values())):

@@ -88,7 +88,7 @@ def _iter_syncs(lines: Iterable[LogLine]) -> Iterator[list[LogLine]]:
     sync: list[LogLine] = []
     previous_ns = 0
     for line in lines:
-        if line.time_ns - previous_ns > _MAX_SILENCE_NS:
+        if line.time_ns - previous_ns > _MAX_SILENCE_NS and not _completes(line, sync):
             yield sync
             members = []
             sync = []
@@ -109,6 +109,13 @@ def _iter_syncs(lines: Iterable[LogLine]) -> Iterator[list[LogLine]]:
     yield sync
 
 
+def _completes(line: LogLine, sync: list[LogLine]) -> bool:
+    """Return whether a line shows that the process that began a synchronization has received all states."""
+    if not sync or line.event is not LogEvent.PMXCFS_STATES_RECEIVED:
+        return False
+    return line.header.pid == sync[0].header.pid != 0  # The PID is 0 if the log doesn't show it.
+
+
 def _read_round(attempt: _Round, logs: Logs, ids: Mapping[str, int]) -> dict[int, Status]:
     """Return the statuses for a stalled round. The suspects are the members that didn't get as far as its host."""
     change = attempt.change
@@ -125,14 +132,16 @@ def _read_round(attempt: _Round, logs: Logs, ids: Mapping[str, int]) -> dict[int
         suspects -= requester
     elif not requester <= suspects:
         return {}  # The request follows the member list immediately, so the input only lacks its line.
-    is_hang = attempt.is_hang and not _has_finished_elsewhere(attempt, logs)
+    is_hang = attempt.is_hang and not _has_finished_elsewhere(attempt, logs, ids)
     return infer_statuses(suspects, {ids[change.host]}, is_hang=is_hang)
 
 
-def _has_finished_elsewhere(attempt: _Round, logs: Logs) -> bool:
-    """Return whether another host received all states well before a round ended, so every member had answered."""
+def _has_finished_elsewhere(attempt: _Round, logs: Logs, ids: Mapping[str, int]) -> bool:
+    """Return whether another member received all states well before a round ended, so every member had answered."""
     finishes = select_lines(filter(_is_related, logs.iter_lines()), LogEvent.PMXCFS_STATES_RECEIVED)
-    return any(attempt.change.time_ns < line.time_ns < attempt.end.time_ns - MIN_STALL_NS for line in finishes)
+    members = parse_process_nodes(attempt.change)
+    times_ns = (line.time_ns for line in finishes if ids[line.host] in members)
+    return any(attempt.change.time_ns < time_ns < attempt.end.time_ns - MIN_STALL_NS for time_ns in times_ns)
 
 
 def _report(sync: list[LogLine], statuses: dict[int, Status]) -> Iterator[LoggedEvent]:
