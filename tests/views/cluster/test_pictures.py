@@ -315,6 +315,21 @@ def test_third_packet_of_a_puzzle_moves_no_card(size):
     assert all(layout == layouts[0] for layout in layouts)
 
 
+def test_returning_token_of_a_puzzle_does_not_cover_the_third_packet():
+    scene = build_scene(get_context("write"), resolve_layers(["client", "order"]))
+    packets = [MarkedPacket(1, target, number, "4096", number) for number, target in enumerate((2, 3, 3), 1)]
+    canvas = draw_scene(replace(scene, marked_packets=(*packets, MarkedPacket(3, 1, 4, "", 4))), 80, 13)
+    picture = "\n".join(map(canvas.get_text, range(canvas.height)))
+    assert re.findall(r"(?:4096|token) ▸ (\w)", picture) == ["C", "C", "B", "A"], picture
+
+
+def test_card_names_the_ha_lock_once():
+    for size in SMALL, LARGE:
+        lines = render(get_context("partition"), size).splitlines()
+        cells = [cell for line in lines for cell in line.split("│") if "HA lock" in cell]
+        assert {cell.count("lock") for cell in cells} == {1}
+
+
 def test_label_of_a_link_does_not_cover_the_ring_in_a_small_picture():
     session = simulate(15, do.CutLinks(at=at(4), nodes=(2,)))
     scene = build_scene(RenderContext(session, session.cursor_time_ns), resolve_layers(["write"]))

@@ -30,6 +30,9 @@ MAX_PANEL_WIDTH = 116
 GAP = 3
 """The columns between two cards. The sides of two rings fit into them, so a partition doesn't move the cards."""
 
+RESERVED_LANES = 2
+"""The packet lanes that a puzzle always has room for, to keep the cards still. One more shares the ring's top row."""
+
 MARGIN = 2
 _PANEL_GAP_PRIORITY = 7
 _MAX_PUZZLE_HEIGHT = 24
@@ -155,8 +158,7 @@ def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
     yield _Candidate(LayoutRow.RETURN, 0)
     if scene.marked_packets is not None:
         lane_count = sum(bool(packet.content) for packet in scene.marked_packets)
-        # To keep the cards still, two lanes are always reserved, and a third one shares the ring's top row.
-        yield _Candidate(LayoutRow.MORE_LANES, 0, max(1, lane_count - 2))
+        yield _Candidate(LayoutRow.MORE_LANES, 0, max(1, lane_count - RESERVED_LANES))
     if scene.qdevice:
         yield _Candidate(LayoutRow.QDEVICE, 0, 2)
     yield from _list_panels(scene)

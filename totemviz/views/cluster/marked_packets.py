@@ -5,7 +5,7 @@ Each copy of a message gets a lane of its own above the cards, so that it can be
 
 from __future__ import annotations
 
-from totemviz.views.cluster.layout import CardLayout, LayoutRow
+from totemviz.views.cluster.layout import RESERVED_LANES, CardLayout, LayoutRow
 from totemviz.views.cluster.scene import ClusterScene, MarkedPacket
 from totemviz.views.cluster.selection import draw_packet_number
 from totemviz.views.drawing.canvas import Canvas, Hotspot
@@ -25,9 +25,10 @@ def draw_marked_packets(canvas: Canvas, scene: ClusterScene, layout: CardLayout)
     messages.sort(key=lambda packet: abs(layout.columns[packet.target] - layout.columns[packet.source]))
     for lane, packet in enumerate(messages):
         _draw_lane(canvas, scene, layout, packet, lane)
+    return_row = LayoutRow.RING if len(messages) > RESERVED_LANES else LayoutRow.RETURN
     for packet in packets:
         if not packet.content:
-            _draw_token(canvas, scene, layout, packet)
+            _draw_token(canvas, scene, layout, packet, return_row)
 
 
 def _draw_lane(canvas: Canvas, scene: ClusterScene, layout: CardLayout, packet: MarkedPacket, lane: int) -> None:
@@ -54,7 +55,10 @@ def _draw_lane(canvas: Canvas, scene: ClusterScene, layout: CardLayout, packet: 
     _draw_chip(canvas, packet, text, end - width - 1 if direction > 0 else end + 2, y, tone)
 
 
-def _draw_token(canvas: Canvas, scene: ClusterScene, layout: CardLayout, packet: MarkedPacket) -> None:
+def _draw_token(
+    canvas: Canvas, scene: ClusterScene, layout: CardLayout, packet: MarkedPacket, return_row: LayoutRow
+) -> None:
+    """Draw the label of a token. If the token is returning to the first card, its label goes in `return_row`."""
     if not packet.number and not packet.fate:
         return
     source_x = layout.columns[packet.source]
@@ -65,7 +69,7 @@ def _draw_token(canvas: Canvas, scene: ClusterScene, layout: CardLayout, packet:
         y = rows[LayoutRow.RING]
     else:
         x = source_x + layout.plan.width - len(text) - 7
-        y = rows[LayoutRow.RETURN]
+        y = rows[return_row]
     _draw_chip(canvas, packet, text, x, y, Tone.TOKEN)
 
 

@@ -8,7 +8,14 @@ from totemviz.model.state.guarantees import Status
 from totemviz.model.state.rings import RingStatus
 from totemviz.views.cluster.card_ring import draw_card_ring
 from totemviz.views.cluster.compact_node_rows import draw_node_rows
-from totemviz.views.cluster.layout import MARGIN, CardLayout, LayoutRow, lay_out_cards, lay_out_round_ring
+from totemviz.views.cluster.layout import (
+    MARGIN,
+    RESERVED_LANES,
+    CardLayout,
+    LayoutRow,
+    lay_out_cards,
+    lay_out_round_ring,
+)
 from totemviz.views.cluster.marked_packets import draw_marked_packets
 from totemviz.views.cluster.network import draw_network, draw_qdevice
 from totemviz.views.cluster.node_card import draw_card
@@ -55,7 +62,7 @@ def _draw_cards(canvas: Canvas, scene: ClusterScene, layout: CardLayout, selecte
     if scene.qdevice:
         draw_qdevice(canvas, scene, layout)
     contents = [packet.content for packet in scene.marked_packets or ()]
-    has_packet_on_ring = not all(contents) or len(contents) > 2  # This can be the token or a third lane.
+    has_packet_on_ring = not all(contents) or len(contents) > RESERVED_LANES  # This can be the token or a third lane.
     is_broken = any(verdict.status is Status.BROKEN for verdict in scene.guarantees.values())
     are_captions_covered = has_packet_on_ring or (is_broken and LayoutRow.TRAIL not in layout.plan.rows)
     for ring in scene.rings:

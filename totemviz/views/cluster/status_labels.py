@@ -20,7 +20,7 @@ PMXCFS_PARTS = (Part.PMXCFS, Part.REPLICATION)
 LINK_PARTS = (Part.NETWORK, Part.KNET)
 """The parts in each of these groups share one position on a card, which shows the first notable status."""
 
-_NAMED_PARTS = (Part.DISK, Part.PMXCFS, Part.COROSYNC, Part.WATCHDOG)
+_NAMED_PARTS = (Part.DISK, Part.PMXCFS, Part.COROSYNC, Part.LOCK, Part.WATCHDOG)
 """The parts whose labels, such as "blocked", need the part's name if they stand alone."""
 _SUMMARIZED_PARTS = [part for part in Part if part not in (Part.KNET, Part.TOKEN)]
 """The parts in a node's summary.
