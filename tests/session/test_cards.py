@@ -9,8 +9,9 @@ import pytest
 
 from tests.session.test_endings import start
 from tests.session.tour import Frame, Tour
+from totemviz.events.events import NO_CAUSE
 from totemviz.events.state_table import Severity
-from totemviz.events.status import State
+from totemviz.events.status import Part, State, Status
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.state.writes import WriteStage
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
@@ -366,3 +367,60 @@ def test_delayed_copy_is_marked() -> None:
     tour.session.advance(70 * US)
     (delayed,) = read_scene(tour).packets
     assert delayed.targets == (2,) and "delayed" in delayed.label.wordings[0]
+
+
+def kill_pmxcfs_on_a_while_b_is_blocked() -> Tour:
+    tour = start(Picture.CARDS, nodes=4)
+    tour.act(do.StallDisk(node=2, duration=Duration(20 * SECOND)))
+    tour.forward()
+    write(tour, 4)
+    step_to_ok(tour)
+    tour.act(do.KillProcess(node=1, process="pmxcfs"))
+    return tour
+
+
+def list_named_nodes(tour: Tour) -> list[str]:
+    """Return the letters of the nodes in each entry of the trail."""
+    return ["".join(re.findall(r"\b[A-D]\b", crumb.text)) for crumb in read_scene(tour).trail]
+
+
+def test_trail_of_the_moving_token_ignores_a_later_fault_on_another_node() -> None:
+    tour = kill_pmxcfs_on_a_while_b_is_blocked()
+    step_to(tour, StepKind.UNAFFECTED_TOKEN)
+    assert list_named_nodes(tour) == ["B", "B", ""]
+
+
+def test_recovery_of_two_nodes_is_not_credited_to_a_cause_of_only_one() -> None:
+    tour = kill_pmxcfs_on_a_while_b_is_blocked()
+    step_to(tour, StepKind.SYNC)
+    frame = step_to(tour, State.WATCHDOG_OVERDUE)
+    assert (frame.step.kind, frame.highlighted) == (StepKind.ENDS, [2, 4])
+    assert list_named_nodes(tour) == ["B", "B", "B", "BD"]
+    assert "pmxcfs on D" not in " ".join(frame.headline)
+
+
+def test_trail_names_pmxcfs_before_the_nodes_on_which_it_waits() -> None:
+    tour = kill_pmxcfs_on_a_while_b_is_blocked()
+    step_to(tour, State.PMXCFS_SYNCING)
+    assert re.match("pmxcfs.*A.*C.*D.*B", read_scene(tour).trail[-1].text)
+
+
+def test_trail_has_one_entry_for_a_state_that_follows_from_itself() -> None:
+    tour = start(Picture.CARDS)
+    session = tour.session
+    for peers in (2, 3), (3,):
+        status = Status(Part.KNET, State.KNET_RECONNECTING, peers=peers)
+        session.cursor.move_to(session.timeline.append(session.now_ns, 1, NO_CAUSE, status))
+    assert session.cursor.state.spans.get_current(1, Part.KNET).causes
+    assert list_named_nodes(tour) == ["A"]
+
+
+def test_resync_mentions_a_name_once_even_if_two_directories_have_it() -> None:
+    tour = start(Picture.CARDS, ha=False)
+    tour.act(do.KillPermanently(node=3, process="pmxcfs"))
+    for path in "nodes/pve1/notes", "nodes/pve2/notes", "plans":
+        tour.act(do.MakeDirectory(node=1, path=path))
+        tour.session.advance(SECOND // 10)
+    tour.act(do.StartNode(node=3))
+    *_, sent = (step_to(tour, StepKind.SYNC) for _ in range(3))
+    assert re.findall("notes|plans", " ".join(sent.headline)) == ["notes", "plans"]

@@ -149,8 +149,10 @@ def _explain_recovery(step: Step, state: ClusterState, phraser: Phraser) -> list
     ended = [cause for cause in causes if cause.has_recovered]
     if reasons := _group_causes([log[reason] for span in (*spans, *ended) for reason in span.ended_by]):
         return [_blame(_describe_cause(reasons[-1], phraser), is_certain=is_certain), earlier]
-    if recoveries := _group_causes([cause for cause in ended if cause.row.end_text]):
-        return [_blame(phraser.describe_end(recoveries[-1]), is_certain=is_certain), earlier]
+    for recovery in reversed(_group_causes([cause for cause in ended if cause.row.end_text])):
+        cause_ids = {cause.id for cause in recovery}
+        if all(cause_ids.intersection(span.causes) for span in spans):  # It must explain every node of the step.
+            return [_blame(phraser.describe_end(recovery), is_certain=is_certain), earlier]
     return [earlier]
 
 

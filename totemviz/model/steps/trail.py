@@ -8,11 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from itertools import groupby, islice, pairwise
+from operator import attrgetter
 from typing import NamedTuple
 
 from totemviz.events.actions import apply_to_nodes, describe_action_tile, get_action_row
 from totemviz.events.state_table import Severity
-from totemviz.events.status import State
+from totemviz.events.status import Part, State
 from totemviz.formatting import pluralize
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.status_text import fill_wording
@@ -75,7 +76,7 @@ def list_trail(
         case StepKind.OUTCOME:
             return trail.trace_outcome(step) or trail.trace_write(focus)
         case StepKind.UNAFFECTED_TOKEN:
-            return [*trail.trace_step(cascade_step), Crumb("the token keeps moving")]
+            return trail.trace_unaffected_token()
         case StepKind.MEMBERSHIP:
             return trail.trace_phase(cascade_step)
         case StepKind.SYNC:
@@ -145,6 +146,13 @@ class _Trail:
             return self._trace(_Change([max(unshown, key=lambda span: span.id)]))
         return self.trace_step(step) if problems else []
 
+    def trace_unaffected_token(self) -> list[Crumb]:
+        """Return the chain that has blocked pmxcfs on the node that has just passed the token on."""
+        assert self._state.visit is not None
+        blocked = self._spans.get_current(self._state.visit.node, Part.PMXCFS)
+        assert blocked is not None
+        return [*self._trace(_Change([blocked])), Crumb("the token keeps moving")]
+
     def trace_phase(self, step: Step | None) -> list[Crumb]:
         """Return the chain that led to a membership change, followed by the phase of the node that has just acted."""
         assert self._state.last_event is not None
@@ -186,8 +194,17 @@ class _Trail:
             return None if main is None else _Change([cause for cause in direct if _is_alike(cause, main)])
         if span.ended_by:
             return _Change([self._spans[span.ended_by[-1]]])
-        recovered = self._list_recovered_causes(span)
-        return _Change(recovered[-1:], is_end=True) if recovered else _Change(change.spans)
+        recovered = [cause for each in change.spans for cause in self._list_recovered_causes(each)[-1:]]
+        shared = self._find_shared_recovery(recovered)
+        return _Change(shared, is_end=True) if shared else _Change(change.spans)
+
+    def _find_shared_recovery(self, recovered: list[Span]) -> list[Span]:
+        """Follow recoveries back until they have the same state. Return [] if they never do."""
+        if len({span.state for span in recovered}) <= 1:
+            return recovered
+        *others, latest = sorted(recovered, key=attrgetter("end_id"))
+        earlier = self._list_recovered_causes(latest)[-1:]
+        return self._find_shared_recovery(others + earlier) if earlier else []
 
     def _list_recovered_causes(self, span: Span) -> list[Span]:
         """Return the causes that recovered before `span` ended. Omit any recovery that the trail can't explain."""
