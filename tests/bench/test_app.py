@@ -1,6 +1,6 @@
 """Benchmarks of the app's startup time, key latency, and idle load in a 120×40 terminal.
 
-Run `pytest tests/bench/test_app.py --benchmark-only --benchmark-json=FILE`. The results are in `extra_info`.
+Run `pytest -n0 tests/bench/test_app.py --benchmark-only --benchmark-json=FILE`. The results are in `extra_info`.
 """
 
 from __future__ import annotations

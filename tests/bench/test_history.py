@@ -1,6 +1,6 @@
 """Benchmarks of the Timeline view: the cost of indexing, and the cost of a redraw as the run grows.
 
-They compare CPU times, so they run only with `TOTEMVIZ_SEARCH=deep`. Add `-s` to see the ratios.
+Run `pytest -n0 tests/bench/test_history.py -s`, which prints the ratios of the CPU times.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """Benchmarks of a move and an undo in "Break the protocol," including the state that the screen needs afterward.
 
-With `--benchmark-only -s`, they print the slowest action of each level, and check its limit in CPU seconds.
+Run `pytest -n0 tests/bench/test_puzzles.py --benchmark-only -s`. It prints the slowest action of each level, and checks
+its limit in CPU seconds.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Benchmarks of simulation speed, in token hops per CPU second with a token that is never held.
 
-`pytest tests/bench --benchmark-only` measures up to 64 nodes. Compare results only within one machine. The number of
-function calls per hop is independent of the machine, so regular tests check it.
+Run `pytest -n0 tests/bench/test_simulation_speed.py`, which measures up to 64 nodes. Compare results only within one
+machine. The number of function calls per hop is independent of the machine, so it has a fixed limit.
 """
 
 from __future__ import annotations

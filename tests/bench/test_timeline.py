@@ -1,7 +1,7 @@
 """Benchmarks of seeking and branching in a long run.
 
-Run `pytest tests/bench --benchmark-only`. With `TOTEMVIZ_SEARCH=deep`, the run has a million events and its memory use
-is checked.
+Run `pytest -n0 tests/bench/test_timeline.py --benchmark-only`. With `TOTEMVIZ_SEARCH=deep`, the run has a million
+events and its memory use is checked.
 """
 
 from __future__ import annotations
