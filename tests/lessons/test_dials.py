@@ -165,6 +165,11 @@ def test_cache_returns_an_equal_run_until_the_dial_or_the_code_changes(example: 
         assert open_cached(example).chain.runs
 
 
+def test_cache_keeps_the_repetitions_apart(example: Path) -> None:
+    complete_chain(open_cached(example), "1s")
+    assert len(Experiment(find_dial(str(example)), 2, RunCache()).chain.runs) == 1
+
+
 def test_cache_survives_damage_and_stays_small(example: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (run,) = complete_chain(open_cached(example), "1s").runs
     (path,) = RunCache().directory.iterdir()
