@@ -285,17 +285,17 @@ _PAIRED_ENTRIES = [entry for entry in ALL_FAULTS if entry not in FAULT_GROUPS[QD
 @settings(max_examples=150 if IS_NIGHTLY else 12, phases=[Phase.generate])  # Shrinking would take hours.
 @given(data=st.data())
 def test_any_two_actions(data: st.DataObject) -> None:
-    node_count = data.draw(st.integers(2, 5), "nodes")
+    node_count = data.draw(st.integers(2, 5), label="nodes")
     tour = start(data.draw(st.sampled_from([Picture.CARDS, Picture.RING])), nodes=node_count)
     session = tour.session
     expected = []
     for _ in range(2):
-        for _ in range(data.draw(st.integers(0, 8), "presses")):
+        for _ in range(data.draw(st.integers(0, 8), label="presses")):
             tour.forward()
-        if data.draw(st.booleans(), "steps back") and len(tour.frames) > 1:
+        if data.draw(st.booleans(), label="steps back") and len(tour.frames) > 1:
             tour.back()
         entry = data.draw(st.sampled_from(_PAIRED_ENTRIES))
-        intervention = build(tour, entry, data.draw(st.integers(1, node_count), "node"))
+        intervention = build(tour, entry, data.draw(st.integers(1, node_count), label="node"))
         seen = session.moment
         branch_count = len(session.branches)
         try:

@@ -1,4 +1,4 @@
-"""Text is readable in every theme and at every color depth, and the hues can be told apart."""
+"""Text is readable in every theme and at every color depth, and the hues are distinguishable."""
 
 from __future__ import annotations
 
