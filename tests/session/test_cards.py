@@ -15,7 +15,7 @@ from totemviz.events.status import Part, State, Status
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.state.writes import WriteStage
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
-from totemviz.model.steps.step import StepKind
+from totemviz.model.steps.step import Step, StepKind
 from totemviz.session.actions import apply_actions_job, show_actions
 from totemviz.session.jobs import run_job
 from totemviz.session.stepper import Stepper
@@ -411,8 +411,10 @@ def test_trail_has_one_entry_for_a_state_that_follows_from_itself() -> None:
     for peers in (2, 3), (3,):
         status = Status(Part.KNET, State.KNET_RECONNECTING, peers=peers)
         session.cursor.move_to(session.timeline.append(session.now_ns, 1, NO_CAUSE, status))
-    assert session.cursor.state.spans.get_current(1, Part.KNET).causes
-    assert list_named_nodes(tour) == ["A"]
+    span = session.cursor.state.spans.get_current(1, Part.KNET)
+    assert span.causes
+    context = RenderContext(session, session.now_ns, step=Step(session.moment, StepKind.BEGINS, (span,)))
+    assert len(build_scene(context, tour.stepper.layers).trail) == 1
 
 
 def test_resync_mentions_a_name_once_even_if_two_directories_have_it() -> None:
