@@ -34,6 +34,8 @@ from totemviz.protocols.totem.effects import (
 )
 from totemviz.protocols.totem.wire import CommitToken, Mcast, decode
 
+pytestmark = pytest.mark.slow
+
 NO_OP = Log(LogLevel.DEBUG, "TOTEM", "")
 CPG_MCAST = (2 << 16 | 3).to_bytes(4, "little")
 

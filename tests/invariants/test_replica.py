@@ -26,6 +26,8 @@ from totemviz.sim.interventions import (
     WriteFile,
 )
 
+pytestmark = pytest.mark.slow
+
 NUMBERS = (103, 113, 114, 117, 118, 119, 123, 124, 126, 135)
 
 

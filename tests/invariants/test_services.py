@@ -24,6 +24,8 @@ from totemviz.sim.interventions import (
 )
 from totemviz.units import Duration
 
+pytestmark = pytest.mark.slow
+
 NUMBERS = (35, 36, 37, 38, 39, 41)
 
 

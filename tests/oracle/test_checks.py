@@ -10,6 +10,8 @@ from totemviz.model.state.spans import SpanLog
 from totemviz.sim.world import World
 from totemviz.units import SECOND
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def world():

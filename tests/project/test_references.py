@@ -60,6 +60,7 @@ def is_importable(name: str) -> bool:
     return not parts or (module.exists() and parts[0] in re.findall(r"\w+", module.read_text(encoding="utf-8")))
 
 
+@pytest.mark.slow
 def test_pages_and_comments_name_only_files_that_exist() -> None:
     files = list_project_files()
     all_parts = (path.relative_to(ROOT).parts for path in files)

@@ -13,6 +13,7 @@ from tests.recording.recordings import SHIPPED
 from tests.recording.test_replay_opening import CAPTURES, SETTINGS, SUBSETS, open_paths
 from tests.recording.wire_tap import WireTap, write_packets
 from tests.session.tour import Tour
+from tests.tiers import mark_all_but
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import WORLD, CaptureGap, DatagramDropped, DatagramSent
 from totemviz.events.status import State
@@ -43,7 +44,11 @@ def list_links(steps: list[Step], state: State) -> list[Step]:
     return [step for step in steps if step.spans and step.spans[0].state is state]
 
 
-@pytest.mark.parametrize("captures", SUBSETS, ids=lambda paths: "+".join(path.name[:4] for path in paths))
+@pytest.mark.parametrize(
+    "captures",
+    mark_all_but([SUBSETS[0], SUBSETS[-1]], SUBSETS, pytest.mark.slow),
+    ids=lambda paths: "+".join(path.name[:4] for path in paths),
+)
 def test_three_losses_and_their_repairs_take_few_presses(captures: tuple[Path, ...]) -> None:
     tour = Tour(Stepper(open_paths([*captures, *SETTINGS])))
     tour.finish(MAX_PRESSES)

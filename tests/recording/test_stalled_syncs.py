@@ -155,6 +155,7 @@ def test_member_is_not_blamed_while_messages_are_being_resent() -> None:
     assert not find_nodes(State.PMXCFS_BLOCKED, resent, read_real_logs()[1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host", ["pve1", "pve2"])
 def test_real_log_that_ends_during_an_ordinary_synchronization_shows_no_stall(host: str) -> None:
     texts = {path.stem: path.read_text() for path in (SHIPPED / "catch-up").glob("*.log")}

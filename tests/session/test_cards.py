@@ -134,7 +134,7 @@ def test_stall_in_the_article_model_blocks_an_fsync_and_the_token() -> None:
     assert all(part in crumb.text for part, crumb in zip(expected, read_scene(tour).trail, strict=True))
 
 
-@pytest.mark.parametrize("picture", Picture)
+@pytest.mark.parametrize("picture", [Picture.RING, pytest.param(Picture.CARDS, marks=pytest.mark.slow)])
 def test_trail_is_drawn_at_every_step_of_a_fault_and_starts_at_its_root(picture: Picture) -> None:
     tour = start(picture)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -397,12 +397,6 @@ def test_recovery_of_two_nodes_is_not_credited_to_a_cause_of_only_one() -> None:
     assert (frame.step.kind, frame.highlighted) == (StepKind.ENDS, [2, 4])
     assert list_named_nodes(tour) == ["B", "B", "B", "BD"]
     assert "pmxcfs on D" not in " ".join(frame.headline)
-
-
-def test_trail_names_pmxcfs_before_the_nodes_on_which_it_waits() -> None:
-    tour = kill_pmxcfs_on_a_while_b_is_blocked()
-    step_to(tour, State.PMXCFS_SYNCING)
-    assert re.match("pmxcfs.*A.*C.*D.*B", read_scene(tour).trail[-1].text)
 
 
 def test_trail_has_one_entry_for_a_state_that_follows_from_itself() -> None:

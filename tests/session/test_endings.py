@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from itertools import islice
+
 import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from tests.session.tour import Tour
-from tests.tiers import IS_NIGHTLY
+from tests.tiers import IS_NIGHTLY, mark_all_but
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events import events as ev
 from totemviz.events.status import State
@@ -119,7 +121,7 @@ def test_entry_of_the_node_menu(entry: int, stage: int, backward: int, is_holder
 
 
 @pytest.mark.parametrize("entry", range(4))
-@pytest.mark.parametrize("kind", ["mcast", "orf_token"])
+@pytest.mark.parametrize("kind", ["mcast", pytest.param("orf_token", marks=pytest.mark.slow)])
 def test_entry_of_the_packet_menu(entry: int, kind: str) -> None:
     tour = start()
     tour.act(do.SendMessage(node=3))
@@ -181,7 +183,7 @@ def test_stepping_by_stage_changes_no_event() -> None:
     assert whole.timeline.digest() == tour.session.timeline.digest()
 
 
-@pytest.mark.parametrize("detour", ["none", "restored", "other model"])
+@pytest.mark.parametrize("detour", mark_all_but(["none"], ["none", "restored", "other model"], pytest.mark.slow))
 def test_action_does_not_come_back_after_a_step_back(detour: str) -> None:
     tour = start()
     tour.act(do.CutPower(node=1))
@@ -197,18 +199,16 @@ def test_action_does_not_come_back_after_a_step_back(detour: str) -> None:
 
 
 @pytest.mark.parametrize("presses", [0, 3])
-@pytest.mark.parametrize(
-    "intervention", [do.SendMessage(node=1), do.CutPower(node=1), do.StartNode(node=2), do.RestoreLinks()], ids=repr
-)
-def test_impossible_action_is_refused_and_creates_no_branch(intervention: do.Intervention, presses: int) -> None:
+def test_impossible_action_is_refused_and_creates_no_branch(presses: int) -> None:
     tour = start()
     tour.act(do.CutPower(node=1))
     for move in [tour.forward] * presses + [tour.back] * presses:
         move()
-    with pytest.raises(ValueError):
-        tour.act(intervention)
-    assert len(tour.session.branches) == len(tour.session.world.applied) == 1
-    assert tour.session.moment == tour.frames[-1].moment
+    for intervention in do.SendMessage(node=1), do.CutPower(node=1), do.StartNode(node=2), do.RestoreLinks():
+        with pytest.raises(ValueError):
+            tour.act(intervention)
+        assert len(tour.session.branches) == len(tour.session.world.applied) == 1
+        assert tour.session.moment == tour.frames[-1].moment
 
 
 # Before and after an experiment
@@ -270,10 +270,9 @@ def test_new_action_gives_recurring_trouble_its_steps_again() -> None:
     while tour.steps[-1].kind is not StepKind.RECURS:
         tour.forward()
     assert all(step.can_recur for step in tour.steps if step.kind is StepKind.ENDS)
-    count = len(tour.steps)
     tour.act(do.SendMessage(node=1))
-    tour.finish(MAX_RANDOM_PRESSES)
-    assert State.TOKEN_LOST in {step.spans[0].state for step in tour.steps[count:] if step.spans}
+    steps = islice(tour.stepper.iter_steps(), MAX_RANDOM_PRESSES)
+    assert State.TOKEN_LOST in (step.spans[0].state for step in steps if step.spans)
 
 
 # Any two actions

@@ -241,6 +241,7 @@ def test_a_write_is_at_risk_if_the_other_half_has_lowered_the_expected_votes():
     assert run.verdicts[Guarantee.NOTHING_LOST].status is Status.PENDING
 
 
+@pytest.mark.slow
 def test_only_a_full_log_has_forgotten_deliveries() -> None:
     assert Run(2.1).state.deliveries.find_oldest_notable(1) is None
     writes = do.WriteFile(at=at(2.1), node=1, count=MAX_NOTABLE_DELIVERIES, interval=at(0.002))

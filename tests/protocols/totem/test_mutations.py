@@ -10,6 +10,7 @@ from tests.protocols.totem.mutants import MUTANTS, Mutant, apply_mutant
 from tests.protocols.totem.scenarios import SCENARIOS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.__name__)
 def test_scenario_passes_without_mutation(scenario: Callable[[], None]) -> None:
     scenario()
