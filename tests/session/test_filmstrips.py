@@ -17,10 +17,12 @@ from tests.session.test_cards import read_scene
 from tests.session.test_endings import start
 from tests.session.tour import Tour
 from tests.tui.snapshots import TextSnapshot
-from totemviz.model.steps.layers import Picture
+from tests.views.cluster.test_pictures import get_context
+from totemviz.model.steps.layers import SHOW_NAMES, Picture, resolve_layers
 from totemviz.sim import interventions as do
 from totemviz.units import SECOND, Duration
 from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.palette import SENDER_TONES, Tone
@@ -61,6 +63,8 @@ FILMS = {
     ),
     "lost-token": Film(Picture.RING, [4, do.DropToken(), 4], {"ha": False}, LARGE),
     "new-membership": Film(Picture.RING, [do.CutPower(node=2), 7], {"ha": False}),
+    "split-ring": Film(Picture.RING, [do.CutLinks(nodes=(2, 4)), 9], {"ha": False, "nodes": 4}),
+    "one-way-cut": Film(Picture.CARDS, [do.CutLinkOneWay(source=1, target=2), 4], {"nodes": 2, "qdevice": True}),
     "write": Film(Picture.CARDS, [write(2), 12], size=LARGE),
     "lost-write": Film(Picture.CARDS, [write(1), 10, *(do.CutPower(node=each) for each in (1, 2, 3)), 1]),
     "failover": Film(Picture.CARDS, [ISOLATE, 15]),
@@ -118,4 +122,23 @@ def test_film(film: Film, snapshot) -> None:
         lines.append(f"=== {frame.moment.time_ns / SECOND:.6f} s: {frame.step.kind if frame.step else 'no step'}")
         lines += [*frame.headline, *(row for row in rows if row not in shown), ""]
         shown = rows
+    assert "\n".join(lines) == snapshot(extension_class=TextSnapshot)
+
+
+def format_hotspots(canvas: Canvas) -> Iterator[str]:
+    """Yield the text and the purpose of each area that reacts to the mouse."""
+    for spot in canvas.hotspots:
+        text = canvas.get_text(spot.region.y)[spot.region.x : spot.region.right]
+        fields = [name for name, default in spot._field_defaults.items() if getattr(spot, name) != default]
+        yield f"[{' '.join(text.split())}] " + " ".join(f"{name}={getattr(spot, name)!r}" for name in fields)
+
+
+@pytest.mark.parametrize("situation", ["write", "write-returned", "hung-disk", "partition"])
+def test_each_set_of_layers_that_a_lesson_can_show(situation: str, snapshot) -> None:
+    """Each picture lists only the rows and the areas that no earlier picture has."""
+    lines = []
+    for name in SHOW_NAMES:
+        canvas = draw_scene(build_scene(get_context(situation), resolve_layers([name])), 80, 16)
+        rows = dict.fromkeys([*format_rows(canvas), *format_hotspots(canvas)])
+        lines += [f"=== {name}", *(row for row in rows if row not in lines), ""]
     assert "\n".join(lines) == snapshot(extension_class=TextSnapshot)

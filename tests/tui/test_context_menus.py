@@ -126,7 +126,6 @@ def test_node_menu_offers_the_repair_instead_of_the_fault() -> None:
             assert kinds & {type(fault), repair} == {expected}
 
 
-@pytest.mark.slow
 async def test_menus_of_a_recording_only_inspect() -> None:
     simulation = multicast_from_a()
     recording = Session(simulation.timeline)
@@ -150,7 +149,6 @@ async def test_simultaneous_writes_default_to_different_values() -> None:
         assert first.content != second.content
 
 
-@pytest.mark.slow
 async def test_lesson_waits_for_the_learner_and_offers_only_the_requested_drop() -> None:
     async with drive(open_lesson("lost-packet"), (80, 24)) as user:
         await user.press("right", "d")

@@ -54,6 +54,8 @@ def list_applied(session: Simulation) -> list[Intervention]:
         ("packet loss", "20%", do.SetPacketLoss(percent=20.0)),
         ("Override", "token=1000", do.SetTimeout(key="token", value=1000)),
         ("Freeze", "1", do.PauseProcess(node=3, duration=Duration(SECOND), process="host")),
+        ("ha-manager", "set vm:110", do.RunHaManager(node=3, command="set vm:110")),
+        ("ha-manager", "crm-command migrate vm:1 b", do.RunHaManager(node=3, command="crm-command migrate vm:1 pve2")),
         ("pvecm", "pvecm expected 1", do.SetExpectedVotes(node=3, votes=1)),
     ],
 )

@@ -83,6 +83,7 @@ WALKS = {
     "nodes": "x, tab, down down down enter, x enter, x, escape n enter end up enter",
     "packets": "d, tab, tab, end enter, down enter, enter, d 1 down down enter",
     "search": "x x, b space h a n g, enter, x x, left, left, enter, u",
+    "commands": "x m a n a g e r enter, ctrl+u s t a t u s enter, escape x p v e c m enter 4 enter, x s a v e enter",
     "prompts": "x p a r t enter, z enter, ctrl+u b enter, x enter x enter, x p a u s e enter",
 }
 """The keys of each walk. A comma stands for a look at the screen."""
