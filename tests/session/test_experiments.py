@@ -39,8 +39,8 @@ LARGE = (120, 33)
 PHONE = (45, 25)
 
 
-class Film(NamedTuple):
-    """An experiment. A number in its script stands for that many presses of the right arrow key."""
+class Experiment(NamedTuple):
+    """What the user does. A number in the script stands for that many presses of the right arrow key."""
 
     picture: Picture
     script: Sequence[do.Intervention | int]
@@ -57,28 +57,30 @@ def stall(seconds: int) -> do.StallDisk:
 
 
 ISOLATE = do.CutLinks(nodes=(3,))
-FILMS = {
-    "lost-message": Film(
+EXPERIMENTS = {
+    "lost-message": Experiment(
         Picture.RING, [do.DropMessage(target=2), do.SendMessage(node=1), do.SendMessage(node=3), 28], {"ha": False}
     ),
-    "lost-token": Film(Picture.RING, [4, do.DropToken(), 4], {"ha": False}, LARGE),
-    "new-membership": Film(Picture.RING, [do.CutPower(node=2), 7], {"ha": False}),
-    "split-ring": Film(Picture.RING, [do.CutLinks(nodes=(2, 4)), 9], {"ha": False, "nodes": 4}),
-    "one-way-cut": Film(Picture.CARDS, [do.CutLinkOneWay(source=1, target=2), 4], {"nodes": 2, "qdevice": True}),
-    "write": Film(Picture.CARDS, [write(2), 12], size=LARGE),
-    "lost-write": Film(Picture.CARDS, [write(1), 10, *(do.CutPower(node=each) for each in (1, 2, 3)), 1]),
-    "failover": Film(Picture.CARDS, [ISOLATE, 15]),
-    "resync": Film(Picture.CARDS, [ISOLATE, 6, write(3), 1, write(1), 10, do.RestoreLinks(), 8]),
-    "stalled-sync": Film(Picture.CARDS, [stall(15), 2, do.KillProcess(node=1, process="pmxcfs"), 7], size=LARGE),
-    "stalled-fsync": Film(Picture.CARDS, [stall(4), write(3), 22], {"host_model": "article"}),
-    "full-disk-on-a-phone": Film(Picture.CARDS, [do.InjectDiskFault(node=3, fault="full"), write(3), 12], size=PHONE),
+    "lost-token": Experiment(Picture.RING, [4, do.DropToken(), 4], {"ha": False}, LARGE),
+    "new-membership": Experiment(Picture.RING, [do.CutPower(node=2), 7], {"ha": False}),
+    "split-ring": Experiment(Picture.RING, [do.CutLinks(nodes=(2, 4)), 9], {"ha": False, "nodes": 4}),
+    "one-way-cut": Experiment(Picture.CARDS, [do.CutLinkOneWay(source=1, target=2), 4], {"nodes": 2, "qdevice": True}),
+    "write": Experiment(Picture.CARDS, [write(2), 12], size=LARGE),
+    "lost-write": Experiment(Picture.CARDS, [write(1), 10, *(do.CutPower(node=each) for each in (1, 2, 3)), 1]),
+    "failover": Experiment(Picture.CARDS, [ISOLATE, 15]),
+    "resync": Experiment(Picture.CARDS, [ISOLATE, 6, write(3), 1, write(1), 10, do.RestoreLinks(), 8]),
+    "stalled-sync": Experiment(Picture.CARDS, [stall(15), 2, do.KillProcess(node=1, process="pmxcfs"), 7], size=LARGE),
+    "stalled-fsync": Experiment(Picture.CARDS, [stall(4), write(3), 22], {"host_model": "article"}),
+    "full-disk-on-a-phone": Experiment(
+        Picture.CARDS, [do.InjectDiskFault(node=3, fault="full"), write(3), 12], size=PHONE
+    ),
 }
 
 
-def play(tour: Tour, film: Film) -> Iterator[ClusterScene]:
+def play(tour: Tour, experiment: Experiment) -> Iterator[ClusterScene]:
     """Yield the scene at the start, and after each action and each press."""
     yield read_scene(tour)
-    for item in film.script:
+    for item in experiment.script:
         if isinstance(item, int):
             for _ in range(item):
                 tour.forward()
@@ -110,15 +112,15 @@ def check_against_daemons(tour: Tour, scene: ClusterScene) -> None:
             assert memory.wordings[0] in dict(host.pmxcfs.memdb.walk())[PATH].data.decode().splitlines()
 
 
-@pytest.mark.parametrize("film", FILMS.values(), ids=FILMS)
-def test_film(film: Film, snapshot) -> None:
-    tour = start(film.picture, **film.options)
+@pytest.mark.parametrize("experiment", EXPERIMENTS.values(), ids=EXPERIMENTS)
+def test_experiment(experiment: Experiment, snapshot) -> None:
+    tour = start(experiment.picture, **experiment.options)
     lines = []
     shown = []
-    for scene in play(tour, film):
+    for scene in play(tour, experiment):
         check_against_daemons(tour, scene)
         frame = tour.frames[-1]
-        rows = list(format_rows(draw_scene(scene, *film.size)))
+        rows = list(format_rows(draw_scene(scene, *experiment.size)))
         lines.append(f"=== {frame.moment.time_ns / SECOND:.6f} s: {frame.step.kind if frame.step else 'no step'}")
         lines += [*frame.headline, *(row for row in rows if row not in shown), ""]
         shown = rows
