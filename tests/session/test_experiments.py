@@ -106,7 +106,7 @@ def check_against_daemons(tour: Tour, scene: ClusterScene) -> None:
         node = session.cursor.state.nodes[nodeid]
         assert node.corosync_alive == (host.daemon is not None)
         if host.daemon is not None:
-            assert node.members == host.ring.members
+            assert node.members == host.totem.members
         memory = scene.nodes[nodeid].values.memory
         if memory.kind == "value":
             assert memory.wordings[0] in dict(host.pmxcfs.memdb.walk())[PATH].data.decode().splitlines()
