@@ -72,9 +72,9 @@ def test_calls_per_hop_do_not_grow_with_the_number_of_nodes(kind: type[Timeline]
 
 
 def test_calls_per_frame_of_a_capture() -> None:
-    """When this test was written, this partition took 72 calls per frame, twice as many as a healthy ring."""
+    """This partition takes 103 calls per frame. It took 79 before lost messages and stalled syncs were inferred."""
     path = DATA / "partition-pmxcfs-pve3.pcap.gz"
     load_recording([path])
     with cProfile.Profile() as profile:
         frames = load_recording([path]).summary.frames
-    assert pstats.Stats(profile).total_calls / frames < 80
+    assert pstats.Stats(profile).total_calls / frames < 108

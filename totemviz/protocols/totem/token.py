@@ -84,7 +84,8 @@ def check_retransmits(node: TotemInstance, token: Token) -> tuple[int, int]:
 
     if node.config.cancel_token_hold_on_retransmit and (token.rtr or resent):
         node.token_held = False
-    return len(resent), allowance - len(resent)
+    count = len(resent)
+    return count, allowance - count
 
 
 def multicast(node: TotemInstance, token: Token, allowance: int) -> int:
