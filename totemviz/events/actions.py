@@ -53,7 +53,7 @@ class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         is_lasting: Whether `past` can be followed by the duration of the fault.
         is_brief: Whether the action concerns only single messages, packets, or writes, and has no delayed effects.
         awaits_drop: Whether the action takes effect only when it drops a later packet.
-        is_erratic: Whether the fault comes and goes while it lasts.
+        is_erratic: Whether the fault is intermittent.
     """
 
     text: str = ""
@@ -84,7 +84,7 @@ def collect_actions(*topics: ActionTopic) -> frozenset[str]:
 
 
 def measure_action_ns(action: Intervened) -> int:
-    """Return how long an intervention takes to end by itself, or 0 if it is immediate or permanent."""
+    """Return the duration of an intervention, or 0 if it is instantaneous or permanent."""
     numbers = {name: value for name, value in action.arguments.items() if isinstance(value, int)}
     repeats_ns = numbers.get("interval", 0) * (numbers.get("count", 1) - 1)
     return repeats_ns + numbers.get("duration", 0) + numbers.get("downtime", 0)

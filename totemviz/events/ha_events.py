@@ -73,7 +73,7 @@ class NodeFenced(Observation, frozen=True, gc=False, tag="node_fenced"):
 
 
 class HaStateChanged(Observation, frozen=True, gc=False, omit_defaults=True, tag="ha_state_changed"):
-    """The CRM on this node changed its own state or, as the master, that of a node, a service, or all of HA.
+    """The CRM on this node changed its own state or, as the master, the state of a node, a service, or the HA stack.
 
     `subject` is `crm`, `node`, `service`, or `stack`. `name` is the node name or the service ID, such as `vm:100`.
     `old` and `new` are the names of the two states. The stack is `armed`, `disarming`, or `disarmed`.

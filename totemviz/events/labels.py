@@ -1,4 +1,4 @@
-"""The English words for the names that appear in events, such as the types of packets (`labels.toml`)."""
+"""Display text for the identifiers that appear in events, such as packet types (`labels.toml`)."""
 
 import tomllib
 from pathlib import Path

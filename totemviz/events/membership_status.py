@@ -36,7 +36,7 @@ class MembershipStatuses:
         previous_states = {self._states.get(nodeid) for nodeid in members}
         if previous_states == {State.REMOVED} and not is_majority:  # These nodes have only found each other.
             return {}
-        # Nodes haven't rejoined the other side just because it has stopped.
+        # Separated nodes don't count as rejoined just because the other partition has stopped.
         stay_separated = previous_states == {State.SEPARATED} and not is_majority
         is_larger_side = len(members) > len(other_side) and not stay_separated
 
@@ -44,7 +44,7 @@ class MembershipStatuses:
         for nodeid in absent:
             # After all nodes have stopped, the last node to restart counts as late rather than removed.
             is_late = nodeid not in left and self._states[nodeid] is State.INACTIVE
-            # When a split heals, the last node to merge hasn't been removed again.
+            # When partitions merge, the last node to rejoin doesn't count as newly removed.
             is_apart = nodeid not in left and self._states[nodeid] is State.SEPARATED
             if not is_late and ((is_larger_side and not is_apart) or nodeid in stopped):
                 statuses[nodeid] = Status(Part.MEMBERSHIP, State.REMOVED, peers=tuple(members))

@@ -25,7 +25,7 @@ class CaptureGap(Observation, frozen=True, gc=False, tag="not_recorded", omit_de
 
 
 class StallEnded(Observation, frozen=True, gc=False, tag="stall_ended"):
-    """The token moves again after a node waited `lasted_ns` for it, which is the longest stall of its ring so far.
+    """The ring's longest stall so far has ended. `lasted_ns` is how long a node waited for the token.
 
     A wait counts only if it reaches the retransmit timeout, so the pauses of an idle ring aren't stalls.
     """

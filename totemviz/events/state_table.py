@@ -74,23 +74,24 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     Attributes:
         severity: How serious the state is.
         subject: What the state is about.
-        meaning: One sentence that teaches what the state means.
+        meaning: One sentence that explains what the state means.
         end_meaning: One sentence that explains a recovery that has no cause of its own.
-        is_moment: Whether the state has no duration. A moment doesn't replace the state of its part.
+        is_moment: Whether the state has no duration. Such a state doesn't replace the part's current state.
         is_outcome: Whether the state can be the result of an incident, and not only a step toward one.
         is_hidden_cause: Whether a summary must name the state, because the faults alone don't explain its effects.
         detail_matters: Whether reports with different details are different facts, which never share a tile.
         names_detail: Whether the step in which the state begins gives the detail in parentheses.
         after: How long the state must last to be notable, because a healthy cluster passes through it too.
         spread: How much later other nodes can enter or leave the state for the same reason, and still share a step.
-        is_erratic: Whether the state's effects come and go, so that the cluster might never settle.
+        is_erratic: Whether the state's effects are intermittent, so that the cluster might never settle.
         matters_if_recurring: Whether a state without a tile gets a step once it keeps recurring.
-        only_observes: Whether the state is only a view of another node's problem, which a headline blames instead.
+        only_observes: Whether the state only reflects another node's problem. If so, a headline gives that problem as
+            the cause.
         is_about_packet: Whether the state is about one token or message, so that its explanation follows the packets.
         is_symptom: Whether the state is never reported as a root cause, even at the start of a recording.
         always_has_cause: Whether a report calls the root cause unknown if nothing in a recording explains the state.
         is_obvious: Whether a summary omits the state as an intermediate step, because it adds nothing.
-        is_vague: Whether the state says less than its log lines, which identify the device or the link.
+        is_vague: Whether the state is less specific than its log lines, which identify the device or the link.
         is_refusal: Whether the state is the failure of a write or a command, which the headline reports briefly.
         is_stall: Whether corosync or pmxcfs exists but can't run.
         depends_on_luck: Whether the wait for a working membership varies widely from run to run.
@@ -98,10 +99,10 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         cancels_recovery: Whether the end of the part's previous state gets no step, because it isn't a recovery.
         has_separate_timer: Whether the timer has a label of its own, so that the highlight omits the countdown.
         stage: The protocol stage that shows the same event, and replaces the state's step in pictures that have it.
-        labels: The words on a lane or a node, from the longest to the shortest.
+        labels: The alternative labels for a lane or a node, from longest to shortest.
         tile: The two lines of the tile for the start. A state that only restates its cause has none.
         end_tile: The two lines of the tile for the recovery.
-        end_label: The words on a node for a recovery that has no `end_tile`.
+        end_label: The label on a node for a recovery that has no `end_tile`.
         text: A clause in the present tense, for the headline.
         end_text: A clause for the recovery. A state with an `end_tile` needs one.
         past: A clause in the past tense, for a state that has ended.

@@ -1,7 +1,8 @@
 """The event with which a part of the cluster reports its own state.
 
-A simulated part reports whenever its state changes, and a recording reports what it shows. `events/states.toml`
-describes each state, and `totemviz.model.state.spans` turns the reports into the spans that all views read.
+A simulated part reports whenever its state changes, and a recording produces reports for the states that are observed
+or inferred. `events/states.toml` describes each state, and `totemviz.model.state.spans` turns the reports into the
+spans that all views read.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ class Part(StrEnum):
 
 
 class State(StrEnum):
-    """What a part can report. Each state has a row in `events/states.toml`, which says what it means."""
+    """A state that a part can report. Each state is described by a row in `events/states.toml`."""
 
     # Damage
     GUEST_TWICE = auto()
@@ -174,8 +175,8 @@ class Status(Observation, frozen=True, gc=False, tag="status", omit_defaults=Tru
         since_ns: When the wait began, if that was before this report.
         deadline_ns: When the part's running timer expires, if it has one.
         action: The event ID of the intervention that set this state, if the part knows it.
-        detail: A few words for the state's wordings, such as `fsync of config.db`.
-        rule: The name of the rule by which a recording implies this state, or "" if the state was observed.
+        detail: A short phrase for the state's text templates, such as `fsync of config.db`.
+        rule: The name of the rule that inferred this state from a recording, or "" if the state was observed.
         has_unknown_start: Whether the state might have begun before a recording shows it, so that it has no duration.
     """
 

@@ -334,7 +334,7 @@ class CompressedTimeline(Timeline):
                 number += 1
 
     def has_event(self, event: Event) -> bool:
-        """Return whether the timeline has an equal event. Events are decoded on demand, so they have no identity."""
+        """Return whether the timeline contains `event`. Events are decoded on demand, so they are compared by value."""
         return event.id < len(self) and self[event.id] == event
 
     def position_at(self, time_ns: int) -> int:

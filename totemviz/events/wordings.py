@@ -1,4 +1,4 @@
-"""The template syntax of the wordings in `states.toml`. No other module parses wordings."""
+"""Parses and fills in *wordings*, the text templates in `states.toml`. No other module parses them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the events of a timeline mean, whether they come from a simulation or from a recording.
+"""Interpretation of the events in a timeline, whether they come from a simulation or from a recording.
 
 Each package imports only the previous ones:
 

@@ -300,7 +300,10 @@ class _Merger:
 
 
 def _is_better_logged(captured: ev.Body) -> bool:
-    """Return whether to prefer a log's version of an event, because a capture shows it late or lacks the member."""
+    """Return whether to prefer a log's version of an event over the captured version.
+
+    A capture shows some events late, and might not show which member a synchronization is waiting for.
+    """
     if isinstance(captured, Status):
         return (captured.state, captured.peers) == (State.PMXCFS_SYNCING, ())
     return isinstance(captured, ev.HostLinkChanged | ev.ProcessStarted)

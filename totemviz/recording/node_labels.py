@@ -1,4 +1,4 @@
-"""The labels under which the views show recorded nodes that have long host names."""
+"""Short display labels for recorded nodes that have long host names."""
 
 from __future__ import annotations
 

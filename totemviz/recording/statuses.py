@@ -108,14 +108,14 @@ class _Board:
         return self.write(node, replace(status, rule=self._rule))
 
     def infer(self, node: int, status: Status, rule: Rule) -> None:
-        """Report a status that follows from the current event only by another rule."""
+        """Report a status that is inferred by `rule` rather than by the rule of the current event."""
         current_rule = self._rule
         self._rule = rule.label
         self.report(node, status)
         self._rule = current_rule
 
     def share(self, node: int, status: Status) -> None:
-        """Record that both sources cover the part of a status."""
+        """Record that both the logs and the captures cover the part that `status` describes."""
         if report := self._reports[node].get((status.part, status.name)):
             report.sources.update(_Source)
 
@@ -245,7 +245,10 @@ class StatusWriter:
         return event_id
 
     def _apply_doubt(self, node: int, status: Status) -> int:
-        """Handle a part that a source no longer shows. States from another source or with a known reason are kept."""
+        """Mark a part as no longer covered by the current source.
+
+        The part keeps its state if another source covers it, or if the reason for the missing data is known.
+        """
         board = self._board
         if status.part is not Part.COROSYNC:
             board.withdraw(node, {status.part})
@@ -422,7 +425,10 @@ class StatusWriter:
         return self._board.report(node, status)
 
     def _report_isolation(self, node: int) -> None:
-        """Report a silent node as isolated if its log shows that it is running without links, and report the end."""
+        """Report when a node's isolation starts or ends.
+
+        A silent node counts as isolated if its own log shows that it is running but has no links.
+        """
         board = self._board
         if board.source is not _Source.LOG:
             return

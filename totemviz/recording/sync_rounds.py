@@ -1,4 +1,4 @@
-"""What rules L11 and C8 have in common: the round in which each pmxcfs sends its state (`dfsm.c`).
+"""Shared code for rules L11 and C8, which detect a stall in the round in which each pmxcfs sends its state (`dfsm.c`).
 
 Whenever a pmxcfs joins or leaves the group, the member with the lowest ID requests the states. Writes wait until every
 member has answered.
@@ -24,8 +24,9 @@ def infer_statuses(suspects: set[int], waiting: set[int], *, is_hang: bool = Tru
         is_hang: Whether other causes, such as a slow ring, are ruled out.
 
     Returns:
-        The statuses. They name a member only if nothing else might be the cause. There are none if no node is known to
-        be waiting, or if there is no suspect, because the input then only lacks the end of the round.
+        The statuses. A member is reported as blocked only if it is the only possible cause. The result is empty if no
+        node is known to be waiting. It is also empty if there is no suspect, which means that the end of the round is
+        just missing from the input.
     """
     if not suspects or waiting <= suspects:
         return {}

@@ -1,4 +1,4 @@
-"""Applies the user's actions at the moment on the screen, and shows their first step."""
+"""Applies the user's actions at the cursor, and moves to the first resulting step."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ class AppliedActions(NamedTuple):
     Attributes:
         interventions: The interventions that were possible.
         start: The moment just before the first of them.
-        held_stage: The stage of the token visit that a message is in time for, or 0 if it has to wait for the token.
-        passed_steps: The cascade steps of that instant that the user hadn't reached yet, but that precede the actions.
+        held_stage: The current stage of the token visit if a test message can still be sent in that visit, or 0.
+        passed_steps: The cascade steps that were skipped because they lie between the cursor and `start`.
     """
 
     interventions: list[AnyIntervention]
@@ -37,7 +37,8 @@ class AppliedActions(NamedTuple):
 def apply_actions_job(session: Simulation, interventions: Sequence[AnyIntervention]) -> Job[AppliedActions]:
     """Return a job that applies interventions at the cursor, as one change that can be undone.
 
-    If the first intervention is impossible, the job raises `ValueError`. Any other impossible one is skipped.
+    If the first intervention is impossible, the job raises `ValueError`. Later interventions that are impossible are
+    skipped.
 
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
@@ -58,9 +59,10 @@ def apply_actions_job(session: Simulation, interventions: Sequence[AnyInterventi
 
 
 def _find_held_stage(session: Simulation, intervention: AnyIntervention) -> int:
-    """If the holder of the token is to send a message and hasn't multicast yet, return its stage, or else 0.
+    """Return the stage of the current token visit if `intervention` can still send a message in it, or 0.
 
-    Corosync decides a whole visit when the token arrives, so the message must be queued just before that.
+    Corosync processes the whole visit as soon as the token arrives, so the message must be queued just before the
+    arrival.
     """
     state = session.cursor.state
     visit = state.visit
@@ -76,9 +78,9 @@ def _find_held_stage(session: Simulation, intervention: AnyIntervention) -> int:
 
 
 def show_actions(stepper: Stepper, actions: AppliedActions) -> None:
-    """Move the cursor to the first step of some actions that have just been applied.
+    """Move the cursor to the first step of the actions that were just applied.
 
-    An action can topple several dominoes at once, and the user should see them one after another.
+    An action can have several immediate effects, and the user should see them one at a time.
     """
     session = stepper.session
     end = session.moment

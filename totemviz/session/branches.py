@@ -66,7 +66,8 @@ class Branch:
     def fork_job(cls, name: str, parent: Branch, scenario: Scenario, position: int) -> Job[Branch]:
         """Return a job that creates a branch by replaying its parent up to an event.
 
-        Only a token visit can be split, at its stages, so the branch might include a few more of the parent's events.
+        The replay can stop only between simulation steps or between the stages of a token visit, so the branch might
+        include a few of the parent's events after `position`.
 
         Args:
             name: The name of the new branch.

@@ -1,4 +1,4 @@
-"""Finds the point just before a message of a capture is sent, at which a replay can begin."""
+"""Finds the position at which to start replaying a capture, which is just before a message is sent."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import TokenPassed, TokenReceived
 
 MAX_SEARCHED_MESSAGES = 2000
-"""How many messages are searched for one that isn't background traffic, so that a large capture opens quickly."""
+"""The maximum number of messages to search for foreground traffic. The limit lets a large capture open quickly."""
 
 
 def find_start_of_traffic(timeline: CompressedTimeline) -> int:
     """Return the ID of the event before the first message that is sent on a known ring.
 
-    Background messages count only if there are no others, and synchronization messages never count. Without any
-    message, the result is the first token pass, or 0 if there is none either.
+    Background messages count only if there are no others, and synchronization messages never count. If there are no
+    messages, return the ID of the first token pass, or 0 if the token is never passed.
     """
     first_pass = next((event.id for event in timeline if isinstance(event.body, TokenPassed)), None)
     if first_pass is None:
@@ -44,9 +44,9 @@ def has_foreground_messages(timeline: Timeline) -> bool:
 
 
 def find_start_of_loss(timeline: Timeline, problem_id: int) -> int:
-    """If the problem that an event reports begins with a lost message, return the ID of the event before it is sent.
+    """Return the ID of the event at which to start replaying the problem that the event `problem_id` reports.
 
-    Otherwise, return `problem_id`.
+    If the problem begins with a lost message, this is just before the message is sent. Otherwise, it is `problem_id`.
     """
     time_ns = timeline[problem_id].time_ns
     for event in timeline.iter_range(timeline.position_at(time_ns - 1) + 1, timeline.position_at(time_ns) + 1):
@@ -56,7 +56,7 @@ def find_start_of_loss(timeline: Timeline, problem_id: int) -> int:
 
 
 def _find_first_write(timeline: Timeline) -> Event | None:
-    """Return the event that sends the first write that the recording reports, however late it is."""
+    """Return the event that sends the first reported write, or None. The whole recording is searched."""
     for item in timeline.iter_stored():
         if isinstance(item, Event) and isinstance(item.body, Status) and item.body.state is State.FILE_WRITTEN:
             nearby = timeline.iter_range(max(0, item.id - MAX_VISIT_EVENTS), timeline.position_at(item.time_ns) + 1)
@@ -66,7 +66,7 @@ def _find_first_write(timeline: Timeline) -> Event | None:
 
 
 def _iter_purposes(timeline: Timeline, first_id: int) -> Iterator[tuple[Event | CompactTokenRun, bytes, set[Purpose]]]:
-    """Yield the first results of `_iter_multicasts`, each with the purposes of its contents."""
+    """Yield (stored item, bytes, purposes) for each of the first `MAX_SEARCHED_MESSAGES` multicasts."""
     reader = ContentReader()
     for item, data in islice(_iter_multicasts(timeline, first_id), MAX_SEARCHED_MESSAGES):
         message = wire.decode(data)
@@ -75,7 +75,7 @@ def _iter_purposes(timeline: Timeline, first_id: int) -> Iterator[tuple[Event | 
 
 
 def _iter_multicasts(timeline: Timeline, first_id: int) -> Iterator[tuple[Event | CompactTokenRun, bytes]]:
-    """Yield the bytes of each multicast from an event ID on, with the item that stores it."""
+    """Yield (stored item, bytes) for each multicast that follows the event `first_id` or is in a `CompactTokenRun`."""
     for item in timeline.iter_stored():
         if isinstance(item, CompactTokenRun):
             yield from ((item, data) for data in item.datagrams if data[3] == wire.MCAST)
@@ -89,7 +89,10 @@ def _find_send(item: Event | CompactTokenRun, data: bytes) -> Event:
 
 
 def _find_start_of_visit(timeline: Timeline, sent: Event) -> int:
-    """Return the ID of the event before the sender receives the token or, if that wasn't captured, before `sent`."""
+    """Return the ID of the event just before the token visit that contains `sent`.
+
+    If the visit wasn't captured, return the ID of the event just before `sent`.
+    """
     earlier = timeline.iter_range(max(0, sent.id - MAX_VISIT_EVENTS), sent.id)
     stages = [event for event in earlier if isinstance(event.body, TokenReceived | TokenPassed)]
     is_in_visit = stages and stages[-1].node == sent.node and isinstance(stages[-1].body, TokenReceived)

@@ -8,13 +8,14 @@ from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.session.session import Session
 
 MAX_SKIPPED_EVENTS = 2000
-"""The limit for one call, which keeps a move interruptible."""
+"""The maximum number of events to skip in one call, so that the user can interrupt a move."""
 
 
 def skip_idle_visits(session: Session, until_ns: int) -> None:
-    """If idle token visits follow, move to just before the last visit that begins by the virtual time `until_ns`.
+    """Move the cursor past consecutive idle token visits, but not past the virtual time `until_ns`.
 
-    That visit might have work, so it isn't skipped. The skipped visits are counted in the session's `trips`.
+    The cursor stops just before the last visit, because that visit might not be idle. The skipped visits are counted in
+    `session.trips`.
     """
     state = session.cursor.state
     visit = state.visit

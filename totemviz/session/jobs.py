@@ -66,7 +66,7 @@ class ProgressReportThrottle:
     def is_chunk_complete(self) -> bool:
         """Return whether the simulation has produced `chunk_events` events since this last returned True.
 
-        The first chunk begins when the counter is created.
+        The first chunk begins when this object is created.
         """
         if self._world.event_count < self._chunk_end:
             return False

@@ -53,7 +53,7 @@ def _choose_wait_frame_ns(stepper: Stepper, waited_ns: int) -> int:
 
 
 def _continues_after_outcome(stepper: Stepper) -> bool:
-    """Return whether playback continues, as it does after a brief experiment and before a scheduled fault."""
+    """Return whether playback continues past an outcome, because the experiment was brief or a fault is scheduled."""
     step = stepper.step
     is_brief = step is not None and step.experiment is not None and step.experiment.is_brief
     return is_brief or stepper.session.cursor_time_ns < stepper.session.script_end_ns

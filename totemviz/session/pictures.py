@@ -1,4 +1,7 @@
-"""Chooses between the ring and the cards. The picture changes only when a session opens or the user acts."""
+"""Chooses whether the Cluster view shows the ring or the node cards.
+
+The picture changes only when a session opens or the user performs an action.
+"""
 
 from __future__ import annotations
 
@@ -65,5 +68,5 @@ def _choose_for_steps(steps: Iterable[Step]) -> Picture:
 
 
 def _has_diverged(state: ClusterState) -> bool:
-    """Return whether a missing rule has made the replicas differ."""
+    """Return whether the replicas differ while a protocol rule is disabled."""
     return bool(state.missing_rules) and check_guarantees(state)[Guarantee.SAME_FILES].status is Status.BROKEN

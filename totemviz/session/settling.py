@@ -1,4 +1,4 @@
-"""Decides when a run without a user has lasted long enough to show the outcome of its faults."""
+"""Decides when an unattended run has lasted long enough to show the outcome of its faults."""
 
 from __future__ import annotations
 

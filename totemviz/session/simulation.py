@@ -217,7 +217,7 @@ class Simulation(Session):
         return branch
 
     def _replay_job(self, name: str, moment: Moment) -> Job[Branch]:
-        """Return a job that repeats the current branch up to a moment, and leaves out the user's later actions."""
+        """Return a job that replays the current branch up to a moment, and leaves out the user's later actions."""
         now_ns, position = moment
         scenario = self.world.get_scenario_until(position)
         kept = tuple(
@@ -231,7 +231,7 @@ class Simulation(Session):
         return branch
 
     def _is_planned(self, intervention: AnyIntervention) -> bool:
-        """Return whether an intervention was planned before the run, unlike one that the user added during it."""
+        """Return whether an intervention was planned before the run rather than added by the user."""
         return intervention.scripted or intervention.without_position() in self._planned
 
     def _describe(self, intervention: AnyIntervention) -> str:
@@ -273,19 +273,22 @@ class Simulation(Session):
         self.cursor.move_to(len(self.timeline) - 1)
 
     def _locate(self, intervention: AnyIntervention) -> Moment:
-        """Return the moment for an intervention. For a token that is about to be passed on, that is after the visit."""
+        """Return the moment at which to apply an intervention.
+
+        This is the cursor position, unless the intervention targets a packet that is sent later in the token visit.
+        """
         return Moment(self.cursor_time_ns, max(self.cursor.position, getattr(intervention, "sent_event", -1)))
 
     def _is_in_past(self, moment: Moment, intervention: AnyIntervention) -> bool:
-        """Return whether the simulation has done something after a moment that an intervention has to precede.
+        """Return whether the simulation must be rewound to apply an intervention at `moment`.
 
-        That doesn't include the other direct results of the event at the moment, such as its status reports.
+        Direct results of the event at `moment`, such as its status reports, don't require a rewind.
         """
         if self.world.now_ns > moment.time_ns:
             return True
         later = [event.body for event in self.timeline.iter_range(moment.event_id + 1, len(self.timeline))]
         if later and hasattr(intervention, "sent_event") and intervention.explain_no_effect(self.world):
-            return True  # The packet arrives later in this instant.
+            return True  # The packet has already arrived, in a later event with the same timestamp.
         return any(isinstance(body, (Intervened, *VISIT_STAGE_TYPES)) for body in later)
 
     def _rewind_world_job(self, reason: AnyIntervention, moment: Moment) -> Job[None]:
@@ -295,7 +298,7 @@ class Simulation(Session):
             new.world.close_disks()
             raise ValueError(problem)
         has_later_action = len(old.world.applied) > len(new.world.applied)
-        is_in_lesson = self.should_pause is not None  # A lesson remembers events of the branch.
+        is_in_lesson = self.should_pause is not None  # A lesson keeps references to the branch's events.
         is_shared = is_in_lesson or bool(self.branch_tree.children(old)) or moment.event_id < old.forked_at
         if old.world.now_ns > self.cursor_time_ns or has_later_action or is_shared:
             new.created_by_intervention = True

@@ -1,7 +1,7 @@
 """Moves a session's cursor from step to step.
 
-During an experiment, which runs from an action to its outcome, the token visits that do nothing aren't steps. Before
-and after it, every stage of every visit is one.
+During an experiment, which runs from an action to its outcome, idle token visits are skipped. At other times, every
+stage of every visit is a step.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ class Stepper:
         size: How far one move goes.
         skips_idle_ring: Whether a move passes over idle token visits even outside an experiment, as playback does.
         is_endless: Whether a move continues even if no further step is expected, as playback does.
-        is_guided: Whether a lesson tells the story. If so, only what the picture draws is a step, and an outcome isn't.
+        is_guided: Whether a lesson is guiding the user. If so, outcomes and changes to hidden parts are skipped.
         lap_node: The node at which to end a forward lap that spans several jobs, or 0 for `visited_node`.
     """
 
@@ -108,7 +108,7 @@ class Stepper:
 
     @property
     def is_idle(self) -> bool:
-        """Whether the picture shows a ring on which the token circulates, outside an experiment."""
+        """Whether the picture shows a circulating token and no experiment is in progress."""
         state = self.session.cursor.state
         return self.focus.has_visits and state.token.is_live and not self._is_in_experiment()
 
@@ -198,7 +198,7 @@ class Stepper:
         return MoveResult.IDLE
 
     def _has_nothing_ahead(self) -> bool:
-        """Return whether a move would only make the clock of a simulation jump."""
+        """Return whether no further step is expected, so that a move would only advance the simulation's clock."""
         session = self.session
         if self.is_endless or not isinstance(session, Simulation) or session.is_demo_unfinished:
             return False
@@ -216,7 +216,7 @@ class Stepper:
         return not any(cascade.iter_after(session.moment))
 
     def _has_token(self) -> bool:
-        """Return whether the token will visit a node, because a ring has one or nothing keeps one from forming."""
+        """Return whether more token visits are expected, because the token is live or no problem is ongoing."""
         state = self.session.cursor.state
         return state.token.is_live or not state.spans.list_problems(self.session.cursor_time_ns)
 
@@ -288,7 +288,7 @@ class Stepper:
         return next((step for step in steps if step is not None and step.moment < session.moment), None)
 
     def _find_healthy_moment(self) -> Moment | None:
-        """Return the moment just before the first cascade step, if the cursor is past that."""
+        """Return the moment just before the first cascade step, or None if the cursor hasn't reached that step."""
         session = self.session
         first = next(iter(session.cascade.steps), None)
         if first is None or self.size is not StepSize.STEP or first.moment > session.moment:
@@ -328,7 +328,7 @@ class Stepper:
         return next(filter(self._stops_at, steps), None) if self.size is StepSize.STEP else None
 
     def _find_outcome(self) -> Step | None:
-        """Return the outcome at the cursor, or None. A demo and a recording have only one, at their end."""
+        """Return the outcome at the cursor, or None. A demo or a recording has a single outcome, at its end."""
         session = self.session
         if self.is_guided or session.is_growing:
             return None
@@ -345,7 +345,7 @@ class Stepper:
         return list_ended_experiments(self.session.cursor.state, now_ns if self._is_instant_over() else now_ns - 1)
 
     def _is_instant_over(self) -> bool:
-        """Return whether no event but an action follows at the cursor's time."""
+        """Return whether the cursor has passed all events with the current timestamp, up to the next action."""
         session = self.session
         if session.cursor.at_end:
             return True

@@ -23,7 +23,10 @@ from totemviz.sim.scenario_limits import MAX_EVENTS, MIB
 from totemviz.units import MS, Duration
 
 CHUNK_EVENTS = 250
-"""A trial's chunks are small, because it runs while the user presses keys, and because it also analyzes its events."""
+"""The number of events per chunk of a trial.
+
+The number is small to keep the interface responsive, because a trial also has to analyze its events.
+"""
 
 SHIFT_STEP_MS = 6181
 """The golden section of an HA round. Its multiples cover the round evenly, however many runs there are."""

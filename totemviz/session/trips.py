@@ -1,4 +1,4 @@
-"""Remembers what the cursor has passed on its way to each step, so that the headline can say so."""
+"""Tracks the time and the token laps that pass between steps, for display in the headline."""
 
 from __future__ import annotations
 
@@ -10,7 +10,10 @@ from totemviz.model.steps.step import Moment, Step
 
 
 class Trips:
-    """The time and the laps between steps. A step that was never reached by a forward move has neither."""
+    """Records the duration and the lap count of each *trip*, which is a forward move to a step.
+
+    Nothing is recorded for a step that was reached in another way.
+    """
 
     def __init__(self) -> None:
         self._start_ns = 0
@@ -29,7 +32,7 @@ class Trips:
         self._interrupted_at = moment
 
     def cancel(self) -> None:
-        """Forget the interrupted trip, because the user has acted on the way."""
+        """Discard the interrupted trip. Call this when the user performs an action between two steps."""
         self._interrupted_at = None
 
     def count_visit(self, nodeid: int) -> None:
@@ -37,14 +40,14 @@ class Trips:
         self._visits[nodeid] += 1
 
     def finish(self, moment: Moment, layers: frozenset[Layer]) -> None:
-        """Remember the trip to a step of the picture with these layers."""
+        """Record the completed trip to the step at `moment`. Trips are stored separately for each set of layers."""
         self._interrupted_at = None
         if moment.time_ns > self._start_ns:
             laps = max(self._visits.values(), default=1) - 1
             self._finished[moment, layers] = moment.time_ns - self._start_ns, laps
 
     def annotate(self, step: Step, layers: frozenset[Layer]) -> Step:
-        """Return a step with its `waited_ns` and `skipped_laps`."""
+        """Return `step` with `waited_ns` and `skipped_laps` filled in, if a trip to it was recorded."""
         trip = self._finished.get((step.moment, layers))
         if trip is None:
             return step

@@ -18,7 +18,8 @@ def upgrade_scenario(document: dict[str, Any], *, is_saved: bool = False) -> Any
 
     Args:
         document: The parsed TOML document.
-        is_saved: Whether the document is known to come from totemviz. Otherwise, its saved positions reveal that.
+        is_saved: Whether the document is known to come from totemviz. If false, this is detected from the keys
+            `after_event` and `branches`.
     """
     if document.get("format") == FORMAT_VERSION:
         del document["format"]

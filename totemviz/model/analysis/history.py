@@ -16,7 +16,7 @@ from totemviz.model.state.spans import SpanLog
 from totemviz.protocols.totem.effects import Log
 
 MAX_NODES_WIDTH = 10
-"""On a tile, several nodes whose labels need more characters than this are only counted."""
+"""The maximum width of the node labels on a tile, in characters. A longer list of nodes is replaced by a count."""
 
 _INDEXED_EVENTS = frozenset({Status, ev.Intervened, ev.NodeAdded, Log})
 
@@ -91,7 +91,7 @@ class History(IncrementalIndex):
 
     @property
     def incidents(self) -> list[Incident]:
-        """The incidents so far, oldest first. They and their tiles are replaced whenever a state changes."""
+        """The incidents so far, oldest first. The incidents and their tiles are rebuilt whenever a state changes."""
         version = (self.spans.event_id, len(self.spans.list_problems(self.end_ns)))
         if version != self._incidents_version:
             self._incidents = list_incidents(self.spans, self.end_ns)
@@ -118,7 +118,7 @@ class History(IncrementalIndex):
         return begun[-1] if begun else incidents[0]
 
     def describe(self, tile: Tile) -> str:
-        """Return the words of a tile in one line, such as `C disk hangs`."""
+        """Return the text of a tile as one line, such as `C disk hangs`."""
         return " ".join(tile.describe(self.abbreviate_nodes, self.end_ns))
 
     def format_nodes(self, nodeids: Collection[int]) -> str:

@@ -29,7 +29,7 @@ from totemviz.units import SECOND
 MAX_MAIN_TILES = 9
 
 INCIDENT_GAP_NS = 180 * SECOND
-"""After this long without a tile, a tile without a cause begins a new incident."""
+"""The minimum time after the previous tile at which a tile that has no cause begins a new incident."""
 
 SPREAD_NS = 15 * SECOND
 """Nodes that reach a state within this time share a tile. The rounds of their HA daemons can be 10 s apart."""
@@ -53,11 +53,12 @@ class Tile:
 
     Attributes:
         edge: Whether the tile is about the start of its spans or about their end.
-        spans: The spans of all its nodes and of all repeats. They state the same fact.
+        spans: The spans for all affected nodes and all occurrences. They have the same `Span.fact`.
         causes: The earlier tiles that led directly to its first occurrence.
         origin: The tiles that show the `Span.roots` of each of its spans. It is empty for a root or a recovery.
         number: Its position in the incident, from 1.
-        restated: The spans that have no tile because they only restate this one, such as a disk that was made to hang.
+        restated: The spans that have no tile because they only restate this tile, such as the `disk_hung` span that
+            follows the action to hang a disk.
     """
 
     edge: Edge
@@ -123,7 +124,7 @@ class Tile:
 
     @cached_property
     def roots(self) -> frozenset[Tile]:
-        """The tiles at which the chains of its causes begin. This is empty if it has no cause."""
+        """The tiles for the root causes of this tile. The set is empty if the tile has no cause."""
         return frozenset(root for cause in self.causes for root in cause.roots or [cause])
 
     def describe(self, format_nodes: NodeFormatter, now_ns: int) -> list[str]:
@@ -141,7 +142,7 @@ class Tile:
 
 @dataclass(eq=False)
 class Incident:
-    """Tiles that belong together because of their causes or their times. `tiles` has them in numerical order."""
+    """A group of tiles that are related by cause or close in time. `tiles` lists them in numerical order."""
 
     tiles: list[Tile] = field(default_factory=list)
 
@@ -226,7 +227,7 @@ def _prefer_early_faults(tile: Tile) -> tuple[bool, int]:
 
 
 def list_outcomes(tiles: Iterable[Tile]) -> list[Tile]:
-    """Return the worst problems among some tiles, followed by the worst ones of the membership and of the writes."""
+    """Return the tiles for the worst problems, followed by the worst membership problem and client problem."""
     problems = [tile for tile in tiles if tile.is_problem and tile.span.is_outcome]
     problems.sort(key=lambda tile: (tile.span.rank, tile.spans[-1].has_recovered))
     outcomes = [tile for tile in problems[:_MAX_WORST_OUTCOMES] if tile.span.rank == problems[0].span.rank]

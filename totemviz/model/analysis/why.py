@@ -97,7 +97,7 @@ class Reason(NamedTuple):
     Attributes:
         text: What happened, as a sentence.
         event: The event at which it happened, or None for a remark about the previous line.
-        meaning: A sentence that teaches why this matters, or "".
+        meaning: A sentence that explains why this matters, or "".
         tile: The tile that shows it, or None.
         spread_ns: The delay until the last node was affected, or 0.
     """

@@ -12,7 +12,7 @@ from totemviz.model.state.periods import collect_roots, is_part_of
 from totemviz.model.state.spans import Span, SpanLog
 
 MAX_CAUSES = 2
-"""The maximum number of clauses after "because". One clause covers the same fault on any number of nodes."""
+"""The maximum number of clauses after "because". A single clause describes the same fault on any number of nodes."""
 
 
 def list_causes(
@@ -39,7 +39,7 @@ def _collect_faults(spans: Sequence[Span]) -> set[tuple[object, int]]:
 
 
 def _is_failed_request(log: SpanLog, effects: Sequence[Span]) -> bool:
-    """Return whether a write has failed for no other known reason than that it was requested."""
+    """Return whether `effects` is a failed write that is attributed to a brief action, such as the write request."""
     actions = (log[cause].intervention for span in effects for cause in span.causes)
     is_requested = any(action is not None and get_action_row(action).is_brief for action in actions)
     return is_requested and effects[0].state is State.WRITE_FAILED

@@ -17,12 +17,12 @@ from totemviz.model.state.spans import Span
 
 @dataclass(frozen=True)
 class Phraser:
-    """Puts groups of spans into words. All spans of a group have the same state.
+    """Builds English clauses that describe groups of spans. All spans in a group have the same state.
 
     Attributes:
         names: The name of each node in the text, by node ID.
-        now_ns: The time of which the text speaks.
-        is_recorded: Whether the nodes come from a recording, which can miss some of them or their IDs.
+        now_ns: The reference time for verb tenses and durations.
+        is_recorded: Whether the nodes come from a recording, in which some nodes or node IDs might be missing.
         is_retrospective: Whether to use the past tense even for ongoing states, as in a report on old logs.
     """
 
@@ -43,9 +43,10 @@ class Phraser:
         return cls({nodeid: node.info.name for nodeid, node in state.nodes.items()}, now_ns, state.is_recorded)
 
     def describe(self, group: Sequence[Span], *notes: str) -> str:
-        """Return a clause that is followed by any `notes` in parentheses.
+        """Return a clause that describes `group`, followed by any `notes` in parentheses.
 
-        The clause is in the present tense if all parts are in the state now. If only some are, a note names them.
+        The clause is in the present tense if the state is ongoing for the whole group. If the state is ongoing for only
+        some nodes or guests, a note lists them.
         """
         row = group[0].row
         ongoing = [span for span in group if not (self.is_retrospective or span.has_ended(self.now_ns))]
@@ -90,13 +91,13 @@ class Phraser:
         return fill_wording(wording, group, self.name_nodes, self.now_ns, **overrides)
 
     def _fill_clause(self, wording: str, group: Sequence[Span], **overrides: str) -> str:
-        """Fill in a wording. Fall back to the state's name if a recording lacks one of the values."""
+        """Fill in the template `wording`. Return the name of the state instead if a required value is missing."""
         return self.fill(wording, group, **overrides) or group[0].state.replace("_", " ")
 
     def has_known_end(self, span: Span) -> bool:
         """Return whether the condition that a span describes is known to have ended with the span."""
         if (span.status.part, span.next_state) == (Part.KNET, State.INACTIVE):
-            return False  # The node has only stopped watching its links.
+            return False  # The node has only stopped monitoring its links.
         # A node that was separated and then counts as removed is still apart from the others.
         # Likewise, a link can still be down after a connection has been lost.
         open_ends = (None, State.UNKNOWN, State.REMOVED, State.KNET_DOWN, span.state)

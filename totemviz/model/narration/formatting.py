@@ -141,7 +141,7 @@ def format_nodes(state: ClusterState, nodeids: Collection[int]) -> str:
 
 
 def shorten_seq(seq: int) -> str:
-    """Format a sequence number for a picture, in which a long one shows only its last digits, as in `…45`."""
+    """Format a sequence number for a diagram. A long number is shortened to its last two digits, as in `…45`."""
     return str(seq) if seq <= MAX_UNSHORTENED_SEQ else f"…{seq % 100:02}"
 
 
@@ -214,7 +214,7 @@ def format_collapsed_steps(steps: int) -> str:
 
 
 def add_notes(clause: str, notes: Sequence[str]) -> str:
-    """Append notes to a clause in parentheses. If the clause already ends with parentheses, the notes share them."""
+    """Append parenthesized notes to a clause. If the clause already ends in parentheses, add the notes inside them."""
     if not notes:
         return clause
     opening = f"{clause.removesuffix(')')}; " if clause.endswith(")") else f"{clause} ("

@@ -1,6 +1,7 @@
-"""The sentences about the state of the cluster, for a position between two steps.
+"""Describes the state of the cluster when the cursor is between two steps.
 
-They describe the first of these that applies: the worst ongoing states, the last incident's outcome, or a healthy ring.
+The text covers the worst ongoing problems. If there are none, it covers the outcome of the last incident or, failing
+that, the healthy ring.
 """
 
 from __future__ import annotations
@@ -25,10 +26,10 @@ REPLY_NS = 3 * SECOND
 
 
 class Topics(NamedTuple):
-    """What the headline can mention. A lesson leaves out what it hasn't introduced.
+    """The topics that the headline can mention. A lesson disables the topics that it hasn't introduced yet.
 
     Attributes:
-        steps: Whatever is over too quickly to read during playback, such as the position of the token.
+        steps: Details that change too quickly to read during playback, such as the position of the token.
         stages: The four stages of a token visit, and the fields of the token.
         sync: How pmxcfs brings an outdated node up to date.
         writes: The stages of a write to /etc/pve.

@@ -1,4 +1,4 @@
-"""The sentence about how close a recorded ring came to a token timeout."""
+"""Describes how close a recorded ring came to a token timeout."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Fills in the wordings of `events/states.toml`."""
+"""Fills in the text templates ("wordings") in `events/states.toml`."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ SAME_TIME_NS = 100 * MS
 def fill_wording(
     wording: str, spans: Sequence[Span], format_nodes: NodeFormatter, now_ns: int, **overrides: str
 ) -> str:
-    """Return a wording for one or more spans of the same state, or "" if a required placeholder has no value.
+    """Fill in a template for one or more spans of the same state. Return "" if a required placeholder has no value.
 
     For several spans, `{left}` refers to the earliest deadline, and `{detail}` has a value only if all spans have the
     same detail. `overrides` replaces the values of placeholders.

@@ -26,7 +26,7 @@ def summarize(log: SpanLog, periods: Sequence[Span], phraser: Phraser) -> list[s
 
     Args:
         log: The spans of the run.
-        periods: The part of the result of `list_periods` to summarize.
+        periods: The periods to summarize, which are selected from the result of `list_periods`.
         phraser: Supplies the names of the nodes and the time.
 
     Returns:
@@ -68,7 +68,7 @@ def _describe_groups(phraser: Phraser, *groups: Sequence[Span]) -> str:
 
 
 def _find_steps(log: SpanLog, effects: Sequence[Span], periods: Sequence[Span]) -> list[Span]:
-    """Return the periods that led to the latest of `effects` in each part."""
+    """Return the periods that led to `effects`. Only the latest effect on each part is considered."""
     graph = CauseGraph(log)
     latest = {effect.key: effect for effect in effects}
     ancestors = {ancestor.id: ancestor for effect in latest.values() for ancestor in graph.list_ancestors(effect)}
@@ -86,7 +86,7 @@ def _is_same_step(span: Span, period: Span) -> bool:
 
 
 def _drop_partial_causes(steps: Sequence[Span], worst: Sequence[Span]) -> list[Span]:
-    """Omit the hidden causes that follow from only some of the root causes of `worst`."""
+    """Return `steps` without the hidden causes that result from only some of the root causes of `worst`."""
     kept = []
     for group in group_by_state(steps):
         has_all_roots = collect_roots(worst) <= collect_roots(group)
@@ -109,7 +109,8 @@ def _list_other_effects(periods: Sequence[Span], worst: Sequence[Span], causes: 
 def _select_related(periods: Sequence[Span], worst: Sequence[Span]) -> list[Span]:
     """Return the faults in `periods` whose root causes are all shared with `worst`.
 
-    A state is selected for all its nodes or guests, or for none, because a sentence about some would miscount them.
+    Periods with the same state are selected together or not at all, so that the summary reports the correct number of
+    nodes or guests.
     """
     roots = collect_roots(worst)
     effects = (period for period in periods if period.row.tile and period.row.severity is Severity.FAULT)
@@ -124,7 +125,10 @@ def _find_worst(periods: Sequence[Span], is_wanted: Callable[[Span], bool], name
 
 
 def _is_more_important(hidden: Sequence[Span], addition: Sequence[Span], worst: Sequence[Span]) -> bool:
-    """Return whether a hidden cause gets the last sentence instead of `addition`, because another fault led to it."""
+    """Return whether the last sentence of the summary should describe `hidden` instead of `addition`.
+
+    A hidden cause takes priority if it has a root cause that `worst` doesn't share, unless `addition` is a join storm.
+    """
     if not addition:
         return True
     has_other_root = not collect_roots(hidden) <= collect_roots(worst)
@@ -148,7 +152,10 @@ def _choose_addition(
 
 
 def _explain(log: SpanLog, causes: Sequence[str], steps: Sequence[Span], phraser: Phraser) -> str:
-    """Join the clauses for the root causes, and append a hidden cause or the worst intermediate effect of one cause."""
+    """Join the clauses for the root causes, and append a clause for one of the intermediate `steps`.
+
+    A hidden cause is preferred. If there is none, and there is only one root cause, the worst step is used.
+    """
     effects = [step for step in filterfalse(log.is_origin, steps) if not step.row.is_obvious]
     named = [step for step in effects if step.row.is_hidden_cause]
     if not named and len(causes) == 1:

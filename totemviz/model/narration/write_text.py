@@ -82,7 +82,8 @@ def _describe_call(step: _Step) -> list[str]:
 
 def _describe_queueing(step: _Step) -> list[str]:
     queued = f"pmxcfs on {step.place} hands the change to corosync through CPG."
-    if step.change.operation != step.write.operation and step.change is step.write.changes[0]:  # It had no step yet.
+    # No earlier step has described the client's call.
+    if step.change.operation != step.write.operation and step.change is step.write.changes[0]:
         queued = _describe_call(step)[0]
     if step.node.state != OPERATIONAL:
         return [queued, "The change waits in the send queue for a new membership."]

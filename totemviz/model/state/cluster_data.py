@@ -44,7 +44,7 @@ class ClusterData:
     are_timeouts_assumed: bool = False
     """Whether the recording doesn't state the timeouts in `run`."""
     longest_stall_ns: int = 0
-    """The longest time that a node in a capture has waited for a token that finally came, or 0 without a stall."""
+    """The longest token stall that a captured ring has recovered from, or 0 if there was none."""
     earlier_stall_ns: int = 0
     """The value of `longest_stall_ns` before the latest stall."""
     not_modeled: tuple[str, ...] = ()
@@ -55,13 +55,13 @@ class ClusterData:
     is_script_modified: bool = False
     """Whether the run has both scripted and user interventions."""
 
-    # The experiments
+    # Experiments
 
     experiment: Experiment | None = None
-    """The experiment that hasn't reached its outcome by the last event."""
+    """The experiment in progress as of the last event, or None."""
     ended_experiments: tuple[Experiment, ...] = ()
     next_check_ns: int = 0
-    """When to check next whether the experiment is over."""
+    """The time of the next check for the end of the experiment."""
     latest_write_ns: int = 0
     """How long the latest successful write to /etc/pve took, including HA's own writes."""
 
@@ -103,10 +103,10 @@ class ClusterData:
     has_uninferred_deliveries: bool = False
     """In a capture, whether a node isn't known to have the latest multicast yet."""
     last_inference: tuple[int, tuple[tuple[int, Message], ...]] = (-1, ())
-    """The ID of the last event from which deliveries were inferred, and these deliveries."""
+    """A tuple (event ID, deliveries) for the last event from which deliveries were inferred."""
     latest_membership: totem.MembershipInstalled | None = None
     formed_rings: dict[totem.RingId, int] = field(default_factory=dict)
-    """In a recording, the ID of the first event after which no member of a ring was known to be still forming it."""
+    """For each recorded ring, the ID of the first event after which no member was known to still be forming it."""
 
     # The files
 
@@ -177,7 +177,7 @@ class ClusterData:
 
     @property
     def inferred_deliveries(self) -> tuple[tuple[int, Message], ...]:
-        """The (node ID, message) of each delivery that follows from the latest event of a capture."""
+        """A (node ID, message) pair for each delivery that was inferred from the latest event of a capture."""
         event_id, deliveries = self.last_inference
         return deliveries if event_id == self.event_id else ()
 
@@ -187,10 +187,10 @@ class ClusterData:
         return self.write_tracker.writes
 
     def find_file_sync(self, nodeid: int, now_ns: int) -> FileSync | None:
-        """Return the synchronization of /etc/pve in which a node takes part, or None if there is nothing to catch up.
+        """Return the synchronization of /etc/pve that involves a node, or None if there is none or no files differ.
 
-        A synchronization is often over within a millisecond, so it also counts for a moment after its end, unless
-        another action follows.
+        A synchronization often takes less than a millisecond, so it is still returned for `RECENT_SYNC_NS` after it
+        ends, unless another action has occurred since then.
         """
         node = self.nodes[nodeid]
         sync = self.file_syncs.get(node.ring_id) if node.ring_id and node.state == OPERATIONAL else None
@@ -208,7 +208,7 @@ class ClusterData:
 
     @property
     def is_article_model(self) -> bool:
-        """Whether the run uses the model in which corosync waits for pmxcfs, and pmxcfs for an fsync of each commit."""
+        """Whether the run uses the `article` host model, in which every commit's fsync blocks pmxcfs and corosync."""
         return self.run is not None and self.run.host_model == "article"
 
     def syncs_every_commit(self, nodeid: int) -> bool:

@@ -13,7 +13,7 @@ from totemviz.protocols.pmxcfs import effects as pmxcfs
 
 
 def on_tree_loaded(state: ClusterData, event: ev.Event, body: pmxcfs.TreeLoaded) -> None:
-    """Record what pmxcfs has read. After a boot, the page cache was empty, so the tree came from the disk."""
+    """Record the tree that pmxcfs loaded. After a boot, the page cache is empty, so the same tree is on the disk."""
     has_booted = event.node not in state.databases.cached
     state.databases.record_tree(event.node, body.rows)
     if has_booted:
@@ -21,7 +21,7 @@ def on_tree_loaded(state: ClusterData, event: ev.Event, body: pmxcfs.TreeLoaded)
 
 
 def on_change_applied(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
-    """Remember a change until SQLite has written it."""
+    """Record a change as pending until SQLite has written it."""
     if body.entry is not None or body.gone:
         state.databases.record_applied(event.node, body)
 
@@ -33,7 +33,7 @@ def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmM
 
 
 def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
-    """Record that the page cache has a change, or the leader's tree."""
+    """Record that a change or the leader's tree has been written to the page cache."""
     if not body.rows:
         state.databases.record_committed(event.node)
         return
@@ -59,7 +59,7 @@ on_node_fenced = on_node_powered_off
 
 
 def on_fsync_finished(state: ClusterData, event: ev.Event, body: ev.FsyncFinished) -> None:
-    """Record that the disk has the changes in the page cache, unless the disk ignores fsync."""
+    """Record that the cached changes have been flushed to disk, unless the disk ignores fsync."""
     if _covers_changes(state, event.node, body.file) and not state.nodes[event.node].ignores_fsync:
         state.databases.record_flushed(event.node)
 
@@ -71,7 +71,7 @@ def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWritt
 
 
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
-    """Forget what a disk has after a power loss with torn writes. The next boot reveals it."""
+    """After a power loss with torn writes, mark the disk's contents as unknown until the next boot."""
     if body.action == "power_loss" and body.arguments.get("torn_writes"):
         state.databases.on_disk.pop(event.node, None)
 

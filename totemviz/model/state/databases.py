@@ -1,4 +1,4 @@
-"""The two copies of /etc/pve in each simulated node's config.db: the one in the page cache, and the one on the disk."""
+"""Tracks the contents of each simulated node's config.db, both in the page cache and on the disk."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ class DatabaseTracker:
 
     Attributes:
         cached: The tree that a restarted pmxcfs would load, by node ID. A node without power has none.
-        on_disk: The tree that a node would load after a power failure, by node ID. It is missing if that is unknown.
+        on_disk: The tree that a node would load after a power failure, by node ID. A node has no entry if its tree is
+            unknown.
     """
 
     def __init__(self) -> None:
@@ -26,7 +27,7 @@ class DatabaseTracker:
         """Return an independent copy of the tracker."""
         clone = DatabaseTracker()
         clone.cached = {nodeid: tree.copy() for nodeid, tree in self.cached.items()}
-        clone.on_disk = self.on_disk.copy()  # These trees are only ever replaced.
+        clone.on_disk = self.on_disk.copy()  # These trees are never modified in place, so they can be shared.
         clone._uncommitted = self._uncommitted.copy()
         return clone
 
@@ -50,7 +51,7 @@ class DatabaseTracker:
         self.cached[nodeid] = Replica(rows)
 
     def record_flushed(self, nodeid: int) -> None:
-        """Record that the disk has everything that the page cache has."""
+        """Record that a node's page cache has been flushed to disk."""
         if nodeid in self.cached:
             self.on_disk[nodeid] = self.cached[nodeid].copy()
 

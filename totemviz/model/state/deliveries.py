@@ -134,7 +134,7 @@ class DeliveryLog:
         conflict: The first disagreement about the order of messages, or None if there has been none.
         latest_sent: The multicast that was sent last, not counting retransmissions, or None.
         sent_count: The number of multicasts so far, not counting retransmissions.
-        foreground_count: How many of them a user or another program has caused.
+        foreground_count: The number of those multicasts that were caused by a user or another program.
     """
 
     def __init__(self) -> None:

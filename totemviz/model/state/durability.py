@@ -40,7 +40,7 @@ def is_background(state: ClusterData, write: WriteProgress) -> bool:
 
 
 def find_current_write(state: ClusterData) -> WriteProgress | None:
-    """Return the write that the latest event has advanced, or else the most recently active one, or None."""
+    """Return the write that the latest event advanced. Fall back to the most recently active write, or to None."""
     if state.write_step is not None:
         return state.writes[state.write_step.write]
     latest = islice(reversed(state.writes.values()), _MAX_FOLLOWED_WRITES)

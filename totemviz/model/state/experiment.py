@@ -1,4 +1,4 @@
-"""An experiment, which runs from an action to its outcome. `experiment_event_handlers` keeps it up to date."""
+"""Defines an experiment, the period from an action to its outcome. `experiment_event_handlers` updates it."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ from totemviz.events.events import EventId
 
 
 class Experiment(msgspec.Struct, frozen=True):
-    """The actions on a simulated cluster up to their outcome. An action during an experiment becomes part of it.
+    """The period from an action on a simulated cluster to its outcome, including any further actions in between.
 
     Attributes:
         start_id: The ID of the first action, or of the report of a problem that began after the previous outcome.
         start_ns: The time of that event.
         faults_end_ns: The time by which all actions have been applied and the temporary ones are over.
         is_brief: Whether the actions concern only single messages, packets, or writes, and have broken nothing. Such
-            an experiment ends as soon as nothing is outstanding. Any other ends when the cluster has settled.
+            an experiment ends as soon as no work is pending. Any other experiment ends when the cluster has settled.
         awaits_drop: Whether an action is still waiting for a packet to drop.
-        was_calm: Whether nothing was outstanding at the end of the latest token visit.
+        was_calm: Whether no work was pending at the end of the latest token visit.
         usual_write_ns: How long the last write to /etc/pve before the experiment took, or 0.
         slowest_write_ns: How long the slowest successful write during the experiment took, or 0.
         slowest_hop_ns: The longest time that the token took from one node to the next.

@@ -1,4 +1,4 @@
-"""Begins and ends experiments. Both follow from the events alone, so a replayed run has the same outcomes.
+"""Detects the start and end of each experiment. This depends only on events, so a replayed run has the same outcomes.
 
 `ClusterState` calls these handlers after all others.
 """
@@ -21,13 +21,14 @@ from totemviz.protocols.totem import effects as totem
 from totemviz.units import SECOND
 
 WATCH_NS = 120 * SECOND
-"""How long an erratic fault is watched. A quiet minute would prove nothing, and might never come.
+"""How long to observe an intermittent fault before the experiment ends.
 
-If a node is about to be reset or to boot by then, the fault is watched for up to twice as long.
+A fixed time is used because the cluster might never become quiet, and a quiet period doesn't prove that the problem is
+over. If a node is about to be reset or to boot, the time is extended by up to the same amount.
 """
 
 
-# The beginning
+# Starting an experiment
 
 
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
@@ -44,7 +45,7 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
 
 
 def on_status(state: ClusterData, event: ev.Event, body: Status) -> None:
-    """Follow a fault until the cluster has settled, even if a brief action or no action has caused it."""
+    """When a fault is reported, start or extend an experiment so that it lasts until the cluster has settled."""
     row = get_row(body.state)
     if row.severity is not Severity.FAULT or not state.is_simulated:
         return
@@ -63,7 +64,7 @@ def _schedule_check(state: ClusterData, experiment: Experiment) -> None:
     state.next_check_ns = find_next_check_ns(experiment.faults_end_ns + QUIET_NS - 1)
 
 
-# The costs
+# Measuring delays
 
 
 def on_write_finished(state: ClusterData, event: ev.Event, body: ev.WriteFinished) -> None:
@@ -81,7 +82,7 @@ def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenRece
         state.experiment = replace(state.experiment, slowest_hop_ns=state.visit.hop_ns)
 
 
-# The end
+# Ending an experiment
 
 
 def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDropped) -> None:
@@ -91,13 +92,13 @@ def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDr
 
 
 def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed) -> None:
-    """End a brief experiment if nothing has been outstanding at two visits in a row."""
+    """End a brief experiment if no work was pending during two consecutive token visits."""
     experiment = state.experiment
     if experiment is None or not experiment.is_brief or experiment.awaits_drop:
         return
     is_token_idle = body.aru == body.seq and not body.rtr and state.visit is not None and not state.visit.sent_count
     is_calm = is_token_idle and event.time_ns > experiment.faults_end_ns and not _has_outstanding_work(state)
-    if is_calm and experiment.was_calm:  # The first such visit can still report a recovery.
+    if is_calm and experiment.was_calm:  # A recovery can still be reported during the first idle visit.
         _end(state, replace(experiment, end_ns=event.time_ns, end_id=event.id))
     elif is_calm != experiment.was_calm:
         state.experiment = replace(experiment, was_calm=is_calm)
@@ -115,7 +116,7 @@ def _has_outstanding_work(state: ClusterData) -> bool:
 
 
 def check_before(state: ClusterData, event: ev.Event) -> None:
-    """End the experiment if it was over before an event, which hasn't been applied yet."""
+    """End the experiment if it was over before `event`. Call this before applying the event."""
     # The user can act at the moment of the outcome.
     until_ns = event.time_ns if isinstance(event.body, ev.Intervened) else event.time_ns - 1
     if ended := _find_end(state, until_ns):
@@ -125,13 +126,16 @@ def check_before(state: ClusterData, event: ev.Event) -> None:
 
 
 def list_ended_experiments(state: ClusterData, now_ns: int) -> tuple[Experiment, ...]:
-    """Return the experiments that are over by `now_ns`, oldest first. There must be no later event up to that time."""
+    """Return the experiments that have ended by `now_ns`, oldest first.
+
+    `state` must include all events up to that time.
+    """
     ended = _find_end(state, now_ns)
     return state.ended_experiments if ended is None else (*state.ended_experiments, ended)
 
 
 def _find_end(state: ClusterData, until_ns: int) -> Experiment | None:
-    """Return the current experiment with its end time, if a pending check up to `until_ns` finds its end."""
+    """Run the checks that are due by `until_ns`. Return the experiment with its end time if it has ended, or None."""
     experiment = state.experiment
     if experiment is None:
         return None

@@ -39,7 +39,7 @@ class SyncRole(StrEnum):
 
 
 class FileSync(NamedTuple):
-    """One synchronization, as far as its messages have been sent.
+    """The progress of one synchronization of /etc/pve, based on the messages sent so far.
 
     Attributes:
         participants: The IDs of the nodes in the pmxcfs group. For a capture, these are all members of the ring.
@@ -63,7 +63,7 @@ class FileSync(NamedTuple):
 
     @property
     def outdated_versions(self) -> frozenset[tuple[int, TreeVersion]]:
-        """The (node ID, version) pairs of the nodes that have announced another version than the leader."""
+        """The (node ID, version) pairs of the nodes whose announced version differs from the leader's."""
         best = self.versions.get(self.leader)
         return frozenset(pair for pair in self.versions.items() if best not in (None, pair[1]))
 
@@ -78,7 +78,10 @@ class FileSync(NamedTuple):
         return self.update_count > 0 or len({each for each in self.versions.values() if each.version >= 0}) > 1
 
     def is_decided(self, nodes: Mapping[int, NodeSnapshot]) -> bool:
-        """Return whether a node has chosen the leader. `leader` is already set when the last version is sent."""
+        """Return whether any node has chosen the leader yet.
+
+        The `leader` attribute is set earlier, as soon as the last node has sent its version.
+        """
         is_comparing = all(nodes[nodeid].dcdb_mode == "START_SYNC" for nodeid in self.participants if nodeid in nodes)
         return bool(self.leader) and (self.finished_ns >= 0 or self.update_count > 0 or not is_comparing)
 

@@ -127,7 +127,7 @@ class FileTracker:
         return bool(self._backlogs.get(nodeid)) or nodeid in self._regrouping
 
     def count_backlog(self, nodeid: int) -> int:
-        """Return the number of changes that corosync has delivered to a node's pmxcfs, and that it has yet to apply."""
+        """Return the number of changes that a node's pmxcfs has received from corosync but hasn't applied yet."""
         return len(self._backlogs.get(nodeid, ()))
 
     def find_backlog_start(self, nodeid: int) -> int | None:

@@ -21,7 +21,7 @@ MAX_PENDING_JOINS = 1000
 def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEntered) -> None:
     """Record that corosync has entered the gather, commit, recovery, or operational state."""
     node = state.get_or_add_node(event)
-    was_installed = node.members_ring_id == body.ring_id  # A log can be ahead of the packets.
+    was_installed = node.members_ring_id == body.ring_id  # A log can report the membership before the packets show it.
     if body.state == GATHER:
         _enter_gather(state, node, body)
     elif state.is_simulated or node.seq != ev.UNKNOWN:  # A recording shows the token only where it was captured.

@@ -425,7 +425,7 @@ class MulticastTracker:
                 message.missed_by |= {nodeid}
 
     def record_gap(self, nodeid: int, ring_id: RingId | None, seq: int) -> None:
-        """Record that a captured node has noticed that it lacks a message, although no capture shows the loss."""
+        """Record that a node in a capture has detected a missing message whose loss wasn't captured."""
         if ring_id is not None and (message := self.messages.get((ring_id, seq))) is not None:
             message.missed_by |= {nodeid}
 

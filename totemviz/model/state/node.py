@@ -86,7 +86,7 @@ class NodeSnapshot(msgspec.Struct):
     """The token as this node last received or passed it in its current ring."""
     last_token_ns: int = -1
     previous_visit_ns: int = -1
-    """When the node passed the token on before its latest visit."""
+    """The time at which the node passed the token on in the visit before its latest one."""
     token_armed_ns: int = -1
     """When the token timer was last started. A running timer keeps its deadline if `token_ms` changes."""
     token_deadline_ns: int = -1
@@ -135,7 +135,7 @@ class NodeSnapshot(msgspec.Struct):
     wal_bytes: int = 0
     """How much of SQLite's write-ahead log is in use. A checkpoint empties the log."""
     last_wrote_wal: bool = True
-    """Whether the latest disk write went to that log. Only a checkpoint writes to the main file of config.db."""
+    """Whether the latest disk write went to the write-ahead log. Only a checkpoint writes to config.db itself."""
     only_wal_header_written: bool = False
     """Whether the latest disk write was the header of that log. Syncing it makes no change durable (`wal.c`)."""
 

@@ -1,4 +1,4 @@
-"""The value of the watched line in each place of a node: in pmxcfs, in the page cache, and on the disk."""
+"""Reads the watched line from the three places where a node stores it: pmxcfs, the page cache, and the disk."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ _MAX_RECENT_WRITES = 4
 
 
 class Places(NamedTuple):
-    """The watched line in the places of one node. A place that is empty or unknown has `Presence.UNKNOWN`.
+    """The value of the watched line in one node's memory, page cache, and disk.
 
-    Only a new value has a `writer`. A value is new if the latest write produced it, or if a recent write produced it
-    and it hasn't reached the node's disk.
+    An unavailable value has `Presence.UNKNOWN`. Only a new value has a `writer`. A value is new if the latest write
+    produced it, or if a recent write produced it and it hasn't reached the node's disk.
 
     Attributes:
         memory: What a client reads from pmxcfs.
@@ -32,13 +32,13 @@ class Places(NamedTuple):
 
     @property
     def is_unflushed(self) -> bool:
-        """Whether the page cache is known to have another value than the disk."""
+        """Whether the value in the page cache is known to differ from the value on the disk."""
         is_known = Presence.UNKNOWN not in (self.cache.presence, self.disk.presence)
         return is_known and (self.cache.presence, self.cache.text) != (self.disk.presence, self.disk.text)
 
 
 def read_places(state: ClusterData, nodeid: int, line: WatchedLine) -> Places:
-    """Return what a node has in `line`. A recording shows neither the page cache nor the disk."""
+    """Return the values of `line` on a node. For a recording, the page cache and the disk are unknown."""
     memory = read_watched_value(state, nodeid, line)
     cache = read_from_tree(state, state.databases.cached.get(nodeid), line)
     disk = read_from_tree(state, state.databases.on_disk.get(nodeid), line)
@@ -60,7 +60,7 @@ def read_places(state: ClusterData, nodeid: int, line: WatchedLine) -> Places:
 
 
 def list_recent_writes(state: ClusterData, line: WatchedLine) -> list[WriteProgress]:
-    """Return the user's latest writes to the file with `line`, newest first."""
+    """Return the user's latest writes to the file that contains `line`, newest first."""
     latest = islice(reversed(state.writes.values()), _MAX_RECENT_WRITES)
     return [write for write in latest if line.matches(write.path)]
 

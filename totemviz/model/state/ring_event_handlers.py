@@ -57,7 +57,7 @@ def _count_stuck_hops(previous: TokenVisit | None, token: totem.TokenReceived) -
 
 
 def _find_unseen_gap(state: ClusterData, token: totem.TokenReceived) -> int:
-    """Return the node that has marked a lost message on the token since the last captured visit, or 0."""
+    """Return the ID of the node that lowered the aru for a lost message since the last captured visit, or 0."""
     passed = state.visit.passed if state.visit else None
     message = state.multicasts.messages.get((token.ring_id, token.aru + 1))
     if passed is None or message is None or (passed.aru_addr, passed.aru) == (token.aru_addr, token.aru):
@@ -185,7 +185,7 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
     match body.kind:
         case "orf_token":
             position = _find_token(state, event.node)
-            # A node that has yet to read or to finish with the token can only resend an old one.
+            # If a node hasn't finished processing the current token, any token that it sends is an old one.
             visit = _get_current_visit(state, event)
             is_busy = state.is_recorded and position.status == "at" and visit is not None and visit.passed is None
             if position.node == event.node and position.status != "waiting" and not is_busy:
@@ -268,7 +268,7 @@ def _is_token_in_flight(state: ClusterData, source: int, target: int) -> bool:
 
 
 def on_stall_ended(state: ClusterData, event: ev.Event, body: ev.StallEnded) -> None:
-    """Record the stall if it is the longest of any ring."""
+    """Update the duration of the longest stall across all rings."""
     state.earlier_stall_ns = state.longest_stall_ns
     state.longest_stall_ns = max(state.longest_stall_ns, body.lasted_ns)
 

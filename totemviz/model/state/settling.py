@@ -1,4 +1,4 @@
-"""Decides when a cluster has been watched for long enough to show what its faults lead to."""
+"""Determines when a cluster has settled, which means that its faults are expected to have no further effects."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from totemviz.protocols.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.units import MS, SECOND
 
 SETTLING_CHECK_NS = 5 * SECOND
-"""A cluster is checked at the multiples of this time."""
+"""The interval between checks for whether the cluster has settled."""
 
 QUIET_NS = 60 * SECOND
 """A cluster has settled when nothing has changed for this long, in addition to the waits that are known."""
@@ -51,7 +51,7 @@ def find_next_check_ns(time_ns: int) -> int:
 
 
 def _get_unreported_wait_ns(state: ClusterData, problems: list[Span]) -> int:
-    """Return the maximum time to wait for an effect for which no part reports a timer."""
+    """Return the maximum time to wait for delayed effects that have no reported deadline."""
     waits_ns = [
         (node.token_ms + state.get_timeout_ms(nodeid, "consensus")) * MS for nodeid, node in state.nodes.items()
     ]

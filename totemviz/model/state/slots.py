@@ -83,7 +83,10 @@ def _iter_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator[
 
 
 def _is_known_to_lack(node: NodeSnapshot, message: MulticastProgress) -> bool:
-    """Return whether a recorded node lacks a message. Only its own capture shows whether a resend has reached it."""
+    """Return whether a node in a recording is known to be missing a message.
+
+    Only a capture from that node can show whether a retransmission has arrived.
+    """
     nodeid = node.info.nodeid
     if node.seq == UNKNOWN:
         return nodeid in message.lost

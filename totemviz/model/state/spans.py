@@ -32,17 +32,17 @@ The start and the end of an outage can each add a delay of one HA round (10 s).
 
 
 class Span(msgspec.Struct, frozen=True, gc=False):
-    """A period in which a part is in one state. A moment, such as an intervention, ends when it starts.
+    """A period in which a part is in one state. An instantaneous span, such as an intervention, has no duration.
 
     Attributes:
         id: The ID of the event that began the span.
         node: The ID of the node that the part belongs to, or `WORLD`.
         status: The latest report. For an intervention, `name` is the action.
         start_ns: When the state was first reported.
-        is_inferred: Whether a recording only implies the state.
+        is_inferred: Whether the state was inferred from a recording rather than observed.
         intervention: The body of the event, if the state is `State.ACTION`.
         causes: The IDs of the earlier spans that led to this one.
-        roots: The IDs of the spans at which its chains of causes begin. A span without a cause is its own root.
+        roots: The IDs of its root causes. A span without a cause is its own root.
         end_ns: When the span ended, or None if it is still open.
         end_id: The ID of the event that ended it, which is also the ID of the part's next span.
         next_state: The state that followed.
@@ -221,7 +221,7 @@ class SpanLog:
         return sorted(notable, key=lambda span: (span.rank, span.id))
 
     def list_simultaneous_actions(self, action: Span) -> list[Span]:
-        """Return an action and the same action on any other nodes at the same time, such as a power failure on all."""
+        """Return `action` and any simultaneous actions of the same kind on other nodes, as in a power outage."""
         others = (other for other in self._list_actions() if other.status.name == action.status.name)
         return [action, *(other for other in others if other.start_ns == action.start_ns and other.node != action.node)]
 
@@ -326,7 +326,7 @@ class SpanLog:
         earliest_ns = span.start_ns - span.row.lookback
         matches = self.find_matches(span, span.row.trigger_changes, earliest_ns)
         changes = [match for match in matches if _locate_last_change(match)[0] >= earliest_ns]
-        # An earlier span of the same state passes on its own triggers, if it has any.
+        # A span inherits the triggers of an earlier span with the same state, if there are any.
         changes = [change for change in changes if change.causes or change.state is not span.state]
         triggers = [match for match in self.find_matches(span, span.row.triggers, span.start_ns) if match.causes]
         triggers += sorted(changes, key=_locate_last_change)[-1:]

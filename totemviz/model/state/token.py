@@ -17,7 +17,7 @@ class AruReadings(NamedTuple):
     Attributes:
         ring_id: The ring of the token.
         discarded: The sequence number up to which the node has discarded its copies.
-        discarded_before: The same number before the latest visit.
+        discarded_before: The value of `discarded` before the latest visit.
     """
 
     ring_id: totem.RingId
@@ -42,7 +42,7 @@ class TokenVisit(msgspec.Struct):
         passed: Stage 4, in which the node passes the token on.
         hop_ns: How long the token took from the previous node, or 0 if that is unknown or the node held it.
         lowered_by: In a capture, the uncaptured node that has just lowered the aru after it lost a message, or 0.
-        stuck_hops: For how many hops the token's aru has stayed at the same value below its seq.
+        stuck_hops: The number of hops for which the token's aru has stayed at the same value below its seq.
     """
 
     node: int

@@ -1,6 +1,7 @@
-"""The one line of one file that the views show on every node, such as `memory: 4096` in a guest's configuration.
+"""The watched line, which is the line of a file that the views display for every node, such as `memory: 4096`.
 
-The line follows the user's latest write, unless the scenario names one. `watched_values` reads what a node has.
+The user's latest write determines the line, unless the scenario specifies one. `watched_values` reads its value on each
+node.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ class WatchedLine(NamedTuple):
     occurrence: int = 0
     removed: str = ""
 
-    @lru_cache(maxsize=64)  # noqa: B019 - Each frame reads the same few contents in nine places.
+    @lru_cache(maxsize=64)  # noqa: B019 - Each frame reads the same few files many times.
     def select(self, content: bytes) -> WatchedValue:
         """Return what a file with the given content has in this line. The result has no writer."""
         lines = _split_lines(content)
@@ -55,7 +56,7 @@ class WatchedLine(NamedTuple):
         """The name of the file, without its directory."""
         return self.path.rpartition("/")[2]
 
-    @lru_cache(maxsize=256)  # noqa: B019 - A line is a small value.
+    @lru_cache(maxsize=256)  # noqa: B019 - The cached instances are small.
     def matches(self, path: str) -> bool:
         """Return whether `path` is the watched file. A guest's configuration is the same file on any node."""
         is_guest = parse_guest_path(path) is not None and self.file_name.partition(".")[0].isdecimal()

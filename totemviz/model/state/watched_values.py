@@ -1,4 +1,4 @@
-"""Finds the watched line in the state of a cluster, and reads the value that each node has in it."""
+"""Determines which line is watched, and reads its value on each node."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ DEFAULT_FILE = "datacenter.cfg"
 """The file that is watched before the first write, in a cluster without guests."""
 
 FIRST_KEY = "cores"
-"""The line that is watched before the first write. Readers mistake `memory: 2048` for a statement about RAM."""
+"""The key of the line that is watched before the first write.
+
+`memory` isn't used because users mistake `memory: 2048` for the node's RAM.
+"""
 
 
 def choose_lost_line(state: ClusterData, write: StoredWrite, current: str) -> WatchedLine:
@@ -55,7 +58,7 @@ def _find_path(state: ClusterData, tree: Replica, line: WatchedLine) -> str:
 
 
 def read_from_tree(state: ClusterData, tree: Replica | None, line: WatchedLine) -> WatchedValue:
-    """Return what a copy of /etc/pve has in `line`. Without a tree, that is unknown."""
+    """Return the value of `line` in a replica of /etc/pve. If `tree` is None, the value is unknown."""
     if tree is None:
         return WatchedValue(Presence.UNKNOWN)
     entry = tree.entries.get(_find_path(state, tree, line))
@@ -65,9 +68,10 @@ def read_from_tree(state: ClusterData, tree: Replica | None, line: WatchedLine) 
 
 
 def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None = None) -> WatchedValue:
-    """Return what a node's pmxcfs has in `line`, or by default in the watched line.
+    """Return the value of `line` in a node's pmxcfs. `line` defaults to the watched line.
 
-    In a capture, this is inferred from the writes that the node has received, because pmxcfs could have rejected them.
+    For a capture, the value is inferred from the writes that the node has received. It isn't certain, because pmxcfs
+    might have rejected them.
     """
     watched = line or find_watched_line(state)
     if watched is None:
@@ -80,7 +84,7 @@ def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None
 
 
 def _might_apply_writes(state: ClusterData, nodeid: int) -> bool:
-    """Return whether a recorded node's pmxcfs can have the writes that its corosync has received."""
+    """Return whether pmxcfs on a recorded node might have applied the writes that corosync received."""
     node = state.nodes.get(nodeid)
     has_left = node is not None and (node.is_powered_off or node.dcdb_mode == "LEFT")
     return not has_left and state.spans.get_state(nodeid, Part.PMXCFS) in NEUTRAL_STATES

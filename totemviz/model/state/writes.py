@@ -366,7 +366,7 @@ class WriteTracker:
         self._set_refs(tuple(committed), "unsynced", event.node)
 
     def _split_unsynced(self, nodeid: int, version: int) -> tuple[list[ChangeRef], list[ChangeRef]]:
-        """Return the operations that aren't on a node's disk yet: those up to `version`, and the later ones."""
+        """Split the operations that aren't on a node's disk yet into those up to `version` and those after it."""
         covered = []
         later = []
         for number, index in self._refs.get(("unsynced", nodeid), ()):

@@ -1,10 +1,11 @@
-"""Builds cascade steps, which lead from a fault through its effects.
+"""Builds cascade steps, which show a fault and then each of its effects.
 
 The tiles of the Timeline view can't serve as steps, because later events can change a tile or add nodes to it. A
 cascade step contains only the facts that are known when it occurs.
 
-Each change first joins a wave of the same change on other nodes (`waves`). A wave becomes a cascade step when it stops
-waiting, unless it only repeats earlier trouble (`repeats`). Earlier waves come first, and so do its causes.
+Identical state changes on different nodes are collected in a *wave* (see `waves`). When no more nodes are expected, the
+wave becomes a step, unless it only repeats an earlier problem (see `repeats`). The step comes after the steps for
+earlier waves and for its causes.
 """
 
 from __future__ import annotations
@@ -40,7 +41,8 @@ class Cascade:
     Attributes:
         timeline: The events, which can still grow.
         steps: The cascade steps so far, in order. New events with the same timestamp can extend the last one.
-        due_ns: When the next wave stops waiting, or None if there is none. There might be no event at that time.
+        due_ns: The time at which the next wave is due to become a step, or None if no wave is pending. There might be
+            no event at that time.
         troubled_parts: The kinds of parts that have reported anything but a neutral state so far.
     """
 
@@ -59,7 +61,7 @@ class Cascade:
         self._changed_ns = 0
         self._erratic_until_ns = 0
         self._has_visit_moved_on = False
-        """Whether a token visit has reached another stage since the last action, so that its step is over."""
+        """Whether a token visit has advanced since the last action. If so, the action's step can't be extended."""
 
     # Queries
 
@@ -111,7 +113,10 @@ class Cascade:
         self._extend_last_step(moment)
 
     def _extend_last_step(self, moment: Moment) -> None:
-        """Include an event in the step just before it, as when a fenced node's daemons stop, unless it has its own."""
+        """Extend the last step to `moment` if that event directly follows the step and has the same timestamp.
+
+        For example, the step in which a node is fenced also includes the events that stop its daemons.
+        """
         if self.steps and self.steps[-1].moment == (moment.time_ns, moment.event_id - 1):
             self.steps[-1] = replace(self.steps[-1], moment=moment)
 
@@ -146,7 +151,7 @@ class Cascade:
             self._read_start(previous, span, moment)
 
     def _continue_problem(self, previous: Span, span: Span) -> bool:
-        """If a span only continues a problem that is already known, let it take over. Return whether it does."""
+        """Return whether `span` continues a known problem. If so, track it in place of the earlier span."""
         if previous.state is span.state:  # Only the peers have changed.
             if wave := self._find_wave(previous.id):
                 wave.spans = [span if each.id == previous.id else each for each in wave.spans]
@@ -173,7 +178,7 @@ class Cascade:
 
     def _read_end(self, span: Span, moment: Moment) -> None:
         if wave := self._find_wave(span.id):
-            # The state is over before its step, so it gets one of its own, in the past tense.
+            # The state ended before it was shown, so it gets a separate step in the past tense.
             if span.is_notable(moment.time_ns) and span.start_ns < moment.time_ns:
                 self._waves.insert(self._waves.index(wave), Wave(StepKind.BEGINS, [span], is_closed=True))
             self._remove(wave, span)
@@ -216,7 +221,7 @@ class Cascade:
             self._release_next(Moment(self.due_ns, self.timeline.position_at(self.due_ns - 1)), is_instant_over=True)
 
     def _release_next(self, moment: Moment, *, is_instant_over: bool) -> None:
-        """Release the waves that are due, until one of them takes up the moment. Then set `due_ns`."""
+        """Turn the waves that are due into steps until there is a step at `moment`, and then update `due_ns`."""
         while not (self.steps and self.steps[-1].moment >= moment):
             wave = self._choose_wave(moment.time_ns, is_instant_over=is_instant_over)
             if wave is None:
@@ -226,14 +231,14 @@ class Cascade:
         self.due_ns = min((max(moment.time_ns + 1, time_ns) for time_ns in times_ns), default=None)
 
     def _choose_wave(self, now_ns: int, *, is_instant_over: bool) -> Wave | None:
-        """Return the first wave that is due, or else its earliest predecessor."""
+        """Return the next wave to turn into a step, or None. A wave that is due must follow its predecessors."""
         for wave in self._waves:
             if wave.find_due_ns(self._spans, self._waves) > now_ns:
                 continue
             first = wave
             while predecessors := first.list_predecessors(self._waves, now_ns):
                 first = predecessors[0]
-            # The picture of a wave that has waited must show the last node as completely as the others.
+            # Delay an older wave until all events at this time are applied, so that its last node is fully updated.
             return first if is_instant_over or first.start_ns == now_ns else None
         return None
 
@@ -241,7 +246,7 @@ class Cascade:
         self._waves.remove(wave)
         now_ns = moment.time_ns
         problems = self._spans.list_problems(now_ns)
-        problems = [span for span in problems if not span.is_inferred]  # Such a fault only restates its symptoms.
+        problems = [span for span in problems if not span.is_inferred]  # An inferred fault only restates its symptoms.
         can_recur = now_ns < self._erratic_until_ns or any(span.row.is_erratic for span in problems)
         if not can_recur and now_ns - self._changed_ns > QUIET_NS:
             self._repeats = Repeats()

@@ -1,4 +1,4 @@
-"""The headline of a cascade step: what has changed and when, and what has caused it."""
+"""Builds the headline of a cascade step, which describes the change, its time, and its cause."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from totemviz.model.steps.step import Step, StepKind, get_change_ns
 from totemviz.units import MS, SECOND
 
 MAX_UNDATED_NS = 500 * MS
-"""If a change is further than this before its step, the headline gives its time."""
+"""The maximum delay between a change and its step before the headline includes the time of the change."""
 
 
 def describe_cascade_step(step: Step, state: ClusterState, phraser: Phraser) -> tuple[str, list[str], list[str]]:
@@ -50,14 +50,14 @@ def describe_cascade_step(step: Step, state: ClusterState, phraser: Phraser) -> 
 
 
 def _name_detail(step: Step) -> list[str]:
-    """Return a note such as `writing config.db-wal`, if the state asks for one and all its spans agree."""
+    """Return a note such as `writing config.db-wal` if `names_detail` is set and all spans have the same detail."""
     details = {span.status.detail for span in step.spans}
     is_named = step.kind is StepKind.BEGINS and step.spans[0].row.names_detail and len(details) == 1
     return [*filter(None, details)] if is_named else []
 
 
 def _date_change(step: Step, state: ClusterState, times_ns: Sequence[int]) -> list[str]:
-    """Return a note with the time of a change that didn't happen just now on all its nodes."""
+    """Return a note with the time of a change if it occurred noticeably before its step on any node."""
     if step.moment.time_ns - min(times_ns) <= MAX_UNDATED_NS or not state.has_times:
         return []
     first = format_clock(state, min(times_ns))
@@ -90,11 +90,12 @@ def _explain_action(step: Step, state: ClusterState) -> list[str]:
 
 def _explain_start(spans: Sequence[Span], state: ClusterState, phraser: Phraser) -> str:
     first = spans[0]
-    if first.row.severity is Severity.INFO and first.status.part is Part.TOKEN:  # A resend names its loss.
+    # The text for a resend already mentions the loss.
+    if first.row.severity is Severity.INFO and first.status.part is Part.TOKEN:
         return ""
     log = state.spans
     causes = _list_causes(spans, log, phraser.now_ns)
-    if first.row.is_hidden_cause and len(first.roots) > 1:  # This is where two faults meet, so name them both.
+    if first.row.is_hidden_cause and len(first.roots) > 1:  # The state results from several faults, so list them all.
         causes = [log[root] for root in collect_roots(spans)]
     groups = _group_causes(causes)[-MAX_CAUSES:]
     if not groups or not all(_is_explanation(group[0]) for group in groups):
@@ -105,9 +106,10 @@ def _explain_start(spans: Sequence[Span], state: ClusterState, phraser: Phraser)
 
 
 def _list_causes(spans: Sequence[Span], log: SpanLog, now_ns: int) -> list[Span]:
-    """Return the causes of spans.
+    """Return the causes of `spans`.
 
-    A cause gives way to its own causes if it only observes a problem, restates an action, or was too brief to matter.
+    A cause is replaced by its own causes if it only reflects another node's problem, restates an action, or was too
+    brief to be notable.
     """
     causes = []
     for cause in (log[cause_id] for span in spans for cause_id in span.causes):
@@ -128,10 +130,13 @@ def _group_causes(causes: Sequence[Span]) -> list[list[Span]]:
 
 
 def _is_explanation(cause: Span) -> bool:
-    """Return whether a cause says something new. A step already shows the packet or the write of a brief action."""
+    """Return whether a cause is worth mentioning in the headline.
+
+    A brief action isn't, because the step already shows the affected packet or write.
+    """
     if cause.intervention is not None:
         return not get_action_row(cause.intervention).is_brief
-    if cause.state is State.LOSSY and cause.is_inferred:  # The losses are the only evidence for it.
+    if cause.state is State.LOSSY and cause.is_inferred:  # This state was inferred from the losses themselves.
         return False
     return not cause.row.is_symptom or bool(cause.causes)
 

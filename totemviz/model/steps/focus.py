@@ -53,21 +53,22 @@ class Focus:
 
     @property
     def has_places(self) -> bool:
-        """Whether the cards show the watched line in the page cache and on the disk."""
+        """Whether the node cards show the watched line in the page cache and on the disk."""
         return Layer.FILE in self.layers and Layer.DISK in self.layers
 
     @property
     def has_token_resends(self) -> bool:
         """Whether each attempt to resend a lost token is a step.
 
-        On the cards, all attempts look the same.
+        This is false for the node cards, on which all attempts would look the same.
         """
         return self.has_visits and Layer.FILE not in self.layers
 
     def stops_at(self, step: Step, *, only_if_drawn: bool = False) -> bool:
-        """Return whether the cursor stops at a cascade step, which must not duplicate a stage.
+        """Return whether the cursor stops at a cascade step. A step that duplicates a protocol stage is skipped.
 
-        A part that isn't drawn is highlighted in the node's title. With `only_if_drawn`, it has no steps instead.
+        If the affected part isn't drawn, the node's title is highlighted instead. If `only_if_drawn` is true, such a
+        step is skipped.
         """
         span = step.spans[0]
         can_show = not only_if_drawn or span.status.part in self.parts
@@ -80,7 +81,8 @@ class Focus:
             case ProtocolStage.WRITE:
                 return Layer.FILE in self.layers and not self.has_visits
             case ProtocolStage.TOKEN_RESEND:
-                return not self.has_token_resends or span.node == WORLD  # An unknown hop has no packet.
+                # If the hop is unknown, there is no packet to show as a stage.
+                return not self.has_token_resends or span.node == WORLD
             case ProtocolStage.MESSAGE_RESEND:
                 return not (self.has_visits and Layer.MESSAGES in self.layers)
             case ProtocolStage.GATHER:

@@ -1,4 +1,7 @@
-"""The two pictures of the Cluster view, and the parts (layers) that each of them shows. A lesson can reveal fewer."""
+"""The two pictures of the Cluster view (the ring and the node cards), and the layers that each picture contains.
+
+A lesson can show a subset of the layers.
+"""
 
 from __future__ import annotations
 
@@ -9,17 +12,17 @@ from enum import StrEnum
 class Layer(StrEnum):
     """A part of the Cluster view that a lesson can show or hide.
 
-    Without any layer, the view shows only the nodes, the ring, and the token. Most members are the section of that name
-    in each node's card.
+    Without any layer, the view shows only the nodes, the ring, and the token. Most members correspond to the section of
+    the same name in each node's card.
 
     Attributes:
         MESSAGES: The messages that each node has queued, and those on the network.
-        SLOTS: The latest messages inside each node of the round ring.
-        TIMERS: The bar that drains toward each node's token timeout or consensus timeout.
+        SLOTS: The latest messages inside each node of the ring picture.
+        TIMERS: The bar that counts down to each node's token timeout or consensus timeout.
         SEQ: The token's seq and its retransmit list.
         ARU: The token's aru.
         STAGES: The four stages of a token visit.
-        PHASES: A membership change on the round ring: its phases, the join messages, and which nodes have agreed.
+        PHASES: A membership change in the ring picture: its phases, the join messages, and which nodes have agreed.
         ORDER: The table of the order in which the nodes deliver messages.
         CONFIGURATIONS: Totem's transitional and regular configurations in that table.
         COPIES: The last two aru readings, and the copies of messages that each node keeps.
@@ -67,7 +70,7 @@ class Layer(StrEnum):
 
 
 class Picture(StrEnum):
-    """How the Cluster view draws the nodes. The ring is about the token, and the cards are about writes and faults."""
+    """How the Cluster view draws the nodes: as a ring to show the token, or as cards to show writes and faults."""
 
     RING = "ring"
     CARDS = "cards"
@@ -80,7 +83,7 @@ def _parse(names: str) -> frozenset[Layer]:
 _WRITE_LAYERS = _parse("client fuse pmxcfs file disk corosync messages stages seq")
 
 CASCADE_LAYERS = _parse("guests watchdog lock fuse pmxcfs disk corosync timers quorum")
-"""The layers whose steps are those of a cascade, and no stages. The Timeline view steps through these."""
+"""The layers that produce cascade steps but no protocol stages. The Timeline view uses them for stepping."""
 
 PICTURE_LAYERS = {
     Picture.RING: _parse("corosync messages slots timers stages phases seq aru"),
@@ -105,9 +108,9 @@ PAGE_LAYERS = {
 ALL_LAYERS = frozenset(Layer)
 HA_LAYERS = _parse("guests watchdog lock")
 ROUND_RING_LAYERS = PICTURE_LAYERS[Picture.RING] | _parse("copies order configurations quorum guarantees")
-"""The layers that the round ring can show. All other layers require cards."""
+"""The layers that the ring picture can show. All other layers require the node cards."""
 NODE_DETAIL_LAYERS = _parse("slots timers phases")
-"""The layers that the round ring draws inside its nodes."""
+"""The layers that the ring picture draws inside its nodes."""
 VALUE_ONLY = _parse("pmxcfs file fuse arrivals messages")
 """The layers for `show = ["value"]`: the watched line and the messages, without corosync, the ring, or the token."""
 
@@ -133,7 +136,7 @@ _LAYERS_BY_NAME: dict[str, frozenset[Layer]] = {
     "client": _parse("client fuse pmxcfs file"),
     "disk": _parse("disk pmxcfs file fuse"),
     "wal": _parse("wal disk pmxcfs"),
-    "checklist": _parse("disk pmxcfs file fuse"),  # The cards have replaced this table of version 2.1.
+    "checklist": _parse("disk pmxcfs file fuse"),  # The node cards replace the checklist of version 2.1.
     "lock": _parse("lock fuse"),
     "ha": HA_LAYERS,
 }

@@ -1,4 +1,4 @@
-"""The headline of an outcome: what happened and why, what survived or what it cost, and where the guests run."""
+"""Builds the headline of an outcome, which covers the effects, their causes, any delays, and the final state."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from totemviz.model.steps.recorded_text import describe_traffic
 from totemviz.units import MS
 
 SLOWDOWN_FACTOR = 10
-"""Writes count as slower than before if they take this many times as long."""
+"""The factor by which the duration of writes must increase to be reported as a slowdown."""
 
 MAX_LISTED_MOVES = 3
 
@@ -27,7 +27,7 @@ _RESENT_PACKETS = {State.MESSAGE_RESENT: "message", State.TOKEN_RESENT: "token"}
 
 
 def describe_outcome(state: ClusterState, now_ns: int, experiment: Experiment | None) -> list[str]:
-    """Return the sentences that sum up an experiment. Without one, sum up everything that a recording shows."""
+    """Return sentences that summarize an experiment, or the whole recording if `experiment` is None."""
     phraser = Phraser.with_labels(state, now_ns)
     periods = list_periods(state.spans, now_ns)
     if experiment is None:
@@ -90,10 +90,10 @@ class _Outcome:
         yield self._describe_quorum()
         yield from self._describe_guests()
 
-    # What happened
+    # Effects
 
     def _describe_broken_daemons(self, effects: Sequence[Span]) -> Iterator[str]:
-        """Name a lasting failure that neither the worst effect nor the quorum would reveal."""
+        """Yield a clause about an ongoing daemon failure, unless the worst effect already concerns a daemon."""
         worst, *others = group_by_state(effects)
         broken = [span for group in others for span in group if span.status.part in _DAEMON_PARTS and not span.end_ns]
         if broken and worst[0].status.part not in _DAEMON_PARTS:
@@ -133,14 +133,14 @@ class _Outcome:
         return f"{clause}, and is now on the {disks}"
 
     def _describe_delivery(self) -> str:
-        """Describe the ring on which the latest action took place."""
+        """Return a clause about the messages received by the ring in which the latest action took place."""
         state = self._state
         assert state.visit is not None and state.last_intervention is not None
         node = state.nodes[state.last_intervention.node or state.visit.node]
         members = node.members or (node.info.nodeid,)
         return f"{self._phraser.name_nodes(members)} {pluralize(members, 'has', 'have')} every message up to {node.aru}"
 
-    # What it cost
+    # Retransmissions and delays
 
     def _describe_costs(self) -> Iterator[str]:
         if resends := _describe_resends(self._new):
@@ -158,7 +158,7 @@ class _Outcome:
         elif slowest_ns:
             yield f"writes to /etc/pve took at most {format_duration(slowest_ns)}"
 
-    # What survived
+    # The final state
 
     def _describe_quorum(self) -> str:
         spans = self._state.spans
@@ -167,7 +167,7 @@ class _Outcome:
             for span in spans.list_current()
             if span.status.part is Part.QUORUM and span.state in (State.OK, State.QUORUM_FORCED)
         }
-        # A node that can't run hasn't noticed its removal.
+        # If corosync is stopped or blocked, the node can't detect that it was removed.
         nodeids = sorted(each for each in quorate if spans.get_state(each, Part.COROSYNC) is State.OK)
         removed = {period.node for period in self._new if period.state is State.REMOVED}
         kept = [each for each in nodeids if quorate[each].id < self._experiment.start_id and each not in removed]

@@ -1,7 +1,8 @@
 """Chooses one event for each phase of a recorded membership change.
 
-A simulation stops when the last node enters the commit or recovery state. A capture might not show that node, so a
-recording stops at the first one. A log can also report a membership again that the packets have already shown.
+In a simulation, the cursor stops when the last node enters the commit or recovery state. A capture might not show that
+node, so in a recording, the cursor stops at the first node instead. If both a log and a capture report the same
+membership, it gets only one step.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ PHASE_TYPES = (totem.StateEntered, totem.MembershipInstalled)
 
 
 def is_phase_step(state: ClusterState, event: ev.Event) -> bool:
-    """Return whether the latest event, which is of one of the `PHASE_TYPES`, stands for its phase on all nodes."""
+    """Return whether `event` represents its phase for all nodes. It must be the latest event, and in `PHASE_TYPES`."""
     body = event.body
     node = state.nodes[event.node]
     if isinstance(body, totem.MembershipInstalled) and body.is_preexisting:

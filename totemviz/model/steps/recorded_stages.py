@@ -1,7 +1,8 @@
-"""The protocol stages of a recording, which are those of a simulation as far as the packets show them.
+"""Detects the protocol stages in a recording. They match those of a simulation wherever the packets show them.
 
-A capture has no user actions, so the contents of a message decide whether stepping follows it. A node without its own
-capture has no token visits. Only its packets and its marks on the token can be steps.
+A capture has no user actions, so the contents of a message determine whether it is *followed*, which means that its
+progress is shown in steps. Token visits are known only for nodes on which a capture was made. For any other node, only
+its packets and its changes to the token can be steps.
 """
 
 from __future__ import annotations
@@ -35,24 +36,30 @@ from totemviz.protocols.totem.seq import seq_lt
 from totemviz.protocols.totem.states import RECOVERY
 
 MAX_VISIT_EVENTS = 500
-"""How far to search for the other end of a token visit."""
+"""The maximum number of events to search for the start or end of a token visit."""
 
 MAX_REPAIR_LAPS = 8
-"""For how many laps the repair of one gap has steps. By default, a node waits five laps before its request."""
+"""The maximum number of laps for which the handling of a lost message is shown in steps.
+
+By default, a node waits five laps before it requests a retransmission.
+"""
 
 STALL_FACTOR = 1.25
-"""The end of a stall is a step if the stall was this many times as long as any earlier one."""
+"""The factor by which a stall must exceed the longest earlier stall for its end to be a step."""
 
 
 def choose_followed_purposes(layers: frozenset[Layer], *, has_foreground: bool) -> frozenset[Purpose]:
-    """Return the purposes of the messages that get steps. Background messages do only if there are no others."""
-    if Layer.FILE in layers:  # The cards draw no other messages.
+    """Return the purposes of the messages to show in steps.
+
+    Background messages are included only if the recording has no foreground messages.
+    """
+    if Layer.FILE in layers:  # The node cards show only messages that change a file.
         return frozenset({Purpose.FILE_CHANGE})
     return FOREGROUND_PURPOSES if has_foreground else FOREGROUND_PURPOSES | BACKGROUND_PURPOSES
 
 
 class Delivery(NamedTuple):
-    """A message that a node is now known to have. `progress` tells whether the node had missed it."""
+    """A message that a node is now known to have. `progress` records whether the node had missed it."""
 
     node: int
     progress: MulticastProgress
@@ -66,8 +73,8 @@ class Delivery(NamedTuple):
 def list_deliveries(state: ClusterState) -> list[Delivery]:
     """Return the deliveries that a step at the latest event can show, sorted by sequence number.
 
-    A real message often arrives before its sender has passed the token on. It waits until then, so that the sender's
-    four stages stay together.
+    On a real network, a message often arrives before its sender has passed the token on. Such a delivery is shown after
+    the token is passed, so that the sender's four stages are consecutive steps.
     """
     messages = state.multicasts.messages
     deliveries = [
@@ -83,7 +90,10 @@ def list_deliveries(state: ClusterState) -> list[Delivery]:
 
 
 def find_sent_message(state: ClusterState) -> MulticastProgress | None:
-    """Return the message that the latest event has sent or, at the end of stage 3, the first of the visit, or None."""
+    """Return the message that was sent in the latest event, or None.
+
+    If the event ends stage 3 of a token visit, return the first message that was sent in that stage.
+    """
     event = state.last_event
     assert event is not None
     if not isinstance(event.body, totem.MessagesMulticast):
@@ -121,7 +131,7 @@ class RecordedStages:
 
     Attributes:
         state: The cluster state at the cursor.
-        timeline: All events, which tell what the rest of a token visit will do.
+        timeline: All events, which are used to look ahead to the rest of a token visit.
         focus: The visible contents of the picture.
         followed: The result of `choose_followed_purposes`.
     """
@@ -160,7 +170,7 @@ class RecordedStages:
         return None if kind is None else _create_step(event, kind)
 
     def _tells_cascade(self) -> bool:
-        """Return whether the cards show a fault, in which case the cluster's writes get no steps."""
+        """Return whether the node cards are showing a fault, in which case stepping skips writes."""
         if Layer.FILE not in self.focus.layers or not self.focus.has_visits:
             return False
         problems = self.state.spans.list_problems(self.state.time_ns)
@@ -181,7 +191,7 @@ class RecordedStages:
     # The token visits of captured nodes
 
     def _filter_visit_stage(self, stage: Step) -> Step | None:
-        """Return a stage that a simulation would count as routine, unless its visit has nothing to show."""
+        """Return the step for a routine stage of a token visit, or None if the visit has nothing to show."""
         visit = self.state.visit
         assert visit is not None
         has_sent = self._has_sent(visit)
@@ -214,13 +224,13 @@ class RecordedStages:
         return is_new and self._follows(self.state.deliveries.read_packet(body.data))
 
     def _has_repeated_losses(self) -> bool:
-        """Return whether messages were lost more than once. From then on, a repair shows only its decisive stages."""
+        """Return whether messages were lost more than once. If so, only the key stages of a resend are shown."""
         times_ns = (span.start_ns for span in self.state.spans if span.state is State.MESSAGE_LOST)
         first_ns = next(times_ns, None)
         return any(time_ns != first_ns for time_ns in times_ns)
 
     def _iter_rest_of_visit(self, visit: TokenVisit) -> Iterator[ev.Body]:
-        """Yield what the node does between the cursor and the end of stage 3."""
+        """Yield the bodies of the visited node's events from the cursor to the end of stage 3."""
         if visit.multicast is not None:
             return
         first = self.state.event_id + 1
@@ -268,7 +278,7 @@ class RecordedStages:
         return previous is None or self._follows(previous.contents)
 
     def _begins_burst(self, message: MulticastProgress) -> bool:
-        """Return whether no earlier packet of the same token visit has had a step like that of this message."""
+        """Return whether `message` is the first retransmission, or the first followed message, of its token visit."""
         is_resent = len(message.send_event_ids) > 1
         return not any(
             (other.ring_id, other.source, other.hop) == (message.ring_id, message.source, message.hop)
@@ -288,7 +298,7 @@ class RecordedStages:
         return is_complete and not self._follows_seq(message.ring_id, message.seq + 1)
 
     def _is_held_back(self, event: ev.Event) -> bool:
-        """Return whether a node receives the first message behind one that it is known to have missed."""
+        """Return whether `event` is the arrival of the first message that a node must hold back because of a gap."""
         multicasts = self.state.multicasts
         message = multicasts.find_by_event(event.body.sent) if isinstance(event.body, ev.DatagramReceived) else None
         if message is None or Layer.FILE in self.focus.layers or not self._follows_seq(message.ring_id, message.seq):
@@ -302,7 +312,7 @@ def _create_step(event: ev.Event, kind: StepKind) -> Step:
 
 
 def _shows_new_gap(visit: TokenVisit, check: totem.RetransmitChecked | None) -> bool:
-    """Return whether a node lacks a message, and the token that it has received doesn't say so yet."""
+    """Return whether a node is missing a message, and the incoming token's aru doesn't reflect that yet."""
     if check is None or not check.missing or visit.received is None:
         return False
     seq, _ = check.missing[0]

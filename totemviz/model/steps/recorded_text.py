@@ -1,4 +1,4 @@
-"""The headlines that only a recording needs, because its packets show less than a simulation knows."""
+"""Builds the headlines that are specific to recordings, which contain less information than simulations."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from totemviz.units import MS
 
 
 def describe_multicast(state: ClusterState, event: ev.Event, *, begins_run: bool) -> list[str]:
-    """Describe the result of `find_sent_message`. If `begins_run` is true, it stands for a whole run."""
+    """Describe the message that `find_sent_message` returns.
+
+    If `begins_run` is true, add that the routine messages after it are skipped.
+    """
     message = find_sent_message(state)
     assert message is not None
     verb = "resends" if len(message.send_event_ids) > 1 else "multicasts"
@@ -28,7 +31,7 @@ def describe_multicast(state: ClusterState, event: ev.Event, *, begins_run: bool
 
 
 def describe_deliveries(state: ClusterState, deliveries: Sequence[Delivery]) -> list[str]:
-    """Describe the first gap that some deliveries close, or else the last delivery. There must be at least one."""
+    """Describe the first delivery that fills a gap, or the last one if none does. `deliveries` must not be empty."""
     delivery = next((each for each in deliveries if each.closes_gap), deliveries[-1])
     message = delivery.progress
     is_captured = delivery.node in message.received

@@ -1,4 +1,4 @@
-"""Leaves out the steps of trouble that recurs, after one step has said so."""
+"""Suppresses further steps for a problem after one step has reported that the problem is recurring."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from totemviz.model.state.spans import Span
 from totemviz.model.steps.step import Step, StepKind
 
 MAX_ORDINARY_COUNT = 3
-"""How often a problem can occur before it counts as recurring, unless an erratic fault is known to be active."""
+"""How many times a problem can occur before it counts as recurring. During an intermittent fault, the limit is 1."""
 
 _PARTS_THAT_ALWAYS_COUNT = (Part.HOST, Part.GUEST)
 _PACKET_PARTS = (Part.NETWORK, Part.TOKEN)
@@ -22,14 +22,14 @@ class Repeats:
     """The problems that have occurred since the last action or quiet period.
 
     Attributes:
-        is_recurring: Whether a step has said that a problem keeps recurring.
+        is_recurring: Whether a step has reported that a problem keeps recurring.
     """
 
     def __init__(self) -> None:
         self.is_recurring = False
         self._counts: Counter[object] = Counter()
         self._unresolved: set[object] = set()
-        """The instantaneous problems since the last recovery. Until the next one, their repeats add nothing."""
+        """The instantaneous problems since the last recovery. Their repeats are skipped until the next recovery."""
 
     def filter(self, step: Step) -> Step | None:
         """Count a cascade step. Return the step to show for it, or None if it is only a repeat."""
@@ -55,13 +55,13 @@ class Repeats:
         return replace(step, kind=StepKind.RECURS)
 
     def hides(self, spans: Sequence[Span]) -> bool:
-        """Return whether the start of these spans is a repeat that comes after trouble was said to recur."""
+        """Return whether to skip `spans` because they are repeats and a recurring problem was already reported."""
         if not self.is_recurring or spans[0].status.part in _PARTS_THAT_ALWAYS_COUNT:
             return False
         return all(self._counts[_identify(span)] for span in spans)
 
 
 def _identify(span: Span) -> object:
-    """Return a key that is the same for the repeats of a span. For a packet, the node doesn't matter."""
+    """Return a key that identifies the repeats of a span. For a packet problem, the key ignores the node."""
     is_about_packet = span.row.is_moment and span.status.part in _PACKET_PARTS
     return span.state, None if is_about_packet else span.key

@@ -1,4 +1,8 @@
-"""The steps of a resync: the nodes compare versions, one leads, it sends what differs, and the others adopt that."""
+"""The steps of a resync, in which pmxcfs brings outdated nodes up to date.
+
+The nodes compare their versions and choose a leader. The leader sends the entries that differ, and the outdated nodes
+store them.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,7 @@ class ResyncStage(Enum):
 
     Attributes:
         COMPARED: The last node has announced its version.
-        LEADER_CHOSEN: The first outdated node has found that another node leads.
+        LEADER_CHOSEN: The first outdated node has determined that another node is the leader.
         SENT: The leader has multicast the watched file or, if that doesn't differ, its last update.
         ADOPTED: The last outdated node has stored the leader's tree.
     """

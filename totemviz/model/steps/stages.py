@@ -67,12 +67,12 @@ def has_work(
     visit = state.visit
     assert visit is not None and visit.received is not None
     is_syncing = state.spans.get_state(visit.node, Part.TOKEN) is State.SERVICES_SYNCING
-    writes = [] if is_syncing else list_followed_writes(state)  # The write waits behind the services' own messages.
+    writes = [] if is_syncing else list_followed_writes(state)  # The services' sync messages are sent before any write.
     if any(is_sending_visit(write, visit.node, visit.started_ns) for write in writes):
         return visit.multicast is None or _sends_for_user(state, visit.node, visit.multicast)
     if Layer.WINDOW in layers and state.nodes[visit.node].queue > 0:  # Flow control might make the node wait.
         return True
-    if Layer.STAGES not in layers or Layer.FILE in layers:  # Only the stage that does something is a step.
+    if Layer.STAGES not in layers or Layer.FILE in layers:  # Stages in which nothing happens are skipped.
         return False
     if visit.received.rtr or visit.received.is_behind:
         check = visit.checked or peek_check()
@@ -84,7 +84,10 @@ def has_work(
 
 
 def classify_event(state: ClusterState, layers: frozenset[Layer]) -> StepKind | None:
-    """Return how to describe the latest event even if it isn't a step, or None if it isn't worth a headline."""
+    """Return the `StepKind` with which to describe the latest event, or None if the event needs no headline.
+
+    The event doesn't have to be a step.
+    """
     event = state.last_event
     assert event is not None
     body = event.body
@@ -102,7 +105,10 @@ def classify_event(state: ClusterState, layers: frozenset[Layer]) -> StepKind | 
 
 
 def narrow_layers(state: ClusterState, layers: frozenset[Layer], step: Step | None) -> frozenset[Layer]:
-    """Return the layers that explain the current step. The cards show the token's details only if it is about them."""
+    """Return the subset of `layers` that is relevant to `step`.
+
+    The node cards hide the token's details if the step isn't about the token.
+    """
     if not {Layer.FILE, Layer.STAGES} <= layers:
         return layers
     if step is None:
@@ -127,7 +133,10 @@ def _create_step(event: ev.Event, kind: StepKind, *, is_routine: bool = False) -
 
 
 def _is_membership_step(state: ClusterState, event: ev.Event, layers: frozenset[Layer]) -> bool:
-    """Return whether an event stands for a phase of a membership change. Only the sets of a lesson show each node."""
+    """Return whether an event is the step for a phase of a membership change.
+
+    Each phase normally has one step. If the `MEMBERSHIP` layer is visible, it has one step per node.
+    """
     if not _is_membership_phase(state, event):
         return False
     if Layer.MEMBERSHIP in layers or isinstance(event.body, totem.MessagesMulticast):
@@ -137,7 +146,7 @@ def _is_membership_step(state: ClusterState, event: ev.Event, layers: frozenset[
 
 
 def is_first_to_gather(state: ClusterState, node: NodeSnapshot) -> bool:
-    """Return whether a node begins a membership change, or is the first to go on without certain nodes."""
+    """Return whether a node begins a membership change, or is the first to mark a set of nodes as failed."""
     others = [other for other in state.nodes.values() if other is not node and other.state in FORMING_STATES]
     if node.added_to_sets.isdisjoint(node.failed):
         return not others and node.state_text != GatherReason.INTERFACE_CHANGE.text
@@ -149,7 +158,7 @@ def _is_membership_phase(state: ClusterState, event: ev.Event) -> bool:
     body = event.body
     if isinstance(body, totem.StateEntered):
         if body.state == GATHER:
-            return not state.is_simulated  # A simulation stops one event later, when the join message is visible.
+            return not state.is_simulated  # In a simulation, the step is the next event, which sends the join message.
         return body.state != OPERATIONAL  # `MembershipInstalled` represents the operational phase.
     if isinstance(body, ev.DatagramSent) and body.kind == "memb_join":
         return state.is_simulated and state.nodes[event.node].state_since_ns == event.time_ns
@@ -159,7 +168,7 @@ def _is_membership_phase(state: ClusterState, event: ev.Event) -> bool:
 
 
 def _passes_blocked_pmxcfs(state: ClusterState, event: ev.Event) -> bool:
-    """Return whether a node passes the token on for the first time since a disk that hangs has blocked its pmxcfs."""
+    """Return whether a node passes the token on for the first time since a hung disk blocked its pmxcfs."""
     if not isinstance(event.body, totem.TokenPassed):
         return False
     span = state.spans.get_current(event.node, Part.PMXCFS)
@@ -207,7 +216,7 @@ def _is_eventful_stage(state: ClusterState, event: ev.Event, layers: frozenset[L
 
 
 def _follows_repairs(state: ClusterState, layers: frozenset[Layer]) -> bool:
-    """Return whether retransmissions get steps. During a lasting fault, the cards show its effects instead."""
+    """Return whether retransmissions are steps. During an ongoing fault, the node cards show its effects instead."""
     is_lasting_fault = state.is_recorded or (state.experiment is not None and not state.experiment.is_brief)
     return Layer.FILE not in layers or not is_lasting_fault or bool(list_followed_writes(state))
 

@@ -32,13 +32,14 @@ class StepKind(StrEnum):
         QUEUED: The user's test message enters a send queue.
         ARRIVAL: A message arrives, and is delivered or held back.
         MULTICAST: In a capture, a node whose token visits are unknown sends or resends a message.
-        BACKGROUND: In a capture, a run of background or synchronization messages begins.
+        BACKGROUND: In a capture, a series of background or synchronization messages begins.
         STALL: In a capture, the token moves again after the longest stall so far.
         WRITE: A write to /etc/pve reaches its next stage.
         MEMBERSHIP: A membership change enters its next phase.
         SYNC: A resync, in which pmxcfs brings an outdated node up to date, reaches its next stage.
         UNAFFECTED_TOKEN: The token passes a node whose pmxcfs has just been blocked by its disk.
-        EVENT: Any other event that is worth a headline. The cursor stops there only with the step size `event`.
+        EVENT: Any other event that is worth a headline. Except at a gap in a capture, the cursor stops there only with
+            the step size `event`.
     """
 
     ACTION = auto()
@@ -71,12 +72,12 @@ class Step:
             empty, because the event at `moment` gives the node and the part.
         effects: For an action, the spans that describe its direct result, such as a hung disk.
         is_routine: Whether the step is a stage of a token visit in which nothing of interest is sent or missed.
-        is_first: Whether no earlier cascade step had the same state, so that the headline explains it.
-        can_recur: Whether an erratic fault is active, so that a recovery might not last.
-        hides_repeats: Whether recurring trouble has no steps after this cascade step.
+        is_first: Whether this is the first cascade step with its state. If so, the headline explains the state.
+        can_recur: Whether an intermittent fault is active, so that a recovery might not last.
+        hides_repeats: Whether recurring problems are skipped after this step.
         experiment: For an outcome, the experiment that has ended. It is None for a recording.
-        waited_ns: How far the clock has moved on the way to this step.
-        skipped_laps: The number of laps of the token that had no step on the way.
+        waited_ns: The virtual time that elapsed during the move to this step.
+        skipped_laps: The number of token laps that were skipped during that move.
     """
 
     moment: Moment

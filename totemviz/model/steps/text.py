@@ -1,4 +1,4 @@
-"""The narrator, which writes the headline for any position of the cursor."""
+"""Builds the headline for any position of the cursor."""
 
 from __future__ import annotations
 
@@ -31,9 +31,9 @@ def narrate(state: ClusterState, now_ns: int, focus: Focus, step: Step | None, *
     Args:
         state: The cluster state at the cursor.
         now_ns: The time at the cursor, which can be later than the last event.
-        focus: The visible contents of the picture, which are all that the sentences mention.
+        focus: The visible contents of the picture. The sentences mention nothing else.
         step: The step that the cursor has stopped at, or None if it is between two steps.
-        is_moving: Whether to leave out what is over too quickly to read during playback.
+        is_moving: Whether playback is running. If so, details that change too quickly to read are omitted.
     """
     if state.last_event is None:
         return ["Nothing has happened yet.", "Step forward or run the simulation."]
@@ -54,10 +54,10 @@ def _describe_step(step: Step, state: ClusterState, focus: Focus) -> list[str]:
     if step.spans:
         main, notes, details = describe_cascade_step(step, state, phraser)
         if step.kind is StepKind.RECURS and state.is_recorded and focus.has_visits:
-            details.pop()  # It announces fewer steps, but the ring of a recording still shows every repair.
+            details.pop()  # Remove the note about skipped repeats, because a recorded ring still shows every resend.
     else:
         main, *details = _describe_event(step.kind, state, focus, is_routine=step.is_routine) or [""]
-    if step.skipped_laps and Layer.FILE not in focus.layers:  # The cards don't count laps.
+    if step.skipped_laps and Layer.FILE not in focus.layers:  # The node cards don't show laps.
         notes.append(f"{step.skipped_laps:,} {'lap' if step.skipped_laps == 1 else 'laps'} skipped")
     main = add_notes(main.removesuffix("."), notes)
     return [phraser.to_sentence(main), *details] if main else []

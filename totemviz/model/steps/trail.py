@@ -1,6 +1,6 @@
-"""The trail: the chain of causes that ends at the current step, such as `C disk stalls → C pmxcfs blocked`.
+"""Builds the trail, the chain of causes for the current step, such as `C disk stalls → C pmxcfs blocked`.
 
-A fault's trail follows `Span.causes`. A write and a resync have a trail of their stages.
+A fault's trail follows `Span.causes`. For a write or a resync, the trail lists the stages so far.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ class Crumb(NamedTuple):
     Attributes:
         text: A few words, such as `C pmxcfs blocked`.
         severity: `FAULT` or `WARNING` for a problem, `HEALTHY` for a recovery or a success, and otherwise `INFO`.
-        short_text: The words without the node that the previous entry has named, or "".
-        other_root: The words for a second fault that joins the chain at this entry, or "".
+        short_text: The text without the node's name if the previous entry names the same node, or "".
+        other_root: The text for a second fault that joins the chain at this entry, or "".
     """
 
     text: str
@@ -138,7 +138,10 @@ class _Trail:
         return self._trace(_Change(spans, step.kind is StepKind.ENDS))
 
     def trace_trouble(self, step: Step | None, *, is_between_steps: bool) -> list[Crumb]:
-        """Return the chain of the latest change while any problem is open. Its step might still be to come."""
+        """Return the trail of the latest change, or [] if no problem is ongoing.
+
+        Between steps, this can be a change that hasn't been shown as a step yet.
+        """
         problems = self._spans.list_problems(self._now_ns)
         shown_id = step.moment.event_id if step else -1
         unshown = [span for span in problems if span.row.tile and span.id > shown_id]
@@ -186,7 +189,10 @@ class _Trail:
         return [next(repeats) for text, repeats in groupby(crumbs, lambda crumb: crumb.text) if text]
 
     def _find_cause(self, change: _Change) -> _Change | None:
-        """Return the most direct cause of a change. A recovery without a cause follows its own start."""
+        """Return the most direct cause of a change, or None.
+
+        For a recovery without a known cause, return the start of the problem.
+        """
         span = change.spans[0]
         if not change.is_end:
             direct = [cause for each in change.spans for cause in self._list_causes(each)[-1:]]
@@ -221,7 +227,7 @@ class _Trail:
         return sorted((self._spans[cause] for cause in span.causes), key=rank)
 
     def _describe_other_root(self, cause: _Change, effect: _Change) -> str:
-        """Return the words for a second fault that has contributed to an effect, or ""."""
+        """Return the text for a second fault that has contributed to an effect, or ""."""
         if cause.is_end or effect.is_end:
             return ""
         known = {root for span in cause.spans for root in span.roots}
@@ -261,7 +267,7 @@ class _Trail:
     # Writes
 
     def trace_write(self, focus: Focus) -> list[Crumb]:
-        """Return how far the current write has come, unless another action has followed it."""
+        """Return the stages that the current write has reached, or [] if a later action has superseded it."""
         state = self._state
         write = find_current_write(state)
         if write is None or not focus.has_places or is_background(state, write):

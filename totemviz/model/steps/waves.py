@@ -1,8 +1,9 @@
-"""Waves, which collect the nodes that undergo the same change, so that they can share one step.
+"""Groups identical state changes on different nodes into *waves*, each of which is shown as one step.
 
-The simulation doesn't run ahead of the cursor, so a wave has to guess from the past whether other nodes will follow.
-It waits for these candidates for at most the `spread` of its state, and only until a later change needs a step. After a
-wrong guess, the step comes late, and its headline gives the time of the change. A node that follows gets another step.
+The simulation doesn't run ahead of the cursor, so earlier events are used to predict which other nodes will make the
+same change. A wave stays open for these candidates until the `spread` time of its state has passed, or until a later
+change needs a step. If a candidate doesn't change, the step is late, so its headline includes the time of the change. A
+node that changes after the wave has closed gets a separate step.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from totemviz.model.steps.step import StepKind, get_change_ns
 
 @dataclass(eq=False)
 class Wave:
-    """A change that has no step yet.
+    """A state change on one or more nodes that hasn't become a step yet.
 
     Attributes:
         kind: Whether the spans begin or end.
@@ -42,7 +43,7 @@ class Wave:
         return get_change_ns(self.spans[0], self.kind)
 
     def list_predecessors(self, waves: Sequence[Wave], now_ns: int) -> list[Wave]:
-        """Return the earlier waves whose steps must come first. One that isn't notable yet must be a cause."""
+        """Return the earlier waves that must be shown first, because they caused this wave or are already notable."""
         causes = self._list_causes(waves)
         earlier = waves[: waves.index(self)]
         return [wave for wave in earlier if wave in causes or min(wave._list_notable_times_ns()) <= now_ns]
@@ -55,12 +56,12 @@ class Wave:
         return [self.start_ns] if self.kind is StepKind.ENDS else [span.notable_ns for span in self.spans]
 
     def find_due_ns(self, log: SpanLog, waves: Sequence[Wave]) -> int:
-        """Return when the wave gets its step if nothing else is reported."""
+        """Return the time at which the wave becomes a step if no further reports arrive."""
         notable_ns = self._list_notable_times_ns()
         if self.is_closed or not self._find_candidates(log, waves):
             return max(notable_ns)
         limit_ns = min(notable_ns) + self.spans[0].row.spread
-        # A state must have its step before its own timer ends it.
+        # The step must be shown before the state's timer expires.
         deadlines_ns = [span.status.deadline_ns for span in self.spans if span.end_ns is None]
         return min([limit_ns, *(deadline_ns - 1 for deadline_ns in deadlines_ns if deadline_ns)])
 
@@ -70,10 +71,10 @@ class Wave:
         if not first.row.spread:
             return set()
         current = log.list_current()
-        if first.row.is_moment:  # It leaves no state behind that would tell who is next.
+        if first.row.is_moment:  # An instantaneous state can't be predicted, so every node is a candidate.
             return set(map(_get_home, current))
         if self.kind is StepKind.ENDS:
-            # A node can't recover while a cause of its problem remains, unless that is no obstacle for the first node.
+            # Expect a node to recover only if its ongoing causes also apply to the first node or are ending.
             passable = _list_open_causes(first, log) | {wave.spans[0].state for wave in waves if wave.kind is self.kind}
             alike = (other for other in current if _is_alike(other, first, first.row.spread))
             return {_get_home(other) for other in alike if _list_open_causes(other, log) <= passable}
@@ -85,7 +86,7 @@ class Wave:
         return nodeids - {WORLD, *map(_get_home, self.spans)}
 
     def _find_nodes_on_the_way(self, log: SpanLog, current: Sequence[Span]) -> set[int]:
-        """Return the nodes that are in a state that has led the first node here."""
+        """Return the nodes that are in a state that caused or preceded the change on the wave's first node."""
         first = self.spans[0]
         causes = [log[cause] for cause in first.causes if log[cause].state is not State.ACTION]
         if any(_get_home(cause) == WORLD for cause in causes):  # A cause such as QNetd affects all nodes.
@@ -106,10 +107,13 @@ def _list_open_causes(span: Span, log: SpanLog) -> set[State]:
 
 
 def _is_alike(span: Span, other: Span, spread_ns: int) -> bool:
-    """Return whether two spans are in the same state, and began close enough together to share a fate."""
+    """Return whether two spans have the same state and began at about the same time."""
     return span.state is other.state and abs(span.start_ns - other.start_ns) <= max(spread_ns, span.row.spread)
 
 
 def _can_become(span: Span, other: Span) -> bool:
-    """Return whether a part is in use, is of the same kind as that of `other`, and is in a less serious state."""
+    """Return whether the part that `span` describes could still enter the state of `other`.
+
+    The part must be active, of the same kind, and currently in a less serious state.
+    """
     return span.status.part is other.status.part and span.state is not State.INACTIVE and span.rank > other.rank

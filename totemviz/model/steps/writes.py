@@ -61,7 +61,7 @@ def _is_notable_stage(state: ClusterState, step: WriteStageRecord, layers: froze
     if step.stage is WriteStage.SYNCING and change.get_version(step.node) != state.nodes[step.node].version:
         return False  # This fsync belongs to a later change.
     if step.node == write.node and step.stage in (WriteStage.APPLIED, WriteStage.CACHED):
-        # Only pmxcfs shows the temporary file. Its rename moves the value through all places.
+        # The temporary file is drawn only in pmxcfs. The page cache and the disk change when it is renamed.
         return is_effective or step.stage is WriteStage.APPLIED
     is_held_up = step.stage is WriteStage.DELIVERED and find_stall(state.spans, step.node, Part.PMXCFS)
     if step.node == write.node or is_held_up:

@@ -455,7 +455,7 @@ class Dfsm:
         self._notice(f"received sync request (epoch {message.epoch})")
         self._epoch = message.epoch
         sync.release_states()
-        # Every member gets every state, so each can work out who leads.
+        # Every member gets every state, so each can determine the leader.
         state = self._callbacks.get_state()
         error = yield from self._send_state(DfsmMessageType.STATE, state)
         if error is not CpgError.OK:

@@ -94,7 +94,7 @@ class TotemInstance:
         self.orf_token_discard = False
         """Whether regular tokens are ignored, which is the case from GATHER until RECOVERY begins."""
         self.failed_to_recv = False
-        """Whether this node has given up on receiving a message, so that it forms its next ring by itself."""
+        """Whether this node has repeatedly failed to receive a message. If so, it forms a single-node ring next."""
         self.pause_timestamp_ns = 0
         """When the pause timer last ran. An old value suggests that the process was paused."""
         self.datagrams_waiting = 0
@@ -111,7 +111,7 @@ class TotemInstance:
         self.last_released = 0
         """The sequence number up to which this node has discarded its copies of the messages."""
         self.last_aru = 0
-        """The token's aru when the token last arrived. A copy is discarded only if two readings cover it."""
+        """The token's aru at the previous visit. A stored message is freed only if two consecutive arus cover it."""
         self.aru_count = 0
         """The number of consecutive visits in which the token's aru was stuck. `fail_recv_const` limits it."""
         self.passed_aru = config.seqno_start_msg
@@ -182,7 +182,7 @@ class TotemInstance:
         self.new_queue: deque[QueuedPacket] = deque()
         """The packets that wait for the token in normal operation."""
         self.new_trans_queue: deque[QueuedPacket] = deque()
-        """The packets that were queued while the services synchronize. They overtake those in `new_queue`."""
+        """The packets that were queued while the services synchronize. They are sent before those in `new_queue`."""
         self.retrans_queue: deque[QueuedPacket] = deque()
         """The old ring's messages that this node still has to resend during RECOVERY."""
         self.submitted = 0

@@ -214,7 +214,7 @@ def handle_merge_detect_timeout(node: TotemInstance) -> None:
     The timer runs only while the ring is idle (`timer_function_merge_detect_timeout`).
     """
     node.merge_detect_running = False
-    # Idle rings multicast nothing else, so they need this to find each other.
+    # Idle rings multicast nothing else, so they need this message to detect each other.
     if node.state is OPERATIONAL and node.is_rep and node.config.quirks.sends_merge_detect:
         node.multicast(MergeDetect(node.nodeid, 0, node.nodeid, node.ring_id))
 
@@ -368,7 +368,7 @@ def _record_agreement(node: TotemInstance, join: Join) -> None:
         node.proc = [node.nodeid]
         node.failed = []
     elif min(get_membership_candidates(node), default=-1) != node.nodeid:
-        # Only the lowest node creates the commit token, so there is just one.
+        # Only the node with the lowest ID creates the commit token.
         return
     _create_commit_token(node)
     enter_commit(node)

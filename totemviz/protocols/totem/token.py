@@ -438,7 +438,7 @@ def handle_token_warning_timeout(node: TotemInstance) -> None:
 
 
 def _detect_idle(node: TotemInstance, token: Token) -> None:
-    """Count the visits without a new message. An idle token wastes CPU time unless it is held."""
+    """Count the visits without a new message, and decide whether to hold the idle token to save CPU time."""
     if token.seq == node.last_seq:
         if not node.merge_detect_running:
             node.merge_detect_running = True

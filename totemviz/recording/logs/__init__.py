@@ -1,4 +1,4 @@
-"""Reading of the logs of real nodes.
+"""Parsing of logs from real nodes.
 
 The data flows through these modules in order:
 

@@ -23,7 +23,7 @@ _STOP_NS = 2 * SECOND
 """How long corosync takes to stop."""
 
 _SAME_FAILURE_NS = 2 * SECOND
-"""knet pings each peer separately, so it notices the links of one failure at slightly different times."""
+"""The maximum time between link-down lines for the same failure. knet pings each peer at a different time."""
 
 
 def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -> list[NodeInfo]:
@@ -102,9 +102,10 @@ def _identify_missed_hosts(logs: Logs, known: dict[str, set[int]]) -> dict[str, 
 
 
 def _find_logged_replicas(logs: Logs) -> dict[str, set[int]]:
-    """Return the IDs of the members of pmxcfs for each host that is a node, or {} if their numbers differ.
+    """Map each cluster host to the node IDs of all pmxcfs members, which are the candidates for its own ID.
 
-    A blocked pmxcfs logs nothing that shows its ID. Other hosts, such as a QNetd host, don't count.
+    Return {} if the number of hosts differs from the number of IDs. This fallback is needed because a blocked pmxcfs
+    logs nothing that shows its ID. Hosts that aren't nodes, such as a QNetd host, are ignored.
     """
     hosts = {line.host for line in logs.iter_lines() if line.program in (COROSYNC, *PMXCFS_AND_HA)}
     replicas = set().union(*map(parse_process_nodes, logs.iter_lines()))
@@ -141,7 +142,7 @@ def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
     replicas: set[int] = set()
     for line in lines:
         left_ns |= dict.fromkeys(parse_changes(line)[1], line.time_ns)
-        if line.event is LogEvent.PMXCFS_MEMBERS:  # HA also misses a node on which only pmxcfs has stopped.
+        if line.event is LogEvent.PMXCFS_MEMBERS:  # HA also reports a node as missing if only pmxcfs has stopped.
             left_ns |= dict.fromkeys(replicas - parse_process_nodes(line), line.time_ns)
             replicas = parse_process_nodes(line)
         elif line.event is LogEvent.HOST_MISSED:

@@ -1,12 +1,12 @@
-"""Rule L11: a synchronization of pmxcfs that waits for a member.
+"""Rule L11 detects in logs that a pmxcfs synchronization is waiting for a member.
 
     [dcdb] notice: members: 1/3880, 2/6891, 3/4025
     [dcdb] notice: starting data syncronisation
     [dcdb] notice: received sync request (epoch 1/3880/00000005)
     [dcdb] notice: received all states
 
-Only a later, related line of the same host shows that the last of these lines is overdue, because a log can end
-anywhere, and a user might have put excerpts together.
+A missing "received all states" line indicates a stall only if the same host logs a related line later. This is because
+a log can end at any point, and a user might have concatenated several excerpts.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from totemviz.units import SECOND
 
 _STARTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
 _FINISHES = (LogEvent.PMXCFS_STATES_RECEIVED, LogEvent.PMXCFS_MODE)
-"""A pmxcfs that is left alone finishes without receiving any states."""
+"""The events that finish a synchronization. If pmxcfs is the only member, it finishes without receiving any states."""
 _LATER_STEPS = (LogEvent.PMXCFS_LEADER, LogEvent.PMXCFS_PROGRESSED)
 """These lines come only after a synchronization has finished."""
 _ENDS = (*_FINISHES, LogEvent.DAEMON_STOPPED, LogEvent.RESET)
@@ -38,17 +38,20 @@ _RING_TROUBLE = (LogEvent.TOKEN_LATE, LogEvent.TOKEN_LOST, LogEvent.NEW_MEMBERSH
 """After one of these lines, a synchronization might be waiting for corosync instead of a member."""
 _RELATED_EVENTS = (*_STARTS, *_ENDS, *_RING_TROUBLE, LogEvent.TASK_BLOCKED)
 _STEPS = (LogEvent.PMXCFS_MEMBERS, LogEvent.PMXCFS_STATE_REQUESTED)
-"""Each member logs these lines in the same words."""
+"""The events whose log text is identical on every member."""
 _MIN_HANG_NS = 20 * SECOND
-"""A shorter round might be waiting for a slow ring, or for a token whose loss corosync hasn't logged yet."""
+"""The minimum duration of a round that is attributed to a hung member.
+
+A shorter round might be waiting for a slow ring, or for a token whose loss corosync hasn't logged yet.
+"""
 _MAX_SILENCE_NS = 600 * SECOND
-"""After a longer time without a related line, the next line might belong to another excerpt."""
+"""The maximum gap between related lines. After a longer gap, the next line might belong to another excerpt."""
 _PROMPT_NS = MIN_STALL_NS - SECOND
-"""How soon after a change a member must log the request. A blocked member logs it when it resumes."""
+"""The time within which a healthy member logs the sync request. A blocked member logs it only when it resumes."""
 
 
 class _Round(NamedTuple):
-    """One attempt to exchange the states, from its member list until it ends or the ring has trouble."""
+    """One attempt to exchange states, from the logged member list until the attempt ends or a ring problem occurs."""
 
     change: LogLine
     end: LogLine
@@ -59,14 +62,14 @@ class _Round(NamedTuple):
 
     @property
     def is_hang(self) -> bool:
-        # If the next sign is a member list, the log might lack the lines of corosync about a failed node.
+        # If the round ends with a new member list, a node might have failed without corosync's lines being in the log.
         return self.wait_ns >= _MIN_HANG_NS and self.end.event is not LogEvent.PMXCFS_MEMBERS
 
 
 def find_stalled_syncs(logs: Logs, ids: Mapping[str, int]) -> Iterator[LoggedEvent]:
-    """Yield the statuses of each host that waits in a stall, and of the member that it waits for.
+    """Yield the statuses of the waiting hosts and the awaited member for each stalled synchronization.
 
-    `ids` has the node ID of each host.
+    `ids` maps host names to node IDs.
     """
     for lines in logs.by_host.values():
         for sync in _iter_syncs(filter(_is_related, lines)):
@@ -75,12 +78,12 @@ def find_stalled_syncs(logs: Logs, ids: Mapping[str, int]) -> Iterator[LoggedEve
 
 
 def _is_related(line: LogLine) -> bool:
-    """Return whether a line can say something about the dcdb group. The status group has its own synchronizations."""
+    """Return whether a line is relevant to the dcdb group. The status group synchronizes separately."""
     return line.header.tag != "status" and (line.program in PMXCFS_AND_HA or line.event in _RELATED_EVENTS)
 
 
 def _iter_syncs(lines: Iterable[LogLine]) -> Iterator[list[LogLine]]:
-    """Yield the lines of a host from the start of each synchronization to its end, or to the last one before a gap.
+    """Yield a host's lines for each synchronization, from its start until its end or a gap in the log.
 
     A synchronization is left out if a line shows that it ended at an unknown time.
     """
@@ -117,7 +120,10 @@ def _completes(line: LogLine, sync: list[LogLine]) -> bool:
 
 
 def _read_round(attempt: _Round, logs: Logs, ids: Mapping[str, int]) -> dict[int, Status]:
-    """Return the statuses for a stalled round. The suspects are the members that didn't get as far as its host."""
+    """Return the statuses for a stalled round, by node ID.
+
+    A member is suspected of blocking the round if it didn't log the last step that the waiting host logged.
+    """
     change = attempt.change
     nearby = [line for line in logs.iter_lines() if abs(line.time_ns - change.time_ns) < _PROMPT_NS]
     if select_lines(nearby, LogEvent.RETRANSMIT):
@@ -131,7 +137,7 @@ def _read_round(attempt: _Round, logs: Logs, ids: Mapping[str, int]) -> dict[int
     if last_step.event is LogEvent.PMXCFS_STATE_REQUESTED:
         suspects -= requester
     elif not requester <= suspects:
-        return {}  # The request follows the member list immediately, so the input only lacks its line.
+        return {}  # The request is sent right after the member list, so its line is just missing from the input.
     is_hang = attempt.is_hang and not _has_finished_elsewhere(attempt, logs, ids)
     return infer_statuses(suspects, {ids[change.host]}, is_hang=is_hang)
 

@@ -1,4 +1,4 @@
-"""Inference of events from decoded packets, by the rules C1 to C6 in `totemviz.recording.rules`.
+"""Inference of events from decoded packets, by the rules C1 to C8 in `totemviz.recording.rules`.
 
 `traffic_collector` stores the packets, and `traffic` presents them by node. The observers in this table read them, and
 `event_builder` puts the results in order.
@@ -12,4 +12,6 @@
 | C4 | `links`, `silences` |
 | C5 | `blocked_pmxcfs` |
 | C6 | `writes` |
+| C7 | `blocked_corosync` |
+| C8 | `stalled_syncs` |
 """

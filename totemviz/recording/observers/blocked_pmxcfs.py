@@ -30,7 +30,10 @@ MIN_BLOCK_NS = 25 * SECOND
 """The silence after which pmxcfs counts as blocked, because it has missed two rounds."""
 
 SYNC_NS = 5 * SECOND
-"""The time to ignore after a node's first message in a ring, when even a failed pmxcfs syncs its status group."""
+"""How long to ignore a node's messages after its first one in a ring.
+
+During this time, even a failed pmxcfs synchronizes its status group.
+"""
 
 PMXCFS_GROUPS = re.compile(f"{DCDB_GROUP}|{STATUS_GROUP}".encode())
 """The names of the process groups of pmxcfs, one of which is in each of its messages."""

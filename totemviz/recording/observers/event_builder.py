@@ -226,7 +226,7 @@ class EventBuilder:
         is_expected = visits.open_since_ns is None and not visits.is_duplicate(token)
         if not is_expected or not self._observers[node].is_operational_in(token.ring_id):
             return []
-        # A finding comes 1 ns after its packet, which needs an event of its own.
+        # A finding is timestamped 1 ns after its packet. Stop before that packet, because it needs its own event.
         end = bisect_left(messages.times_ns, self._agenda[0][0] - 1, index)
         rows = find_token_run(self._traffic, index, end, node)
         senders = {routes[row].source for row in rows if messages.data[row][3] == wire.MCAST}
@@ -270,7 +270,7 @@ class EventBuilder:
     def _add_arrival(self, time_ns: int, key: _MessageKey, route: Route, node: int) -> None:
         _, knet_seq, data = key
         if (time_ns, node, data) in self._drops:
-            return  # The packet was seen on its way.
+            return  # The packet was captured in transit, but it never arrived.
         for sent in self._iter_transmissions(time_ns, key):
             if node not in sent.reached:
                 break

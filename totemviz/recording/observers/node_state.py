@@ -34,7 +34,7 @@ MAX_REACTION_NS = 5 * MS
 """The longest time between a received message and the join message that it triggers."""
 
 _MAX_RECOVERY_LAPS = 8
-"""A recovery without messages to resend takes four laps."""
+"""The number of laps after which a recovery is assumed to be over. With no messages to resend, it takes four."""
 
 _JOIN_REASONS: dict[MembershipState | None, GatherReason | None] = {
     None: None,

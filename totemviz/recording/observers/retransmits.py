@@ -1,8 +1,8 @@
-"""Rule C2: lost messages in a ring that keeps working (`totemsrp.c: orf_token_rtr`).
+"""Rule C2 detects lost messages in a ring that keeps working (`totemsrp.c: orf_token_rtr`).
 
-A request is usually on the token for only one hop, so most captures miss it. However, a node that lacks a message also
-keeps its ID in the token's `aru_addr`, and every node receives the second copy. A loss is dated when the message was
-sent, although it becomes evident only several laps later.
+A retransmit request is usually on the token for only one hop, so most captures miss it. However, a node that lacks a
+message also keeps its ID in the token's `aru_addr`, and every node receives the retransmission. A loss is recorded at
+the time when the message was sent, although it becomes evident only several laps later.
 """
 
 from __future__ import annotations
@@ -27,7 +27,10 @@ from totemviz.units import SECOND
 
 REPORT_INTERVAL_NS = SECOND
 MAX_SINGLE_REPORTS = 100
-"""After this many losses or resends on a node, one is reported per `REPORT_INTERVAL_NS`, to limit the cost."""
+"""The number of losses or resends that are reported individually for each node.
+
+After that, only one is reported per `REPORT_INTERVAL_NS`, to limit the processing time.
+"""
 
 MIN_LOSSES = 3
 """The number of reported losses in a series that shows a lossy network."""
@@ -94,9 +97,10 @@ def find_lost_messages(traffic: Traffic, coverage: Coverage) -> Iterator[Inferen
 
 
 def _iter_informative_rows(traffic: Traffic) -> Iterator[tuple[int, bool]]:
-    """Yield the rows of the tokens, multicasts, and hold cancel messages, and whether tokens were skipped before each.
+    """Yield (row, whether tokens were skipped before it) for tokens, multicasts, and hold cancel messages.
 
-    Most tokens only repeat that all nodes have all messages. Of each series of these, only the ends are needed.
+    Most tokens show only that all nodes have all messages. In a series of such tokens, all but the first and the last
+    are skipped.
     """
     quiet_fields = None
     last_token_seq = 0
@@ -272,12 +276,12 @@ class _RingObserver:
             self.reports.append(Inference(resend.time_ns + 1, resend.source, status, Rule.RING))
 
     def _list_unreached_nodes(self, lost: _Transmission, resend: _Transmission) -> list[int]:
-        """Return the nodes whose own captures lack a message. Only the first of them appears on the token."""
+        """Return the nodes whose own captures lack a message. The token's `aru_addr` identifies only the first one."""
         unreached = sorted(self._captured_members - {lost.source, *resend.has_message, *self._list_unaffected(lost)})
         return [node for node in unreached if self._coverage.covers(node, lost.time_ns, resend.time_ns)]
 
     def _list_unaffected(self, lost: _Transmission) -> tuple[int, ...]:
-        """Return the nodes that had the token before the lagging node, and left the aru alone.
+        """Return the nodes that had the token before the lagging node and didn't lower the aru.
 
         If the capture of such a node lacks the message, the capture has probably missed it.
         """

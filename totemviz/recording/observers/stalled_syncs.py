@@ -1,7 +1,7 @@
-"""Rule C8: a synchronization of pmxcfs that waits for a member.
+"""Rule C8 detects in captures that a pmxcfs synchronization is waiting for a member.
 
-The states are multicast, so the capture of any member shows who has sent one. The leader always ends a synchronization
-with UPDATE_COMPLETE, even if it has no updates (`dcdb.c: dcdb_create_and_send_updates`).
+The states are multicast, so the capture of any member shows which members have sent their state. The leader always ends
+a synchronization with UPDATE_COMPLETE, even if it has no updates (`dcdb.c: dcdb_create_and_send_updates`).
 """
 
 from __future__ import annotations
@@ -86,9 +86,10 @@ def _report(attempt: _Round) -> Iterator[Inference]:
 
 def _find_suspects(attempt: _Round) -> set[int]:
     """Return the members that might be holding up a round."""
-    if attempt.answered:  # The lowest ID has either sent the request, or isn't in the group.
+    if attempt.answered:  # The node with the lowest ID either sent the request or isn't in the group.
         return attempt.members - attempt.answered - {min(attempt.members)}
-    # The request is due from the lowest ID in the group, but pmxcfs might not be running on a node that is silent.
+    # The group member with the lowest ID must send the request. A silent node might not be running pmxcfs, so it is
+    # unknown which node that is.
     lowest_sender = min(attempt.senders, default=0)
     return {node for node in attempt.members if node <= lowest_sender}
 

@@ -1,7 +1,7 @@
-"""Rule C2: tokens that were lost or late (`totemsrp.c: timer_function_token_retransmit_timeout`).
+"""Rule C2 detects tokens that were lost or late (`totemsrp.c: timer_function_token_retransmit_timeout`).
 
-While the token doesn't come back, every node resends the last one that it passed on, so a second copy alone proves
-nothing. A token was lost if its receiver did nothing until a later copy, and then continued immediately. If no capture
+Until the token returns, every node resends the last token that it passed on, so a retransmission alone doesn't prove a
+loss. A token was lost if its receiver did nothing until a later copy, and then continued immediately. If no capture
 shows both ends of the hop, the only sign is a ring that continues exactly when a retransmit timer expires.
 """
 
@@ -120,7 +120,7 @@ class _RingObserver:
                 self._check_resend(hop, time_ns)
 
     def read_end(self) -> None:
-        """Report a last token that was sent repeatedly, but is missing from the running capture of its receiver."""
+        """Report the last token as lost if it was sent repeatedly but never appears in its receiver's capture."""
         hop = self._hop
         if hop is None or hop.has_arrived or hop.route.is_on_wire or len(hop.departures) < 2:
             return
@@ -164,10 +164,12 @@ class _RingObserver:
     def _check_timer(self, before: _Hop, after: _Hop) -> None:
         """Report a token that was lost on an uncaptured hop, if the stall was a multiple of the retransmit timeout.
 
-        The loss is dated when the token was last seen, so it can be early by the time for which an idle token is held.
+        The loss is recorded at the time when the token was last seen, which can be too early by up to the hold time of
+        an idle token.
         """
         stall_ns = after.first_ns - before.active_ns
-        # The representative's timer runs while it holds the token. If another timer counts, the hold adds to the stall.
+        # The representative's timer runs while it holds the token. For any other node's timer, the hold time is added
+        # to the stall.
         hold_ns = self._traffic.hold_ns if before.is_idle else 0
         timer_ns = stall_ns + hold_ns if before.route.source == self._ring_id.rep else stall_ns - hold_ns
         if self._is_timer_due(stall_ns) or self._is_timer_due(timer_ns):

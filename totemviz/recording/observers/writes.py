@@ -170,13 +170,16 @@ class _WriteObserver:
             yield write.report(sync.time_ns, State.WRITE_LOST if write in lost else State.WRITE_RESTORED)
 
     def _report_missed_writes(self, ring: ObservedRing, writers: list[int], absent: list[int]) -> Iterator[Inference]:
-        """Yield the last write of each node in the ring that it came from, which raised the winning version."""
+        """Yield a `WRITE_MISSED` status for each writer's last write in its previous ring.
+
+        These writes raised the version of the tree that the synchronization selected.
+        """
         for node in writers:
             if write := self._last_writes.get((ring.entries[node].ring_id, node)):
                 yield write.report(write.time_ns, State.WRITE_MISSED, tuple(absent))
 
     def _compare_versions(self, ring_id: RingId, leader: int, node: int) -> str:
-        """Return a phrase with the two versions, or "" if they are unknown or didn't decide."""
+        """Return a phrase that compares the leader's version with the node's, or "" unless it is known to be higher."""
         best = self._versions.get((ring_id, leader), 0)
         own = self._versions.get((ring_id, node), best)
         return f"version {best} instead of {own}" if best > own else ""

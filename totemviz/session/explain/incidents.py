@@ -155,7 +155,8 @@ class RecordedIncidents:
         hints: dict[str, str] = {}
         for tile in _select_steps(incident):
             hint = tile.span.row.hint
-            is_stall = tile.span.state is State.PMXCFS_SYNCING  # Its known cause might be only a harmless restart.
+            # Include a stall even if its cause is known, because that cause might be a harmless restart.
+            is_stall = tile.span.state is State.PMXCFS_SYNCING
             if hint and (tile in firsts or is_stall):
                 hints.setdefault(hint, f"Step {tile.number}: {self._phraser.fill(hint, tile.spans)}")
         return make_bullet_section("What to check next", list(hints.values())[:_MAX_HINTS], "hints")

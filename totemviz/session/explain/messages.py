@@ -77,7 +77,7 @@ def rank_line(line: LogLine) -> tuple[bool, int]:
 
 
 def describe_message(lines: Sequence[LogLine]) -> str:
-    """Return sentences that quote the earliest of the lines of a known message, and explain its meaning."""
+    """Return sentences that quote the earliest occurrence of a known log message and explain its meaning."""
     line = min(lines, key=lambda each: each.time_ns)
     count = sum(each.count for each in lines)
     log = f"The log of {line.host}" if line.header.node else "The log"

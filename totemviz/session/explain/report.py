@@ -82,7 +82,7 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
     elif reasons and _is_excerpt(inputs):
         opening += f" {describe_message(reasons[0])}"
         notable.remove(reasons[0])
-    # The start of a synchronization is routine, and begins a state only if it has stalled.
+    # The start of a synchronization is routine, so its line produces a status only if the synchronization stalled.
     stalls = (line for line in inputs.merged.lines.values() if line.event is LogEvent.PMXCFS_MODE)
     notable += group_by_message(stalls).values()
     return opening, [

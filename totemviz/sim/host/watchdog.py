@@ -138,7 +138,7 @@ class WatchdogDevice:
         if left_ns > 0:
             self._processes.scheduler.after(left_ns, self._check_timeout)
             return
-        # This needs no network and no daemon, so other nodes can rely on it.
+        # A reset needs no network or daemon, so other nodes can rely on it.
         self._pinged_ns = -1
         self._fire()
 

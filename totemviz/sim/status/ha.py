@@ -147,7 +147,7 @@ class MasterReporter(Reporter):
 
     def _read_node(self, master: Host, host: Host) -> Status:
         state = self._views[master.nodeid].get(host.info.name, State.INACTIVE)
-        # The master's view can be a round old, and a node that is back renews its lock.
+        # The master's information can be one HA round old, and a node that has rejoined renews its lock.
         is_absent = state is State.HA_MISSING and host.nodeid not in _list_group(master)
         if not is_absent and state is not State.AWAITING_LOCK:
             return Status(Part.HA, state)
@@ -155,7 +155,7 @@ class MasterReporter(Reporter):
         return Status(Part.HA, state, deadline_ns=deadline_ns)
 
     def _read_vacancy(self, old_master: Host) -> Status:
-        """Return `MASTER_MISSING` from the time at which a node has to wait for the manager lock."""
+        """Return `MASTER_MISSING` once a node has had to wait for the manager lock, and `INACTIVE` until then."""
         waiting = next(filter(_is_quorate, self._world.hosts.values()), None)
         deadline_ns = None if waiting is None else self._read_lock_deadline_ns(waiting, MANAGER_LOCK)
         has_to_wait = deadline_ns is not None and not self._can_resume(old_master)
@@ -168,7 +168,7 @@ class MasterReporter(Reporter):
         return self._board.get_state(self._last_master, Part.HA) is State.MASTER_MISSING
 
     def _can_resume(self, old_master: Host) -> bool:
-        """Return whether nothing keeps a master that has stepped down from renewing its lock in its next round."""
+        """Return whether a former master can renew the manager lock in its next round."""
         parts = Part.PMXCFS, Part.COROSYNC, Part.QUORUM
         is_healthy = all(self._board.get_state(old_master.nodeid, part) is State.OK for part in parts)
         return is_healthy and old_master.ha.can_renew_manager_lock

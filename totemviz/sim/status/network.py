@@ -106,7 +106,7 @@ class NetworkReporter(Reporter):
         self._board.report(node, status)
 
     def _list_late_peers(self, node: int, unreachable: tuple[int, ...]) -> tuple[int, ...]:
-        """Return the peers that knet could reach again, if the delay is long or the node's ring still needs them."""
+        """Return the peers to which knet is reconnecting, if the delay is long or any is still in the node's ring."""
         knet = self._world.knet
         daemon = self._world.hosts[node].daemon
         assert knet is not None and daemon is not None

@@ -27,8 +27,9 @@ class _Corosync:
 
     Attributes:
         timeout_peers: The ring in which the token has timed out, until a new ring has formed.
-        awaited: The members of the next ring that have blocked while forming it, until they resume or are given up.
-        is_hold_too_long: Whether the process is holding the idle token for longer than another member is used to.
+        awaited: The members of the next ring that have blocked while forming it, until they resume or are marked as
+            failed.
+        is_hold_too_long: Whether the process is holding the idle token for longer than another member expects.
         is_token_late: Whether the token warning was given, and no token has arrived since then.
         consensus_deadline_ns: The deadline that was last reported.
         quorum: The latest announcement of the quorum status.
@@ -127,7 +128,8 @@ class RingReporter(Reporter):
         if machine is None or machine.state is not OPERATIONAL or not self._share_ring(waiting.nodeid, holder.nodeid):
             return
         is_holding = machine.hold_running and self._world.stall_causes.is_holding_token(holder.nodeid)
-        if is_holding and machine.config.hold_ms > waiting.totem.config.token_ms // 2:  # It is normally a fifth.
+        # The hold time is normally a fifth of the token timeout.
+        if is_holding and machine.config.hold_ms > waiting.totem.config.token_ms // 2:
             self._observed[holder.nodeid].is_hold_too_long = True
             self._report_token(holder.nodeid)
 
@@ -149,7 +151,7 @@ class RingReporter(Reporter):
             self._board.report_moment(node, Status(Part.TOKEN, State.MESSAGE_RESENT))
 
     def _share_ring(self, *nodes: int) -> bool:
-        """Return whether nodes are in the same ring. A restarted corosync gets the token of a ring of its own."""
+        """Return whether all `nodes` are in the same ring. A restarted corosync begins in a single-node ring."""
         machines = (self._world.hosts[node].totem for node in nodes)
         return len({machine and machine.ring_id for machine in machines}) == 1
 

@@ -1,6 +1,6 @@
-"""The steps of replication that a capture reports, for a simulation that is shown next to a recording.
+"""Reports routine replication in the same way as a capture, for a simulation that is shown next to a recording.
 
-Other simulations don't report them, because there the user's own actions already show each write.
+Other simulations don't need these reports, because each write already appears as one of the user's actions.
 """
 
 from __future__ import annotations
@@ -16,9 +16,10 @@ from totemviz.sim.status.board import Reporter, StatusBoard
 
 
 class RoutineWriteReporter(Reporter):
-    """Reports successful writes, writes that recovery resends, nodes that catch up, and writes that come back.
+    """Reports successful writes, writes resent during recovery, nodes that catch up, and restored writes.
 
-    Successful writes are reported only if `reports_successes` is true, because their cards would crowd out an incident.
+    Successful writes are reported only if `reports_successes` is true, because their tiles would crowd out those of an
+    incident.
     """
 
     def __init__(self, board: StatusBoard, *, reports_successes: bool) -> None:
@@ -79,7 +80,7 @@ class RoutineWriteReporter(Reporter):
             self._board.report_moment(message.system_from, Status(Part.CLIENT, State.WRITE_RECOVERED, peers=(node,)))
 
     def _on_commit(self, node: int, body: ChangeCommitted) -> None:
-        """Handle a node that adopts the leader's files. `WriteReporter` reports it if that undoes a write."""
+        """Report that a node has adopted the leader's files. If this undoes a write, `WriteReporter` reports that."""
         is_startup = not (self._last_writes or self._stranded)
         if not body.rows or is_startup or node == self._leader:
             return

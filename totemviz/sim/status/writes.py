@@ -28,7 +28,7 @@ _REASONS = {
     "too_few_votes": "because the value is below the total votes",
     "too_many_votes": "because the node would lose quorum",
 }
-"""Why corosync has refused a request. Its result code doesn't say."""
+"""The explanation for each kind of rejected request. Corosync's result code doesn't include the reason."""
 
 _MODE_STATES = {
     DfsmMode.SYNCED: State.OK,
@@ -86,10 +86,10 @@ class WriteReporter(Reporter):
         self._board.report(node, Status(Part.REPLICATION, state, peers=peers))
 
     def _list_awaited_nodes(self, node: int, dcdb: Dfsm) -> tuple[int, ...]:
-        """Return the nodes that hold up a synchronization. Those that can answer do so within milliseconds."""
+        """Return the IDs of the nodes that block a synchronization. Healthy nodes answer quickly and are excluded."""
         awaited = {member.nodeid for member in dcdb.awaited_members} - {node}
         stalled = tuple(sorted(filterfalse(self._can_answer, awaited)))
-        # The last milliseconds of a long wait belong to the same span, so that its end is a recovery.
+        # Keep the previous peers for the last milliseconds of a long wait, so that the span ends with a recovery.
         return stalled or self._board.get_peers(node, Part.REPLICATION)
 
     def _can_answer(self, node: int) -> bool:
