@@ -1,4 +1,4 @@
-"""Short forms of host names that keep the part in which the names differ."""
+"""Abbreviates host names while keeping them distinguishable."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from os.path import commonprefix
 
 
 def shorten_names(names: Collection[str], width: int) -> dict[str, str]:
-    """Return a distinct form of at most `width` characters for each name, or {} if there are no such forms.
+    """Map each name to a unique abbreviation of at most `width` characters. Return {} if none can be found.
 
     For example, `pve-frankfurt-01.example.com` can become `…furt-01`. A name that fits stays as it is.
     """
@@ -21,17 +21,17 @@ def shorten_names(names: Collection[str], width: int) -> dict[str, str]:
 
 
 def _remove_common_ending(names: Collection[str], width: int) -> dict[str, str]:
-    """Remove the whole words with which all long names end, such as their domain."""
+    """Map each name to a form without the suffix that all long names share, such as their domain."""
     long_names = [name for name in names if len(name) > width]
     ending = commonprefix([name[::-1] for name in long_names])[::-1]  # noqa: RUF071 - not paths
-    words = re.search(r"\.(?![\d.]*$).*", ending)  # The end of an IP address stays.
+    words = re.search(r"\.(?![\d.]*$).*", ending)  # Don't treat the end of an IP address as a domain.
     if words is None and len(long_names) > 1:
         words = re.search(r"[-_]\D*$", ending)
     return {name: name.removesuffix(words[0]) or name if words else name for name in names}
 
 
 def _cut(text: str, width: int, head: int) -> str:
-    """Replace the middle of a text that is too long with an ellipsis, and keep `head` characters before it."""
+    """Shorten `text` to `width` characters if necessary, with an ellipsis after the first `head` characters."""
     if len(text) <= width:
         return text
     tail = width - head - 1

@@ -62,7 +62,7 @@ class TemplateEngine:
         return self.compile(source).template.render(variables or {})
 
     def describe(self, source: str, subject: object, /, **variables: object) -> str:
-        """Render the template `source` with `variables`, and take any others from the attributes of `subject`."""
+        """Render the template `source`. Variables that aren't in `variables` are read from attributes of `subject`."""
         for name in self.find_variables(source).difference(variables):
             variables[name] = getattr(subject, name)
         return self.render(source, variables)

@@ -189,7 +189,7 @@ def _configure_corosync(
 
 
 def _configure_ha(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> Scenario:
-    """Apply the option `ha`. If there are no guests, enabling HA adds one to each node."""
+    """Apply the `ha` option. If there are no guests, enabling HA adds one guest to each node."""
     if not options.ha:
         return scenario.without_ha()
     if scenario.start.database_compressed:

@@ -1,11 +1,12 @@
-"""Write your own Totem: the exercises in which a learner writes the four stages (`totemviz build`).
+"""The "Write your own Totem" exercises, in which a learner codes the four stages of a token visit.
 
-The learner's code runs only in a child process, which returns the plain data of `reports`:
+`totemviz build` runs the learner's code only in a child process, which returns the data types defined in `reports`:
 
     course ── process ═╪═ child ── checker ─┬─ trial ─── rules
        │               │                    │     └─────┐
     slides, picture    │                    └─ finale ── member ── program
 
-`trial` runs the code on a bare ring under one of the `attacks`, and `finale` runs it below corosync and pmxcfs in the
-simulator. In both, `story` turns the calls into frames. The texts are in `lessons/build/`.
+`trial` runs the code on a minimal ring, using one of the test cases in `attacks`. `finale` runs the code in the full
+simulator, with corosync and pmxcfs on top of it. In both cases, `story` turns the recorded calls into frames for
+display. The texts are in `lessons/build/`.
 """

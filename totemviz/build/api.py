@@ -18,7 +18,7 @@ _MAX_SEQ = 2**31
 
 @dataclass(slots=True)
 class Token:
-    """The token during one visit. It has slots, so assigning to a misspelled field is an error."""
+    """The token during one visit. The class uses `__slots__`, so assigning to a misspelled field raises an error."""
 
     seq: int
     aru: int
@@ -28,7 +28,7 @@ class Token:
 
 @dataclass(frozen=True, eq=False, repr=False)
 class Message:
-    """One node's copy of a message. It has no number, because numbering is the learner's job."""
+    """One node's copy of a message. It has no sequence number, because the learner's code must assign one."""
 
     sender: str
     text: str
@@ -45,7 +45,7 @@ class Message:
 
 
 class Actions(Protocol):
-    """The protocol of the object that checks and records what a node does."""
+    """The interface of the object that validates and records a node's actions."""
 
     def pass_token(self, name: str) -> None: ...
     def multicast(self, seq: int, message: Message) -> None: ...
@@ -53,7 +53,7 @@ class Actions(Protocol):
 
 
 class Node:
-    """A node as the learner sees it. Every entry of its `__dict__` but `NODE_FIELDS` is the learner's own variable."""
+    """A node as the learner sees it. Any instance attribute that isn't in `NODE_FIELDS` was added by the learner."""
 
     __slots__ = ("__actions", "__dict__")
 
@@ -90,16 +90,16 @@ def is_seq(value: object) -> bool:
 
 
 def format_value(value: object) -> str:
-    """Return a short, printable form of one of the learner's values, which is the same in every run."""
+    """Return a short, printable representation of a value. It omits memory addresses so that it is reproducible."""
     try:
         text = reprlib.repr(dict(value) if isinstance(value, dict) else value)
-    except ValueError:  # Python refuses to convert a huge integer.
+    except ValueError:  # Python limits the size of integers that can be converted to strings.
         text = "..."
     return escape_controls(re.sub(r"<[^<>]* 0x\w+>|<[^<>]*\.\.\.[^<>]*>", "<object>", text))
 
 
 def freeze_token(token: Token) -> TokenState:
-    """Return the current values of a token."""
+    """Return an immutable copy of a token's fields."""
     return TokenState(token.seq, token.aru, token.lowered_by, tuple(token.rtr))
 
 

@@ -1,4 +1,4 @@
-"""The tests of the exercises. An attack says which messages are sent, and what the network does to them."""
+"""The test cases for the exercises. Each one, called an attack, specifies the messages and the network faults."""
 
 from __future__ import annotations
 
@@ -11,10 +11,13 @@ import msgspec
 from msgspec.structs import replace
 
 PATIENCE_LAPS = 20
-"""The laps for which a test waits for any one thing to happen. Corosync itself waits 5 laps before a request."""
+"""The number of laps that a test waits for each expected action.
+
+For comparison, corosync waits 5 laps before it requests a retransmission.
+"""
 
 _LONG_LAPS = PATIENCE_LAPS + 5
-"""The length of an outage or a steady load. Code that only waits for it to end exceeds `PATIENCE_LAPS`."""
+"""The length of a long outage or a steady load. It exceeds `PATIENCE_LAPS`, so code can't pass by waiting it out."""
 
 _RINGS = ("ABC", "AB", "ABCD", "ABCDE", "BC", "ACE")
 _START_SEQS = (41, 0, 8, 254)
@@ -29,10 +32,10 @@ class FaultKind(StrEnum):
 
 
 class Fault(msgspec.Struct, frozen=True):
-    """One fault of the network.
+    """A network fault that affects one message on its way to one node.
 
     Attributes:
-        message: The position of the message in the order of the numbers, counted from 0.
+        message: The zero-based index of the message, in sequence number order.
         target: The name of the receiver.
         visits: How late the packet or its duplicate arrives, in token visits. A loss lasts for that many visits, so
             it can also affect a resent packet.
@@ -45,12 +48,13 @@ class Fault(msgspec.Struct, frozen=True):
 
 
 class Attack(msgspec.Struct, frozen=True):
-    """One test.
+    """A test case, which consists of a ring, the messages to send, and the network faults.
 
     Attributes:
         members: The names of the nodes in ring order, with one letter each. The first node starts with the token.
-        sends: For each message, the token visit before which the visited node queues it, in ascending order from 0.
-        start_seq: The last number that was used before the test.
+        sends: For each message, the zero-based index of a token visit, in ascending order. The visited node queues the
+            message just before that visit.
+        start_seq: The last sequence number that was used before the test.
     """
 
     members: str = _RINGS[0]
@@ -65,13 +69,13 @@ class Attack(msgspec.Struct, frozen=True):
 
 
 def iter_rings(sends: tuple[int, ...]) -> Iterator[Attack]:
-    """Yield a test without faults for each ring and each first number."""
+    """Yield a fault-free test for each combination of ring size and initial sequence number."""
     for start_seq, members in product(_START_SEQS, _RINGS):
         yield Attack(members, sends, start_seq=start_seq)
 
 
 def iter_small_attacks(kinds: Sequence[FaultKind]) -> Iterator[Attack]:
-    """Yield a few small loads, first without a fault, and then with each possible fault."""
+    """Yield tests with only a few messages, first without faults and then with each possible single fault."""
     loads = [Attack(sends=sends) for sends in ((0,), (0, 1), (0, 0, 0), (1, 2))]
     yield from loads
     for kind, visits, load in product(kinds, (1, 4), loads):
@@ -80,7 +84,10 @@ def iter_small_attacks(kinds: Sequence[FaultKind]) -> Iterator[Attack]:
 
 
 def iter_long_attacks(kinds: Sequence[FaultKind], members: str, target: str, burst_size: int) -> Iterator[Attack]:
-    """Yield a long silence, a burst, and a steady load, without faults and with faults on the way to `target`."""
+    """Yield tests with a long idle period, a burst, or a steady load.
+
+    Each load is tested without faults, and then with faults that affect the packets for `target`.
+    """
     long_visits = _LONG_LAPS * len(members)
     for sends in (0, long_visits), (0,) * burst_size, tuple(range(long_visits)):
         load = Attack(members, sends)
@@ -109,7 +116,7 @@ def iter_random_attacks(kinds: Sequence[FaultKind], seeds: range) -> Iterator[At
 
 
 def iter_simpler_attacks(attack: Attack) -> Iterator[Attack]:
-    """Yield variants of an attack that have fewer messages, faults, nodes, or laps, with the largest cuts first."""
+    """Yield variants of an attack that have fewer messages, faults, nodes, or laps. Larger reductions come first."""
     faults = attack.faults
     sends = attack.sends
     for part in _iter_parts(len(faults)):
@@ -129,7 +136,7 @@ def iter_simpler_attacks(attack: Attack) -> Iterator[Attack]:
 
 
 def _iter_parts(length: int) -> Iterator[range]:
-    """Yield the indexes of a whole sequence, of its halves, and so on, down to its single items."""
+    """Yield index ranges that cover a whole sequence, then its halves, and so on, down to single items."""
     size = length
     while size:
         yield from (range(stop - size, stop) for stop in range(length, size - 1, -size))
@@ -143,7 +150,10 @@ def _remove_messages(attack: Attack, part: range) -> Attack:
 
 
 def _remove_member(attack: Attack, name: str) -> Attack:
-    """Remove a node, whose successor then sends its messages. The other nodes are named from A again."""
+    """Return a copy of an attack without the node `name`.
+
+    The next node in the ring sends the removed node's messages, and the remaining nodes are renamed, starting at A.
+    """
     size = len(attack.members)
     place = attack.members.index(name)
     names = dict(zip(attack.members.replace(name, ""), "ABCD", strict=False))

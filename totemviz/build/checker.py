@@ -22,7 +22,7 @@ _MAX_SHRINKING_CALLS = 20_000
 
 
 class _UnrepeatableError(Exception):
-    """A test had another result when it was run again."""
+    """Raised if a test gives a different result when it is repeated."""
 
 
 def _list_fault_kinds(exercise: int) -> list[FaultKind]:
@@ -64,7 +64,7 @@ class Checker:
 
     Attributes:
         test_count: The number of tests of the current exercise that have passed.
-        run_count: The number of runs of any kind that have started.
+        run_count: A counter that increases when a test run starts. It is used to detect a run that hangs.
     """
 
     def __init__(self, request: Request) -> None:
@@ -73,9 +73,9 @@ class Checker:
         self._request = request
 
     def iter_updates(self) -> Iterator[Update]:
-        """Yield the report of the quick search, and then that of the full search if it finds a failure.
+        """Yield a report on the quick tests, followed by a second report if the remaining tests find a failure.
 
-        The last update is an `Abort`, or a `Progress` that is done.
+        The last update is an `Abort`, or a `Progress` with `is_done` set.
         """
         source = self._request.source
         try:
@@ -94,7 +94,7 @@ class Checker:
             yield Abort(Mistake(text))
 
     def _search(self, code: CodeType, definitions: list[Definition]) -> Iterator[Update]:
-        # A check mark stays unless the learner has emptied the exercise's function.
+        # A completed exercise stays completed unless the learner has emptied its function.
         first = min(self._request.exercise, _find_unwritten_exercise(definitions))
         report = self._search_quickly(code, definitions, first)
         yield Progress(self.test_count)
@@ -110,7 +110,8 @@ class Checker:
         request = self._request
         passed = DISCARD
         failed_attack = success = None
-        # Each exercise includes the earlier ones, and a failure is found quickly, so only one search is complete.
+        # Search backward, because each exercise includes the earlier ones and failures are found quickly. This way,
+        # only one exercise has to run all of its quick tests.
         while passed >= first:
             earlier_attacks = [request.attack] if request.attack and passed >= request.exercise else []
             self.test_count = 0
@@ -154,7 +155,7 @@ class Checker:
         return self._record(code, exercise, attack, is_failure=True)
 
     def _record_goal(self, exercise: int) -> Run:
-        """Record the sample solution, without the variables that would give it away."""
+        """Record a run of the sample solution. Its variables are hidden, because they would give the solution away."""
         code = compile_source(assemble_solution(exercise))
         return self._record(code, exercise, EXERCISES[exercise].example, is_failure=False, shows_variables=False)
 

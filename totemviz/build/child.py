@@ -25,12 +25,15 @@ SAMPLE_INTERVAL_S = 0.25
 MAX_TEST_S = 10
 """The real time that the learner's code can use in one test. Most tests take a few milliseconds."""
 MAX_SILENCE_S = 30
-"""The time after which the process ends if one operation, such as a huge multiplication, blocks all of its threads."""
+"""The time without an update after which the process exits.
+
+This catches operations that block all threads, such as a huge multiplication.
+"""
 MAX_MEMORY_BYTES = 2 << 30
 
 
 class _Channel:
-    """The pipe to the app. If the app has gone, the next update ends this process."""
+    """The pipe to the app. If the app has closed the pipe, sending an update terminates this process."""
 
     def __init__(self, pipe: BinaryIO) -> None:
         self._pipe = pipe
@@ -38,7 +41,7 @@ class _Channel:
 
     def send(self, update: Update) -> None:
         with self._lock:
-            # While an editor is open, the app doesn't read, so a write can take any time.
+            # The app doesn't read from the pipe while an editor is open, so the write can block indefinitely.
             faulthandler.cancel_dump_traceback_later()
             try:
                 self._pipe.write(msgspec.json.encode(update) + b"\n")
@@ -49,7 +52,10 @@ class _Channel:
 
 
 def _watch(checker: Checker, channel: _Channel, thread_id: int) -> None:
-    """Report the progress, and end the process if the learner's code waits or can't be stopped by counting lines."""
+    """Report progress periodically, and exit if the learner's code spends `MAX_TEST_S` on one test.
+
+    This catches code that the limit on executed lines can't stop, such as a call to `time.sleep`.
+    """
     samples = Counter[int]()
     while True:
         time.sleep(SAMPLE_INTERVAL_S)
@@ -76,7 +82,7 @@ def main() -> None:
     channel = _Channel(os.fdopen(os.dup(1), "wb"))
     os.dup2(2, 1)  # The learner's output must not get into the channel.
     _limit_memory()
-    gc.freeze()  # This speeds up the collections that the rules need.
+    gc.freeze()  # This speeds up the garbage collections that `rules` triggers.
     channel.send(Progress())
     threading.Thread(target=_watch, args=(checker, channel, threading.get_ident()), daemon=True).start()
     for update in checker.iter_updates():

@@ -1,4 +1,4 @@
-"""The learner's way through the exercises. The file is the only record of progress."""
+"""Tracks the learner's progress through the exercises. Progress is derived from the learner's file, not saved."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ class Phase(Enum):
         WAITING: Nothing, because the first check is still running.
         TASK: The goal of an exercise that the learner hasn't started.
         FAILED: A test that the code fails.
-        PASSED: That test again, after a fix.
-        ERROR: An error that has no run, such as a syntax error.
-        FINALE: pmxcfs on the learner's code.
+        PASSED: A test that the code now passes.
+        ERROR: An error without a test run to show, such as a syntax error.
+        FINALE: A simulation in which pmxcfs runs on top of the learner's code.
     """
 
     WAITING = auto()
@@ -36,7 +36,10 @@ class Phase(Enum):
 
 
 class Course:
-    """The state of the exercises for one file. It runs no code: call `begin_check`, and pass each update to `apply`.
+    """The state of the exercises for one file.
+
+    This class doesn't run the learner's code. Call `begin_check` to get a request for the checker, and pass each
+    resulting update to `apply`.
 
     Attributes:
         exercise: The number of the current exercise, or `FINALE`.
@@ -100,7 +103,7 @@ class Course:
 
     @property
     def line_to_edit(self) -> int:
-        """The faulty line, or else the first statement of the function on the screen."""
+        """The line at which to open the editor: the faulty line, or else the start of the displayed function's body."""
         code = self.slide.code
         if code is None or not code.excerpts:
             return 1
@@ -116,14 +119,14 @@ class Course:
     # Checks
 
     def begin_check(self, source: str) -> Request:
-        """Return the request that checks a version of the file."""
+        """Mark the slides as stale, and return a request to check `source`."""
         self.source = source
         self.progress = Progress()
         self.is_stale = True
         return Request(source, min(self.exercise, DISCARD), self._failed_attacks.get(self.exercise))
 
     def apply(self, update: Update) -> None:
-        """Take in an update of the latest check."""
+        """Apply an update from the latest check."""
         if isinstance(update, Progress):
             self.progress = update
             return
@@ -135,7 +138,7 @@ class Course:
         elif (
             self.phase is Phase.ERROR or not self.report or (source, update.passed) != (self._file.source, self.passed)
         ):
-            # Otherwise, the same file has been checked again, as after a lesson.
+            # The slides are kept if an unchanged file is checked again, for example after a lesson.
             self._apply_report(update, SourceFile(self.path.name, source, tuple(update.definitions)))
 
     def _apply_report(self, report: Report, file: SourceFile) -> None:
@@ -179,7 +182,7 @@ class Course:
         self.slides = new_slides
         self.go_to(0)
 
-    # The learner's keys
+    # Keyboard commands
 
     def proceed(self) -> None:
         """Open the next exercise if the current one has passed. Otherwise, step forward."""
@@ -189,7 +192,7 @@ class Course:
             self.step_forward()
 
     def step_forward(self) -> None:
-        """Show the next slide. A failure opens at its mistake, so its last slide leads back to its first."""
+        """Show the next slide. A failed test opens on its last slide, so stepping forward wraps around to the first."""
         self.go_to(0 if self.is_at_end and self.phase is Phase.FAILED else self.index + 1)
 
     def go_to(self, index: int) -> None:
@@ -198,6 +201,6 @@ class Course:
         self.help_level = min(self.help_level, HINT_COUNT)
 
     def show_more_help(self) -> None:
-        """Show the next hint, then the solution, and then nothing again."""
+        """Show the next hint, or the solution after the last hint. If the solution is already shown, hide it."""
         if self.has_hints:
             self.help_level = 0 if self.shows_solution else self.help_level + 1

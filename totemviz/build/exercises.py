@@ -15,7 +15,7 @@ STAGES = ("receive", "retransmit", "multicast", "update_and_pass")
 
 
 class Exercise(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One task.
+    """The definition of one exercise.
 
     Attributes:
         function: The function that the learner writes.
@@ -24,7 +24,8 @@ class Exercise(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         example: The test that demonstrates the goal.
         solution: The functions that this exercise adds to the sample solution, or replaces in it.
         reference: A short description of each name that the learner needs.
-        attribute: If the function belongs to an earlier exercise too, an attribute that only this exercise uses.
+        attribute: The name of an attribute whose use shows that the learner has started this exercise. It is needed
+            only if an earlier exercise uses the same function.
     """
 
     title: str
@@ -73,10 +74,13 @@ WORDS = _TEXTS.sentence.split()
 
 
 def list_called_functions(exercise: int) -> list[str]:
-    """Return the functions that an exercise calls. Leaving out the later ones keeps their bugs out of its tests."""
+    """Return the names of the learner's functions that an exercise calls.
+
+    The functions of later exercises aren't called, so their bugs can't affect this exercise's tests.
+    """
     return [each.function for number, each in EXERCISES.items() if number <= exercise]
 
 
 def assemble_solution(exercise: int = DISCARD) -> str:
-    """Return the code that solves the exercises up to this one. A later function replaces an earlier one."""
+    """Return the sample solution up to and including `exercise`. Later definitions override earlier ones."""
     return "\n\n".join(each.solution for number, each in EXERCISES.items() if number <= exercise)

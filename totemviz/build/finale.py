@@ -1,4 +1,7 @@
-"""Runs pmxcfs on the learner's code in the simulator, through a lost packet, a power cut, and the node's return."""
+"""The finale, which simulates pmxcfs on top of the learner's code.
+
+The scenario includes a lost packet, a power failure on one node, and that node's restart.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ _MAX_CALLS = 60_000
 
 
 class _FailureError(Exception):
-    """Ends the finale."""
+    """Raised to stop the finale when the learner's code fails."""
 
     def __init__(self, mistake: Mistake) -> None:
         self.mistake = mistake
@@ -40,8 +43,8 @@ class _Cluster(World):
     """Three nodes that run the learner's code.
 
     Attributes:
-        story: The story of the current membership.
-        calls: Each call so far, with the ID of the last event that it caused and with its frame.
+        story: The recorder of the frames for the current membership.
+        calls: The calls so far, each with its frame and the ID of the last event that it caused.
     """
 
     def __init__(self, code: CodeType) -> None:
@@ -100,7 +103,7 @@ def _format_content(memory: int) -> str:
 
 
 def run_finale(code: CodeType) -> Finale | Run:
-    """Run the finale with the learner's compiled file. If it fails, return the last steps instead."""
+    """Run the finale with the learner's compiled file. On failure, return a `Run` that contains the last frames."""
     random.seed(0)
     cluster = _Cluster(code)
     try:

@@ -1,7 +1,7 @@
 """One node that runs the learner's code, with the rules that can be checked without looking at other nodes.
 
-A member keeps its own record of what it has received and delivered, so no rule trusts the learner's variables. It
-refuses an illegal action, which therefore never reaches the network or the application.
+A member keeps its own record of what it has received and delivered, so the rules don't rely on the learner's variables.
+Invalid actions are rejected before they reach the network or the application.
 """
 
 from __future__ import annotations
@@ -24,23 +24,24 @@ _MAX_SHOWN_WORDS = 9
 
 
 class Snapshot(NamedTuple):
-    """The values of a node, and of the token at its latest visit."""
+    """The state of a node, and the state of the token during its latest visit to that node."""
 
     node: NodeState
     token: TokenState
 
 
 class Call(Struct):
-    """One call of one of the learner's functions. The attributes from `lines` on are filled only in a recorded run.
+    """A call to one of the learner's functions. `lines` and the attributes after it are set only in a recorded run.
 
     Attributes:
         seq: For `on_message`, the number of the message. Otherwise, it is 0.
         sent: The numbers of the new messages.
         successor: The node to which the token was passed, or "".
-        refused_word: The word that the node tried to deliver out of turn, or "".
+        refused_word: The text of a message whose delivery was rejected, or "".
         lines: The numbers of the lines that ran.
         writers: The line that last changed each field, such as `token.aru`.
-        snapshots: The values before and after the call. If the call leaves an invalid value, the second is missing.
+        snapshots: The values before and after the call. If the call leaves an invalid value, the second snapshot is
+            omitted.
     """
 
     node: str
@@ -58,7 +59,7 @@ class Call(Struct):
     snapshots: list[Snapshot] = field(default_factory=list)
 
     def blame(self, name: str, text: str) -> Mistake:
-        """Return a mistake on the line that last changed the field `name`."""
+        """Return a `Mistake` that points to the line that last changed the field `name`."""
         return Mistake(text, self.writers.get(name, 0))
 
 
@@ -71,16 +72,16 @@ class Member:
         code: The learner's compiled file.
         name: The letter of this node.
         members: The letters of all nodes, in ring order.
-        start_seq: The number up to which this node has already delivered all messages.
+        start_seq: The sequence number up to which this node has already delivered all messages.
         max_lines: The number of lines after which a call counts as an endless loop.
         is_recorded: Whether to record the lines and values of each call, which is much slower.
 
     Attributes:
         arrived_token: The token as it was at the start of the latest visit.
-        words: The word of each message that this node has sent or received, by number.
+        words: The text of each message that this node has sent or received, by sequence number.
         delivered_seq: The number of the last delivered message.
         undelivered: The numbers of the messages that have arrived, but haven't been delivered.
-        unsent: The messages that wait to be sent, oldest first.
+        unsent: The messages that are waiting to be sent, oldest first.
         referenced: The messages that any of the learner's variables still refers to, by number.
     """
 
@@ -93,7 +94,7 @@ class Member:
         self.words: dict[int, str] = {}
         self.delivered_seq = start_seq
         self.undelivered: set[int] = set()
-        # The references are weak, so they show which messages the code keeps, wherever it keeps them.
+        # Weak references reveal which messages the learner's code still holds, regardless of where it stores them.
         self.unsent: deque[ref[Message]] = deque()
         self.referenced: WeakValueDictionary[int, Message] = WeakValueDictionary()
         self._seqs: WeakKeyDictionary[Message, int] = WeakKeyDictionary()
@@ -122,25 +123,25 @@ class Member:
         self.unsent.append(ref(message))
 
     def get_message(self, seq: int, sender: str, word: str) -> Message:
-        """Return this node's object for a numbered message, and create it if there is none."""
+        """Return this node's `Message` object for a sequence number, creating the object if necessary."""
         message = self.referenced.get(seq) or Message(sender, word)
         self._assign_number(message, seq)
         return message
 
     def receive_message(self, seq: int, sender: str, word: str) -> Call:
-        """Call `on_message`."""
+        """Pass a received message to the learner's `on_message` function."""
         if seq > self.delivered_seq:
             self.undelivered.add(seq)
         return self._run(Call(self.name, "on_message", seq), seq, self.get_message(seq, sender, word))
 
     def take_token(self, token: TokenState) -> None:
-        """Begin a visit."""
+        """Begin a token visit with a mutable copy of `token`."""
         self.arrived_token = token
         self.token = Token(token.seq, token.aru, token.lowered_by, list(token.rtr))
         self._last_seq = token.seq
 
     def run_stage(self, function: str) -> Call:
-        """Call one of `STAGES`."""
+        """Call one of the learner's `STAGES` functions, and check the result."""
         call = self._run(Call(self.name, function), self.token)
         call.mistake = call.mistake or next(self._iter_stage_mistakes(call), None)
         return call
@@ -179,7 +180,7 @@ class Member:
     # The learner's actions
 
     def pass_token(self, name: str) -> None:
-        """Record `node.pass_token`, or end the call if that breaks a rule."""
+        """Record a call to `node.pass_token`. If the call breaks a rule, stop the learner's function instead."""
         self._require_function("update_and_pass", "pass the token")
         if self._call.successor:
             self._refuse("pass the token twice, which would let two nodes send at the same time")
@@ -190,7 +191,7 @@ class Member:
         self._passed_fields = self._copy_token_fields()
 
     def multicast(self, seq: int, message: Message) -> None:
-        """Record `node.multicast`, or end the call if that breaks a rule."""
+        """Record a call to `node.multicast`. If the call breaks a rule, stop the learner's function instead."""
         if message in self._seqs:
             self._resend(seq, message)
             return
@@ -217,7 +218,7 @@ class Member:
         self._call.resent.append(seq)
 
     def deliver(self, message: Message) -> None:
-        """Record `node.deliver`, or end the call if that breaks a rule."""
+        """Record a call to `node.deliver`. If the call breaks a rule, stop the learner's function instead."""
         seq = self._seqs.get(message)
         self._call.refused_word = message.text
         if seq is None:
@@ -247,7 +248,7 @@ class Member:
     # Recording
 
     def take_snapshot(self) -> Snapshot:
-        """Return the current values, which must be valid."""
+        """Return the current state of the node and the token. Their fields must have valid values."""
         node = self.node
         own = {f"node.{name}": value for name, value in vars(node).items() if name not in NODE_FIELDS}
         variables = {name: format_value(value) for name, value in (own | self._program.variables).items()}
@@ -263,7 +264,10 @@ class Member:
             self._fields = fields
 
     def _copy_fields(self) -> dict[str, object]:
-        """Return values that change with each field. They hold no messages, which would count as the learner's."""
+        """Return a summary of each field, for detecting changes.
+
+        The result must not refer to any messages, because the learner's code would then appear to be keeping them.
+        """
         node = self.node
         fields = {"node.aru": node.aru, "node.copies": len(node.copies), "node.queue": len(node.queue)}
         return fields | self._copy_token_fields()

@@ -35,7 +35,7 @@ _FATES = {
     FaultKind.DELAY: (" delayed", Tone.DIM),
     FaultKind.DUPLICATE: (" again", Tone.DIM),
 }
-"""The end of a packet's label, and its color."""
+"""The suffix and the color of a packet's label for each kind of fault."""
 
 
 class RingPicture:
@@ -69,7 +69,7 @@ class RingPicture:
         self._taken = list(self._boxes.values())
 
     def draw(self) -> None:
-        """Draw everything."""
+        """Draw the ring, the nodes, the token, and the packets."""
         bundles = self._bundle_packets()
         for name in self._places:
             hop = self._trace_hop(name)
@@ -95,7 +95,7 @@ class RingPicture:
             self._canvas.put(*cell, character, color)
 
     def _draw_token(self) -> None:
-        """Draw the token at its place, and its fields above the ring, where they hold still."""
+        """Draw the token at its current position. Its fields are drawn at a fixed position above the ring."""
         frame = self._frame
         token = frame.token
         if frame.is_passed:
@@ -117,7 +117,7 @@ class RingPicture:
         self._canvas.put_chip((self._canvas.width - len(text)) // 2 - 1, self._area.y - 1, text, Tone.TOKEN)
 
     def _put_near(self, point: Point, text: str, tone: Tone) -> None:
-        """Draw a label at the free place that is nearest to a point. If there is none, leave the label out."""
+        """Draw a label at the free position nearest to `point`. If there is no room, omit the label."""
         width = len(text) + 2
         x, y = point.cell
         shifts = ((right, down) for right in range(-12, 13) for down in range(-3, 4))
@@ -175,7 +175,7 @@ class RingPicture:
     # Packets
 
     def _bundle_packets(self) -> list[list[Packet]]:
-        """Group the packets that share a route and a fate. Of the copies for one node, only the latest is drawn."""
+        """Group the packets by route and fault. If a message was resent to a node, only the latest packet is kept."""
         latest = {(each.target, each.seq, each.fault is FaultKind.DUPLICATE): each for each in self._frame.packets}
         bundles = defaultdict(list)
         for packet in latest.values():
@@ -193,7 +193,7 @@ class RingPicture:
         self._draw_curve(route[: len(route) * 6 // 10] if is_lost else route, Blend(Tone.PAGE, tone, 0.7))
 
     def _draw_packets(self, packets: Sequence[Packet]) -> None:
-        """Draw one label for a bundle. It names the target, because two routes can share a line."""
+        """Draw one label for a group of packets. The label names the target, because two routes can overlap."""
         first = packets[0]
         fate, tone = _FATES[first.fault]
         if len(packets) == 1:

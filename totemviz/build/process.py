@@ -23,7 +23,7 @@ _CRASH = Abort(Mistake("The check ended without a result. Does your code exit, o
 async def check_in_child(request: Request) -> AsyncGenerator[Update]:
     """Run the learner's code in a child process, and yield its updates. Closing the generator ends that process.
 
-    The last update is an `Abort`, or a `Progress` that is done.
+    The last update is an `Abort`, or a `Progress` with `is_done` set.
     """
     decoder = msgspec.json.Decoder(Update)
     child = await _start_child()
@@ -62,7 +62,7 @@ async def _start_child() -> Process:
 
 
 def _kill(child: Process) -> None:
-    """End the child and, except on Windows, the processes that it has started."""
+    """Kill the child process and, except on Windows, any processes that it has started."""
     with suppress(OSError):
         if sys.platform == "win32":
             child.kill()

@@ -1,4 +1,4 @@
-"""Runs the learner's functions, and records their lines, their output, and their errors."""
+"""Runs the learner's functions, and records the executed lines, the output, and any errors."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _MAX_ERROR_CHARS = 200
 
 
 class _Stop(BaseException):
-    """Ends a call at its first mistake. The learner's `except Exception` doesn't catch it."""
+    """Raised to abort a call at its first mistake. An `except Exception` in the learner's code doesn't catch it."""
 
 
 def compile_source(source: str) -> CodeType:
@@ -34,7 +34,7 @@ class _Output(io.TextIOBase):
     """Collects what the running call prints."""
 
     def reset(self, stop: Callable[[str], NoReturn]) -> None:
-        """Begin a call, which `stop` ends if it prints too much."""
+        """Clear the output for a new call. If the learner's code prints too much, `stop` is called."""
         self.parts: list[str] = []
         self.size = 0
         self._stop = stop
@@ -48,23 +48,23 @@ class _Output(io.TextIOBase):
 
 
 _OUTPUT = _Output()
-"""All calls share one stream, because a logging handler keeps the first stream that it sees."""
+"""The output stream for all calls. It is shared because a logging handler keeps using its original stream."""
 
 
 class Program:
     """One node's instance of the learner's file. Like real hosts, two nodes don't share global variables.
 
     Args:
-        code: The compiled file, which the call of `start` executes.
+        code: The compiled file, which is executed when `start` is called.
         max_lines: The number of lines after which a call counts as an endless loop.
-        on_line: Called with the number of each line that has run, or None.
+        on_line: An optional callback that receives the number of each executed line.
     """
 
     def __init__(self, code: CodeType, max_lines: int, on_line: Callable[[int], None] | None) -> None:
         self._code = code
         self._max_lines = max_lines
         self._on_line = on_line
-        # A dataclass needs the name of a module that exists.
+        # The `dataclass` decorator requires `__name__` to name an existing module.
         self._globals: dict[str, Any] = {"__name__": "builtins", "__file__": FILENAME}
         self._mistake: Mistake | None = None
         self._lines_left = 0
@@ -96,7 +96,7 @@ class Program:
         sys.settrace(self._trace_call)
         try:
             self._find_function(function)(*arguments)
-        except BaseException as error:  # Even `sys.exit()` is only a mistake.
+        except BaseException as error:  # Report even `sys.exit()` as a mistake instead of exiting.
             self._mistake = self._mistake or _describe_error(error, self._find_first_line(function))
         finally:
             sys.settrace(outer_tracer)
@@ -104,7 +104,7 @@ class Program:
         return self._mistake
 
     def stop(self, text: str) -> NoReturn:
-        """End the running call with a mistake on its current line."""
+        """Abort the running call, and record a mistake at the current line."""
         self._mistake = self._mistake or Mistake(text, self._line)
         raise _Stop
 
@@ -161,7 +161,7 @@ def _describe_error(error: BaseException, default_line: int) -> Mistake:
 
 def _suggest_fix(owner: object, missing_name: str) -> str:
     names = [name for name in dir(owner) if not name.startswith("_")]
-    # Only the token has a fixed set of fields, so that even a remote match is probably the intended one.
+    # The token has a fixed set of fields, so even a weak match is probably the intended name.
     for name in get_close_matches(missing_name, names, n=1, cutoff=0.5 if isinstance(owner, Token) else 0.75):
         return f" Did you mean {name}?"
     return " Set your own variables in start." if isinstance(owner, Node) else ""

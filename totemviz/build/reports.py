@@ -10,7 +10,7 @@ from totemviz.formatting import join_with_and
 
 
 class Request(Struct, frozen=True):
-    """The code to check.
+    """A request to check the learner's code.
 
     Attributes:
         exercise: The exercise that the learner is working on. A failure isn't attributed to an earlier one.
@@ -30,13 +30,13 @@ class Mistake(Struct, frozen=True):
 
 
 class NodeState(Struct, frozen=True):
-    """The values of one node.
+    """The state of one node.
 
     Attributes:
         copies: The keys of `node.copies`, sorted.
-        queue: The words in `node.queue`.
-        delivered: The words that the node has delivered most recently.
-        variables: The learner's own variables, as text, by their names in the code.
+        queue: The texts of the messages in `node.queue`.
+        delivered: The texts of the messages that the node has delivered most recently.
+        variables: The learner's own variables, formatted as text and keyed by name.
     """
 
     name: str
@@ -76,7 +76,7 @@ class Frame(Struct, frozen=True, omit_defaults=True):
         function: The function that is called, or "".
         lines: The numbers of the lines that ran.
         values: A (name, new, old) triple for each argument, changed value, and printed line. `old` can be "".
-        refused_word: The word that the node tried to deliver out of turn, or "".
+        refused_word: The text of a message whose delivery was rejected, or "".
     """
 
     headline: str
@@ -93,7 +93,7 @@ class Frame(Struct, frozen=True, omit_defaults=True):
 
 
 class Run(Struct, frozen=True):
-    """A test to step through. If it has a mistake, that is its last frame. In the finale, `attack` is None."""
+    """A recorded test run. If it failed, the last frame shows the mistake. For the finale, `attack` is None."""
 
     exercise: int
     attack: Attack | None
@@ -134,14 +134,14 @@ class Definition(Struct, frozen=True):
 
 
 class Report(Struct, frozen=True, tag=True):
-    """The result of a search. If the full search finds a failure, a second report replaces that of the quick one.
+    """The result of the quick tests. If the remaining tests find a failure, a second report replaces the first.
 
     Attributes:
         passed: The number of exercises that are done.
-        success: A test of the last of those exercises, or None if that exercise wasn't tested again.
+        success: A passing run of the last completed exercise, or None if no such run was recorded.
         failure: A failed test of the next exercise, or None if the finale has passed too.
-        goal: The sample solution's run of the next exercise, or None after the last one.
-        finale: The finale, or None unless it has passed.
+        goal: The sample solution's run of the next exercise. It is None after the last exercise and in a second report.
+        finale: The recorded finale if it passed, and otherwise None.
     """
 
     passed: int
@@ -152,7 +152,7 @@ class Report(Struct, frozen=True, tag=True):
     finale: Finale | None = None
 
     def describe_unused_code(self) -> str:
-        """Return a sentence that names the written stages that the next exercise doesn't call, or ""."""
+        """Return a sentence that lists the stages that are written but not called in the next exercise, or ""."""
         called = list_called_functions(self.passed + 1)
         written = [definition.name for definition in self.definitions if definition.names]
         unused = [name for name in STAGES if name in written and name not in called]
@@ -167,7 +167,7 @@ class Progress(Struct, frozen=True, tag=True):
 
 
 class Abort(Struct, frozen=True, tag=True):
-    """The end of a check that has no run to show, as after a syntax error."""
+    """An update that ends a check without a test run to show, for example after a syntax error."""
 
     mistake: Mistake
 

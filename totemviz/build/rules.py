@@ -1,7 +1,7 @@
-"""The rules that depend on the exercise or on other nodes. They judge behavior, and never compare with a solution.
+"""The rules that depend on the exercise or on other nodes. They check behavior without using a sample solution.
 
-A safety rule says what no call can do, and is checked after each call. A duty is something that has to happen
-eventually. Each duty has its own deadline, so new messages can't postpone it.
+A safety rule forbids an action and is checked after each call. A duty is a liveness requirement: something that has to
+happen eventually. Each duty has its own deadline, so new messages can't postpone it.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ _MAX_LEFTOVERS = 10
 
 
 class Duty(NamedTuple):
-    """Something that is left to do.
+    """A pending action that a node must eventually perform.
 
     Attributes:
-        node: The node that could do it.
-        function: The function in which it is usually done.
+        node: The node that could perform the action.
+        function: The function that usually performs the action.
         text: The sentence that says what hasn't happened.
         progress: A count that restarts the deadline whenever it changes.
     """
@@ -36,7 +36,7 @@ class Duty(NamedTuple):
 
 
 class Referee:
-    """Judges one test of an exercise. `members` has all nodes by name, in ring order."""
+    """Checks the rules during one test of an exercise. `members` maps names to nodes, in ring order."""
 
     def __init__(self, exercise: int, members: Mapping[str, Member]) -> None:
         self._exercise = exercise
@@ -50,7 +50,7 @@ class Referee:
         self._resend_counts = Counter[int]()
         self._send_counts = Counter[str]()
         self._reported_gap: tuple[str, int] | None = None
-        """The node that holds the token's aru down, and the message that it lacks."""
+        """The node that has lowered the token's aru, and the sequence number of the message that it lacks."""
         self._stored_elsewhere: dict[str, set[int]] = {name: set() for name in members}
         """The copies that each node has kept in its own variables instead of in `node.copies`."""
         self._waited_laps = Counter[Duty]()
@@ -58,7 +58,7 @@ class Referee:
     # Safety
 
     def judge(self, call: Call) -> Mistake | None:
-        """Take note of a call, and return the first rule that it breaks, or None."""
+        """Record a call, and return its first rule violation, or None."""
         self._send_counts[call.node] += len(call.sent)
         if self._exercise < ORDER:
             return None
@@ -142,7 +142,7 @@ class Referee:
     # Duties
 
     def end_lap(self, token: TokenState) -> list[Duty]:
-        """Return what is left to do, with causes before their effects, and count a lap against each duty."""
+        """Return the pending duties, with causes before their effects, and add one lap to each duty's waiting time."""
         duties = [*self._iter_message_duties(), *self._iter_token_duties(token), *self._iter_discard_duties(token)]
         self._waited_laps.update(duties)
         return duties
@@ -173,7 +173,8 @@ class Referee:
 
     def _iter_token_duties(self, token: TokenState) -> Iterator[Duty]:
         first = next(iter(self._members))
-        # If a delayed packet fills the gap, all copies can be gone before a slow node answers, which does no harm.
+        # An unanswered request is harmless. If a delayed packet fills the gap, all copies might be discarded before a
+        # slow node can answer.
         if stale := self._answered.intersection(token.rtr).difference(self._lacking):
             text = f"All nodes have message {min(stale)}, but it stays in token.rtr."
             yield Duty(first, "retransmit", text, len(stale))
@@ -201,7 +202,10 @@ class Referee:
                 yield Duty(name, "receive", f"All nodes have message {seq}, but {name} keeps its copy.")
 
     def _list_other_copies(self, member: Member) -> set[int]:
-        """Return the copies in the learner's own store. A few leftovers, such as the last message, don't count."""
+        """Return the sequence numbers of the messages that the code keeps outside `node.copies`.
+
+        The result is empty if there are only a few, such as the last message received.
+        """
         stored = self._stored_elsewhere[member.name]
         if len(stored) > _MAX_LEFTOVERS:
             gc.collect()  # Otherwise, the result would depend on when Python frees reference cycles.

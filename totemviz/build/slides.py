@@ -31,14 +31,14 @@ _OUR_STAGES: tuple[tuple[Function, ...], ...] = (
     (token.multicast,),
     (BY_CASE[Case.ARU_UPDATE], token.update_and_pass),
 )
-"""Our functions for each of `STAGES`, beginning with the one that is most like the learner's."""
+"""The built-in functions for each of `STAGES`, starting with the one that is most similar to the learner's."""
 
 FINALE_LAYERS = resolve_layers(["client", "disk", "messages", "seq", "sync"])
-"""The cards have no stages, because their labels would explain the built-in code."""
+"""The layers of the finale's Cluster view. The stages are omitted, because their labels describe the built-in code."""
 
 
 class CardsPosition(NamedTuple):
-    """A moment of the finale. `step` is the simulator's step there, or None."""
+    """A position in the finale to draw as node cards. `step` is the simulator's step at that position, or None."""
 
     session: Session
     moment: Moment
@@ -54,7 +54,7 @@ class Slide:
         ring: The run and its frame to draw, or None.
         cards: The moment of the finale to draw, or None.
         other_code: The code to show instead of a picture, or None.
-        text: The explanation below the picture, or "" for the exercise's own.
+        text: The explanation below the picture, or "" to use the exercise's text.
     """
 
     headline: str
@@ -76,7 +76,7 @@ class SourceFile:
 
     @property
     def checksums(self) -> list[int]:
-        """A value that changes whenever the code of a function does."""
+        """The checksum of each function, for detecting changes to the code."""
         return [definition.checksum for definition in self.definitions]
 
     def find(self, function: str) -> Definition | None:
@@ -91,7 +91,10 @@ class SourceFile:
         return task.attribute in names if task.attribute else bool(names)
 
     def quote(self, function: str, lines: frozenset[int] = frozenset(), faulty_line: int = 0) -> tuple[Excerpt, ...]:
-        """Return a function, and the others in which any of `lines` ran. The result includes any `faulty_line`."""
+        """Return excerpts for `function` and for every other function that contains one of `lines`.
+
+        If `faulty_line` is outside these functions, return the lines around it instead.
+        """
         spans = [
             range(each.first_line, each.last_line + 1)
             for each in self.definitions
@@ -104,13 +107,13 @@ class SourceFile:
 
 
 def create_error_slide(file: SourceFile, mistake: Mistake) -> Slide:
-    """Return the slide for an error that has no run, such as a syntax error."""
+    """Return the slide for an error without a test run to show, such as a syntax error."""
     code = Listing(file.name, file.quote("", faulty_line=mistake.line), faulty_line=mistake.line)
     return Slide(mistake.text, Tone.PROBLEM, code)
 
 
 def list_goal_slides(file: SourceFile, run: Run) -> list[Slide]:
-    """Return the sample solution's run, beside the function that the learner has to write."""
+    """Return slides that show a run of the sample solution next to the function that the learner has to write."""
     exercise = EXERCISES[run.exercise]
     code = Listing("Complete this function", file.quote(exercise.function), values=_list_reference(run))
     opening = Slide(f"Exercise {run.exercise}: {exercise.title}", code=code, ring=(run, run.frames[0]))
@@ -118,7 +121,7 @@ def list_goal_slides(file: SourceFile, run: Run) -> list[Slide]:
 
 
 def list_run_slides(file: SourceFile, run: Run) -> list[Slide]:
-    """Return a run of the learner's code, with the lines that ran in each step."""
+    """Return slides that show a run of the learner's code, with the executed lines marked in each step."""
     *earlier, last = run.frames
     function = last.function or EXERCISES[run.exercise].function
     idle = Listing(file.name, file.quote(function), values=_list_reference(run) if run.mistake else ())
@@ -147,7 +150,11 @@ def _quote_call(file: SourceFile, frame: Frame, faulty_line: int = 0) -> Listing
 
 
 def list_finale_slides(file: SourceFile, finale: Finale) -> list[Slide]:
-    """Return the three acts of the finale on the cards, and then each of the learner's stages beside ours."""
+    """Return the slides of the finale.
+
+    They show the write, the failure, and the recovery on node cards, and then compare each of the learner's stages with
+    the built-in code.
+    """
     texts = FINALE_TEXTS
     timeline = Timeline()
     for event in map(msgspec.json.Decoder(Event).decode, finale.events):
@@ -171,7 +178,10 @@ def _locate(session: Session, event_id: int) -> CardsPosition:
 
 
 def _list_act_slides(file: SourceFile, finale: Finale, session: Session, event_ids: range, text: str) -> list[Slide]:
-    """Merge the learner's calls with the simulator's steps, which leave out what those calls do."""
+    """Return the slides for one part of the finale, with the learner's calls and the simulator's steps in time order.
+
+    Simulator steps that would duplicate one of the calls are omitted.
+    """
     slides = {}
     start = _locate(session, event_ids.start - 1).moment
     session.seek(start.event_id, start.time_ns)
@@ -199,7 +209,7 @@ def _iter_comparisons(file: SourceFile) -> Iterator[Slide]:
 
 
 def _quote_without_docstring(function: Function) -> tuple[Excerpt, Excerpt]:
-    """Return the signature and the body of one of our functions. Its docstring would fill a small panel."""
+    """Return the signature and the body of a built-in Totem function. The docstring is omitted to save space."""
     code, first_line = read_function(function)
     docstring = next(each for each in ast.walk(ast.parse(code)) if isinstance(each, ast.Expr))
     end = docstring.end_lineno or docstring.lineno

@@ -1,4 +1,4 @@
-"""Turns the calls of a run into frames. A headline says what the code did, and never why."""
+"""Converts the calls of a run to frames. Each frame's headline describes what the code did without guessing why."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _MAX_PRINTED_CHARS = 120
 _MAX_PERIOD_LAPS = 3
 _SHOWN_WAITING_LAPS = 2
 _MAX_COMPLETE_FRAMES = 20
-"""A longer failure leaves out the frames that only pass the token or ignore a duplicate."""
+"""The number of frames above which a failed run omits those that only pass the token or ignore a duplicate."""
 _FAULT_VERBS = {FaultKind.LOSS: "drops", FaultKind.DELAY: "delays", FaultKind.DUPLICATE: "duplicates"}
 
 
@@ -41,7 +41,9 @@ class _Entry(NamedTuple):
 
 
 class Story:
-    """The frames of one run. Call `begin`, report what happens, and then call `tell_failure` or `tell_success`.
+    """Records the frames of one run.
+
+    Call `begin`, add the visits, calls, and faults, and then get the frames from `tell_failure` or `tell_success`.
 
     Args:
         shows_variables: Whether the frames include the variables that the code has added.
@@ -67,7 +69,7 @@ class Story:
         self._holder = snapshots[0].node.name
 
     def begin_visit(self, snapshot: Snapshot, queued_words: Sequence[str]) -> None:
-        """Move the token to a node, which has just queued the given words."""
+        """Move the token to a node. `queued_words` contains the texts of the messages that the node has just queued."""
         name = self._holder = snapshot.node.name
         self._is_passed = False
         if not self._lap:
@@ -117,12 +119,15 @@ class Story:
                     self._add(f"The network {verb} {messages} on the way to {target}.")
 
     def note_arrival(self, packet: Packet) -> None:
-        """Take a packet off the network, together with the lost packets that it replaces."""
+        """Stop drawing a packet that has arrived, and any lost packets with the same message and target."""
         lost = (replace(packet, source=source, fault=FaultKind.LOSS) for source in self._nodes)
         self._remove_packets((packet, *lost))
 
     def end_after_waiting(self, node: str, function: str, waited_laps: int) -> None:
-        """End with a node's last call of a function, and fold all but the first laps in which the test has waited."""
+        """After a timeout, end the story at the last call to `function` on `node`.
+
+        The first few of the `waited_laps` are kept, and the rest are collapsed into one frame.
+        """
         entries = self._entries
         while (entries[-1].frame.node, entries[-1].frame.function) != (node, function):
             entries.pop()
@@ -134,7 +139,7 @@ class Story:
             entries[start:-1] = [_Entry(summary, first_lap, _Effect.WORK)]
 
     def tell_failure(self, headline: str) -> list[Frame]:
-        """Return the frames up to the faulty call, which is the last one and gets `headline`."""
+        """Return the frames of a failed run. The last frame shows the faulty call, with `headline` as its headline."""
         *earlier, faulty = self._entries
         frames = list(_fold(earlier))
         if len(frames) > _MAX_COMPLETE_FRAMES:
@@ -237,7 +242,7 @@ def _iter_values(call: Call, before: Snapshot, after: Snapshot) -> Iterator[tupl
 
 
 def _identify(frame: Frame) -> tuple[object, ...]:
-    """Return a key that is equal for frames in which one node runs the same lines and changes the same names."""
+    """Return a key to detect repeated frames, in which a node runs the same lines and changes the same variables."""
     return frame.node, frame.function, frame.lines, [name for name, _, _ in frame.values]
 
 
@@ -246,12 +251,12 @@ def _changes_nothing(frame: Frame) -> bool:
 
 
 def _summarize(frame: Frame, headline: str) -> Frame:
-    """Return the state of a frame without its call."""
+    """Return a copy of a frame with a new headline and without the details of its call."""
     return replace(frame, headline=headline, node="", function="", lines=(), values=())
 
 
 def _fold(entries: Sequence[_Entry]) -> Iterator[Frame]:
-    """Yield the frames in which something happens. Laps that repeat a recent lap share one frame."""
+    """Yield the frames in which something happens. Consecutive laps that repeat a recent lap become one frame."""
     visible = (entry for entry in entries if entry.effect > _Effect.NONE)
     laps = [[entry.frame for entry in lap] for _, lap in groupby(visible, lambda entry: entry.lap)]
     keys = [[_identify(frame) for frame in lap] for lap in laps]
@@ -268,7 +273,10 @@ def _fold(entries: Sequence[_Entry]) -> Iterator[Frame]:
 
 
 def _fold_arrivals(frames: Sequence[Frame]) -> Iterator[Frame]:
-    """Yield the frames, with one frame for the rest of a burst that a node handles in the same way."""
+    """Yield the frames.
+
+    If a node handles a burst of messages identically, all but the first are merged into one frame.
+    """
     for _, group in groupby(frames, _identify):
         first, *others = group
         yield first

@@ -1,7 +1,8 @@
-"""A Totem node whose four stages and delivery are the learner's code.
+"""A Totem node that uses the learner's code for the four stages of a token visit and for message delivery.
 
-Membership, recovery, timers, duplicate tokens, and flow control stay built in. The node also keeps its own copies of
-the messages, so recovery never depends on the learner's variables. Each membership starts the learner's file again.
+Membership, recovery, timers, duplicate tokens, and flow control still use the built-in code. The node also keeps its
+own copies of the messages, so recovery never depends on the learner's variables. The learner's code is restarted for
+each new membership.
 """
 
 from __future__ import annotations
@@ -28,14 +29,14 @@ _MAX_LINES = 1_000_000
 
 
 class CallEnded(totem.Observation, frozen=True, tag="call_ended"):
-    """Marks the end of one of the learner's calls among a node's effects. It must not be added to a timeline."""
+    """An effect that marks the end of a call to the learner's code. It must not be added to a timeline."""
 
     call: Call
     members: str
 
 
 class _HaltError(Exception):
-    """Stops a node at its first mistake."""
+    """Raised to stop a node at its first mistake."""
 
 
 def create_totem_type(learner_code: CodeType) -> type[TotemStateMachine]:
@@ -56,7 +57,7 @@ class _LearnerTotem(TotemStateMachine):
     _member_ring_id: totem.RingId | None = None
 
     def _dispatch_message(self, message: wire.TotemMessage, datagram: bytes) -> None:
-        # No exercise has a ring of one node.
+        # The exercises don't cover single-node rings, so the built-in code handles them.
         is_active = self.state is OPERATIONAL and len(self.members) > 1
         if not (is_active and isinstance(message, wire.Token | wire.Mcast) and message.ring_id == self.ring_id):
             super()._dispatch_message(message, datagram)
@@ -140,7 +141,7 @@ class _LearnerTotem(TotemStateMachine):
         built_in.finish_visit(self, hold)
 
     def _finish(self, call: Call) -> None:
-        """Carry out the deliveries of a call, and report it."""
+        """Emit the deliveries of a call, followed by `CallEnded`. Raise `_HaltError` after a mistake."""
         for seq in call.delivered:
             self.high_delivered = seq
             self.out += ordering.make_delivery(self.regular.slots[seq].mcast, seq)

@@ -1,4 +1,4 @@
-"""Runs one attack on a bare ring, on which every node runs the learner's code and time is counted in token visits."""
+"""Runs one test case on a minimal ring. Every node runs the learner's code, and time is measured in token visits."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from totemviz.build.story import Story
 _BASE_LINES = 10_000
 _LINES_PER_MESSAGE = 5_000
 _QUIET_LAPS = 2
-"""A test ends after this many laps in a row have left nothing to do."""
+"""The number of consecutive laps with no pending duties or messages after which a test ends."""
 
 
 class _MistakeError(Exception):
-    """Ends a test at its first mistake."""
+    """Raised to stop a test at its first mistake."""
 
     def __init__(self, mistake: Mistake) -> None:
         self.mistake = mistake
@@ -40,7 +40,7 @@ class Trial:
         story: The story to record the run in, or None for a much faster run.
 
     Attributes:
-        call_count: The number of calls so far, as a measure of the work that is the same on every computer.
+        call_count: The number of calls so far, which is a machine-independent measure of the work done.
     """
 
     def __init__(self, code: CodeType, exercise: int, attack: Attack, story: Story | None = None) -> None:
@@ -62,13 +62,13 @@ class Trial:
         first_seq = attack.start_seq + 1
         self._faults = {(each.kind, first_seq + each.message, each.target): each.visits for each in attack.faults}
         self._origins: dict[int, tuple[str, int]] = {}
-        """The node that first sent each message, and the visit in which it did."""
+        """The original sender of each message and the visit in which it was sent, by sequence number."""
         self._arrivals: dict[int, list[Packet]] = {}
         """The packets in flight, by the visit after which they arrive."""
 
     def run(self) -> Mistake | None:
-        """Run until nothing is left to do, and return None, or return the first mistake."""
-        random.seed(0)  # The learner's code can use random numbers.
+        """Run the test, and return the first mistake, or None if the test passes."""
+        random.seed(0)  # Keep the run reproducible even if the learner's code uses random numbers.
         if self._story:
             self._story.begin([member.take_snapshot() for member in self._members.values()])
         try:
@@ -129,7 +129,10 @@ class Trial:
             self._receive(Packet(name, name, seq, member.words[seq]))
 
     def _transmit(self, packet: Packet) -> list[Packet]:
-        """Schedule the arrival of a packet, and return it and its duplicate as the network has left them."""
+        """Apply the attack's faults to a packet, and schedule its arrival unless it is lost.
+
+        Return the packet and any duplicate, each marked with the fault that affected it.
+        """
         key = packet.seq, packet.target
         sender, first_visit = self._origins[packet.seq]
         is_sender = packet.target == sender

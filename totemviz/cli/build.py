@@ -1,4 +1,4 @@
-"""`totemviz build`: the exercises in which the learner writes the four stages."""
+"""`totemviz build`: the exercises in which the learner writes the four stages of a token visit."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def build(file: Path, *, headless: bool) -> Coroutine[None, None, int] | int:
 
 
 async def _check_once(file: Path) -> int:
-    """Print the first failure, or wait for the full search. Return the exit code."""
+    """Check the file until a test fails or all tests have passed, print the result, and return the exit code."""
     from totemviz.build.files import read_source
     from totemviz.build.process import check_in_child
     from totemviz.build.reports import Abort, Progress, Request

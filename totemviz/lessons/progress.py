@@ -183,7 +183,8 @@ class ProgressStore:
         """Return a job that opens a lesson where the learner left off.
 
         The lesson starts from the beginning if it is new or finished, or if the saved progress no longer fits the
-        lesson file. If only its `revision` has changed, it continues at the start of the same step, on a new run.
+        lesson file. If only the lesson's `revision` has changed, the lesson resumes at the start of the same step in a
+        new run.
         """
         self.reload()
         record = self.records.get(lesson.name)

@@ -32,10 +32,10 @@ class ExampleRecording:
         name: The name of the directory, and the value of `--example`.
         title: A short title for menus.
         look_for: One or two sentences about what the recording shows.
-        fault: A label for the first thing that was done to the cluster, such as "pve3 disk hangs".
-        fault_time: When that was done, with a time zone. The logs and captures don't contain this time.
+        fault: A label for the first action performed on the cluster, such as "pve3 disk hangs".
+        fault_time: The time of that action, with a time zone. The logs and captures don't contain this time.
         limitations: Sentences about how the recording differs from one of a production cluster.
-        starts_with_write: Whether the first thing that was done is a write, which a capture does show.
+        starts_with_write: Whether the first action is a write. Unlike a fault, a write is visible in a capture.
     """
 
     name: str

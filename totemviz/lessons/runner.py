@@ -376,9 +376,9 @@ class LessonRun:
         return done
 
     def _pause_on_cascade_step(self) -> None:
-        """If a cascade step completed the task, pause on that cascade step.
+        """If the event that completed the task belongs to a cascade step, pause at the end of that step.
 
-        A cascade step can include a few status reports that follow the completing event.
+        The step can include a few status reports that follow the event.
         """
         event = self._timeline[self._pause_event_id]
         step = next(self.session.cascade.iter_after(Moment(event.time_ns, event.id - 1)), None)
@@ -494,7 +494,7 @@ class LessonRun:
 
     @property
     def awaited_intervention(self) -> AnyIntervention | None:
-        """The intervention for which the current task makes the simulation wait, or None."""
+        """The intervention that the learner must perform before the simulation can continue, or None."""
         if self._tracker is None or not self._tracker.has_timed_task or self.in_free_play:
             return None
         assert self.step is not None

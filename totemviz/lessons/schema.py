@@ -181,7 +181,7 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         home: A suggestion of what to try on a real cluster, or "".
         levels: The names of the levels of "Break the protocol" that remove the rules that the lesson teaches.
         minutes: The estimated time that a learner needs.
-        revision: A number that the author raises if a saved run of the lesson no longer fits its text.
+        revision: A number that the author increments when saved runs no longer match the lesson's text.
         start: The virtual time at which the lesson begins.
         path: The lesson file. For a challenge, this is only its name.
         conf: The corosync configuration of the scenario.

@@ -117,7 +117,8 @@ def _number_interfaces(conf: CorosyncConf, replaced_key: str) -> list[ConfEdit]:
             additions.append(ConfEdit(f"totem.interface.{index}.linknumber", number, replaced_key))
         else:
             removals.append(ConfEdit(f"totem.interface.{index}"))
-    return [*additions, *reversed(removals)]  # A removal shifts the indexes of the later sections.
+    # Remove sections in reverse order, because each removal shifts the later indexes.
+    return [*additions, *reversed(removals)]
 
 
 def _describe_ports(links: tuple[LinkSettings, ...]) -> str:

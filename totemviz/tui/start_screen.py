@@ -47,7 +47,7 @@ BOOT_SLICE_S = 0.03
 FRAME_COUNT = 12
 
 LAYERS = resolve_layers(["slots"])
-"""The picture shows only the ring and the messages on each node."""
+"""The layers of the animation, which shows only the ring and the messages on each node."""
 
 
 def _draw_logo(rows: Sequence[tuple[str, str]]) -> Content:

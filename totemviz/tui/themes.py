@@ -11,7 +11,7 @@ from totemviz.views.drawing.theme import Theme
 
 
 def build_textual_theme(theme: Theme) -> TextualTheme:
-    """Return one of the built-in themes in the form that an app can register."""
+    """Convert a built-in theme to a Textual theme that an app can register."""
     colors = dict(theme.colors)
     token = colors.pop("token")
     data = colors.pop("data")

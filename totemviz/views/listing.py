@@ -1,4 +1,4 @@
-"""Python code with syntax colors and line numbers, and the values that the code worked on."""
+"""Draws Python code with syntax highlighting and line numbers, along with the values of its variables."""
 
 from __future__ import annotations
 

@@ -56,7 +56,8 @@ def build_site(
         directory: The output directory, which is created if necessary.
         addresses: Where the site and its source are published.
         log: Receives progress messages.
-        dial_chains: The positions of dials whose results are included. The browser simulates any others.
+        dial_chains: The dial chains whose results are precomputed and included in the site. The browser simulates any
+            others.
 
     Raises:
         UserError: Node.js or Zensical is missing, or a build tool failed.

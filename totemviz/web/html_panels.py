@@ -48,8 +48,8 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
         A dict with the keys `colorScheme` ("dark" or "light"), `headline` (the narration as text, or "" during
             playback), `lessonInfo` (a dict with `name` and `summary`), `lesson` (the HTML of the lesson, the level, or
             the start menu), and `dialog` (HTML). Each key is the name of a handler in `site/app.js`. An empty value
-            hides that part of the page. Unless it is empty, `controls` limits the toolbar to those keys and commands.
-            `arrowLabels` has the words on the buttons for the left and right arrow keys.
+            hides that part of the page. If `controls` isn't empty, the toolbar shows only the keys and commands in it.
+            `arrowLabels` contains the labels of the buttons for the left and right arrow keys.
     """
     if not (app.screen_stack and app.input_queue.is_open):
         return {}

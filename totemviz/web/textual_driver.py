@@ -59,7 +59,8 @@ class BrowserDriver(Driver):
     Attributes:
         columns: The current width of the terminal.
         rows: The current height of the terminal.
-        has_touch_screen: Whether the main pointer is a finger. The page sets this before an application starts.
+        has_touch_screen: Whether the primary input device is a touch screen. The page sets this before an application
+            starts.
         active: The driver of the running application, or None between applications.
     """
 

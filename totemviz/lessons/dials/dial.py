@@ -67,7 +67,7 @@ class DialFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         runs: The number of runs per position, with different seeds and timing.
         disk_verdicts: Whether the values are disk types that are judged as system disks.
         dominoes: The names of the states to watch, for each host model that runs.
-        captions: The text after the name of a host model, if it should differ from the usual explanation.
+        captions: The text after the name of a host model, which overrides the default explanation.
     """
 
     title: _Text
@@ -93,7 +93,7 @@ class Position(NamedTuple):
         label: That value for display, such as `5 s`.
         heading: The whole setting in words, such as `The disk on C stalls for 5 s`.
         scenario: The validated scenario, which includes its corosync.conf.
-        target: The label of the node that the first fault strikes, or "" if it doesn't strike a single node.
+        target: The label of the node that the first fault affects, or "" unless it affects exactly one node.
         writer: The label of the node on which the scenario writes files, or "" unless there is exactly one.
     """
 
@@ -122,7 +122,7 @@ class Dial:
 
     @cached_property
     def chains(self) -> dict[HostModel, tuple[State, ...]]:
-        """The states that serve as dominoes, by host model."""
+        """The states to watch for each host model. Each state is drawn as a domino that falls if the state occurs."""
         return {model: tuple(map(State, names)) for model, names in self.file.dominoes.items()}
 
     @cached_property
@@ -350,7 +350,7 @@ def _replace_nodes(action: AnyIntervention, matches: dict[int, int]) -> AnyInter
 
 
 def _name_target(actions: Iterable[AnyIntervention], conf: CorosyncConf) -> str:
-    """Return the label of the only node that the actions name, or ""."""
+    """Return the label of the node that the actions target, or "" unless there is exactly one such node."""
     nodeids: list[object] = []
     for action in actions:
         nodeids += [getattr(action, name, 0) for name in _NODE_FIELDS]

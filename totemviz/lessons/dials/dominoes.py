@@ -32,7 +32,7 @@ _AFTERMATH_STATES = frozenset({State.FENCED, State.REMOVED, State.KNET_DOWN, Sta
 
 
 class Domino(NamedTuple):
-    """The result for one watched state in a run.
+    """The result for one watched state in a run. A domino "falls" if its state occurs, and "stands" otherwise.
 
     Attributes:
         span: The first occurrence of the state, or None if the domino still stands.
@@ -137,7 +137,8 @@ def _measure_domino(state: State, periods: Sequence[Span], session: Simulation, 
 def _is_close_for_totem(margin_ns: int, outcome: Outcome) -> bool:
     """Return whether the token timer or the consensus timer might have expired with different timing.
 
-    By default, knet needs half a token timeout to bring a link back, so with less, one lost ping can cause a timeout.
+    By default, knet needs half a token timeout to bring a link back up. If the margin is smaller than that, one lost
+    ping can cause a timeout.
     """
     was_unlucky = depends_on_luck(outcome) and State.TOKEN_LOST in outcome.states_s
     return was_unlucky or margin_ns < outcome.token_timeout_s * SECOND / 2

@@ -159,7 +159,7 @@ class Chain:
 
 
 class Experiment:
-    """A dial with its results. To compute them, keep advancing the result of `find_next_chain`.
+    """A dial with its results. To compute them, repeatedly advance the chain that `find_next_chain` returns.
 
     Args:
         dial: The dial.

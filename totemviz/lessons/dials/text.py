@@ -22,9 +22,10 @@ _GENERAL_WORDS = {"name": "guest", "peers": "a node"}
 
 
 def name_domino(domino: Domino, target: str) -> list[str]:
-    """Return the two lines of a domino, such as `pmxcfs` and `blocked`. They are those of its state's tile.
+    """Return the two lines of a domino's label, such as `pmxcfs` and `blocked`.
 
-    `target` is the label of the node that the fault strikes, or "". It isn't repeated in front of that node's parts.
+    The wording matches the state's tile in the Timeline view. `target` is the label of the node that the fault affects,
+    or "". This label is omitted before the names of that node's components.
     """
     part, _, condition = domino.state.value.replace("_", " ").rpartition(" ")
     subject, verb = get_row(domino.state).tile or (part or "{who}", condition)

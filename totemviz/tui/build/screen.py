@@ -1,4 +1,4 @@
-"""The screen on which the learner writes the four stages. It watches the file, and shows the result of each check."""
+"""The screen for the "Write your own Totem" exercises, which watches the learner's file and shows the test results."""
 
 from __future__ import annotations
 
@@ -158,7 +158,10 @@ class BuildScreen(Screen[str]):
     # Checking
 
     def _poll_file(self) -> None:
-        """Check the file if it has changed. It has to be the same twice, because an editor can be writing it."""
+        """Start a check if the file has changed.
+
+        Two consecutive reads must return the same content, because an editor might still be writing the file.
+        """
         previous = self._polled
         try:
             self._polled = read_source(self.course.path), ""
@@ -176,7 +179,10 @@ class BuildScreen(Screen[str]):
 
     @work(exclusive=True)
     async def _check(self, request: Request) -> None:
-        """Show the updates of a check. Textual cancels it when another one starts or the screen closes."""
+        """Run a check, and show its updates.
+
+        Textual cancels this worker if another check starts or the screen closes.
+        """
         course = self.course
         async with aclosing(check_in_child(request)) as updates:
             async for update in updates:
@@ -232,7 +238,7 @@ class BuildScreen(Screen[str]):
             self.run_command(message.command_id)
 
     def run_command(self, command_id: str) -> bool:
-        """Run a command in the meaning that it has on this screen. Return False if it has none."""
+        """Run this screen's handler for a command. Return False if there is no handler or the screen isn't active."""
         if command_id not in self._commands or not self.is_active:
             return False
         self._is_playing &= command_id == "play"
@@ -271,7 +277,10 @@ class BuildScreen(Screen[str]):
 
 
 def _run_editor(command: list[str]) -> str:
-    """Run an editor, and return an error message or "". After an exception, Textual wouldn't resume the app."""
+    """Run an editor, and return an error message, or "" on success.
+
+    Errors aren't raised, because Textual wouldn't resume the suspended app after an exception.
+    """
     try:
         subprocess.run(command, check=True)
     except subprocess.CalledProcessError as error:

@@ -1,4 +1,4 @@
-"""The lines around the picture of the build screen: the progress, the headline, the task, and the keys."""
+"""The text on the build screen: the progress line, the headline, the task, and the key hints."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _DIM = "$frame-title"
 _TONE_STYLES = {Tone.HEAD: "", Tone.PROBLEM: "$error", Tone.SUCCESS: "$success", Tone.TOKEN: "$accent"}
 _MIN_WIDTH_FOR_TITLE = 100
 _HELP_CAPTIONS = ("hint", "next hint", "solution", "hide")
-"""What the hint key does at each help level."""
+"""The caption of the hint key at each help level."""
 
 
 def draw_progress(course: Course, width: int) -> Content:
@@ -46,7 +46,7 @@ def _describe_check(course: Course) -> str:
 
 
 def draw_headline(course: Course) -> Content:
-    """Return the position in the run, followed by what happens there."""
+    """Return the current slide's number, followed by its headline."""
     slide = course.slide
     has_steps = len(course.slides) > 1 and not course.shows_solution
     position = f"{course.index + 1}/{len(course.slides)}  " if has_steps else ""

@@ -50,7 +50,7 @@ SPEED_PROMPT = "If you know the sustained write speed, enter it in MB/s."
 
 
 class DialView(CanvasWidget):
-    """A widget that draws an experiment. A lesson's `task` replaces the note below the chains unless it is empty."""
+    """A widget that draws an experiment. If a lesson sets `task`, that text replaces the note below the chains."""
 
     @dataclass
     class PositionClicked(Message):

@@ -88,9 +88,9 @@ class FaultMenuEntry(NamedTuple):
         fixed_fields: The values that this entry always gives to fields of the intervention, by field name.
         asks: The fields that the prompt asks for, in order. The user can type their values without their names.
         node_field: The name of the intervention's field that receives the selected node.
-        keywords: More words by which the search finds this entry, separated by spaces.
+        keywords: Additional search terms for this entry, separated by spaces.
         command: The shell command whose arguments the user types, such as `ha-manager`, or "".
-        has_form: Whether the user fills in the form for a file, instead of one text field.
+        has_form: Whether the entry opens the form for writing a file instead of a single text field.
     """
 
     label: str

@@ -53,7 +53,7 @@ class NodeButton(Static):
 class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
     """A dialog for choosing a fault and its node. Its result is one intervention for each affected node.
 
-    The result is empty if the user has chosen the form for a file.
+    The result is empty if the user has chosen the form for writing a file.
 
     Typing filters the list. A word that names a node, such as the "c" in "hang c", chooses that node.
 

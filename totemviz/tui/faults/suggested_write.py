@@ -1,4 +1,4 @@
-"""The write that the user gets without filling in a form: one changed number in a guest's configuration."""
+"""The default write, which changes one number in a guest's configuration and needs no input from the user."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ MAX_CONTENT_BYTES = 200
 FIRST_VMID = 100
 
 _INCREMENTS = {"cores": 2, "memory": 2048}
-"""How much each value grows. The file never gets shorter, so it can be overwritten in place."""
+"""The amount to add to each setting. The file never gets shorter, so it can be overwritten in place."""
 
 
 def suggest_write(state: ClusterState, nodeid: int) -> WriteInPlace | WriteFile:
-    """Return a write on a node that raises the watched value, in one message.
+    """Return a single-message write that increases the watched value, which is the value shown on the node cards.
 
     If the watched file has no such value, another guest's file is changed. If no guest exists, the write creates one.
     If `nodeid` is 0, the first node on which pmxcfs is running is used.

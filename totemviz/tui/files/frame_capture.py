@@ -62,10 +62,11 @@ def remove_footer(frames: list[Frame]) -> list[Frame]:
 def choose_keyframes(stepper: Stepper, events: range, max_frames: int = MAX_FRAMES) -> list[Keyframe]:
     """Return the keyframes of an animation, based on the steps in a timeline.
 
-    If there are too many steps, those of an idle ring are left out first, and then the rest are sampled evenly.
+    If there are too many steps, the steps in which the ring is idle are left out first, and then the rest are sampled
+    evenly.
 
     Args:
-        stepper: The session, whose cursor doesn't move, and the visible layers.
+        stepper: Provides the session and the visible layers. The session's cursor isn't moved.
         events: The IDs of the events to cover. The range must not be empty.
         max_frames: The maximum number of frames, which must be at least 2.
     """

@@ -61,9 +61,9 @@ class SessionOpener:
     ) -> None:
         """Show a session in the workspace, and then its diagnosis if it has one.
 
-        A recording with a problem opens in the Timeline view. A session that has already chosen its view, as a healthy
-        capture does, opens without the diagnosis. For a simulation of the user's corosync.conf, a dialog
-        asks whether the cluster uses HA.
+        A recording with a problem opens in the Timeline view. A session whose view is already set, such as a capture of
+        a healthy cluster, opens without the diagnosis. For a simulation of the user's corosync.conf, a dialog asks
+        whether the cluster uses HA.
 
         Args:
             session: The session to show.

@@ -27,7 +27,7 @@ LOOKAHEAD_NS = 300 * SECOND
 
 
 class _Option(NamedTuple):
-    """Something to compare the session with.
+    """A menu option for a run that the session can be compared with.
 
     Attributes:
         title: The name in the menu.

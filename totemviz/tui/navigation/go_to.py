@@ -1,4 +1,4 @@
-"""The commands that find a place in the run: a time, an event, or the next problem."""
+"""The commands that move the cursor to a time, an event, or the next problem."""
 
 from __future__ import annotations
 
@@ -70,7 +70,10 @@ def _parse_target(workspace: Workspace, target: str) -> Callable[[], None]:
 
 
 def _search(workspace: Workspace, target: str) -> int:
-    """Return the ID of the nearest event that contains the words of `target`, or raise `ValueError`."""
+    """Return the ID of the next event that contains the words in `target`, or raise `ValueError`.
+
+    If `target` starts with "-", search backward.
+    """
     from totemviz.tui.pages.details.events_page import (  # noqa: PLC0415 - not needed for the first frame
         compile_event_filter,
     )

@@ -57,18 +57,22 @@ class SequenceDiagramView(CanvasWidget, Navigable):
         self._stops: list[int] = []
         self._current = 0
         self._revealed: dict[Moment, int] = {}
-        """The ID of the event to show instead of the cursor's, by the cursor position at which it was requested."""
+        """Maps a cursor position to the ID of the event to show while the cursor is at that position."""
 
     def reveal(self, event_id: int, moment: Moment) -> None:
         """Show an event, and any loss that led to it, for as long as the cursor stays at `moment`."""
-        self._revealed = {moment: min(event_id, moment.event_id)}  # A report can follow the event at the cursor.
+        # A status report can be later than the cursor's event.
+        self._revealed = {moment: min(event_id, moment.event_id)}
         self.request_redraw()
 
     def on_hide(self) -> None:
         self._revealed = {}
 
     def _build_rows(self, context: RenderContext, position: int, *, is_far: bool) -> tuple[list[Row], int]:
-        """Return the rows around an event ID, and the ID of the next event. They are kept, so stepping is cheap."""
+        """Return the rows around the event ID `position`, and the ID of the first event after them.
+
+        The rows are cached to make stepping fast.
+        """
         chunk = CHUNK_EVENTS + 4 * len(context.state.nodes) ** 2  # Each round of join messages grows quadratically.
         number = max(0, position) // chunk
         first = max(0, (number // FAR_CHUNKS - 1) * FAR_CHUNKS if is_far else number - CHUNKS_BEFORE)

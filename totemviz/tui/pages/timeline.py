@@ -47,7 +47,7 @@ class TimelineView(CanvasWidget, Navigable):
         id: The Textual ID of the widget.
 
     Attributes:
-        comparison: A second run to show next to that of the session on the same axis, or None.
+        comparison: A second run to show on the same time axis as the session, or None.
         fault: The fault of the session's recording, or None.
         lists_all_steps: Whether the steps that aren't in the main chain are shown too.
     """

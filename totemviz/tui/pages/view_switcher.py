@@ -25,7 +25,7 @@ SOURCE_WIDTH = 90
 
 MIN_PICTURE_WIDTH = 80
 WIDTH_PER_NODE = {Picture.RING: 15, Picture.CARDS: 26}
-"""The columns that each node keeps beside the source code panel."""
+"""The minimum width per node, in columns, that the Cluster view needs when the source code panel is shown."""
 
 
 def _create_timeline(*, explains: bool = False) -> TimelineView:

@@ -38,9 +38,12 @@ if TYPE_CHECKING:
     from totemviz.tui.simulator.workspace_screen import WorkspaceScreen
 
 MESSAGE_DELAY = Duration(500 * US)
-"""On a LAN, this delay lets later messages overtake the delayed message."""
+"""The delay for a message. On a LAN, it is long enough for later messages to arrive first."""
 TOKEN_DELAY = Duration(500 * MS)
-"""This delay is long enough to show the token timers counting down, but ends before the token is resent by default."""
+"""The delay for a token.
+
+It is long enough to show the timers counting down, but shorter than the default retransmit timeout.
+"""
 
 _MORE = "More…"
 _TOKEN_KINDS = ("orf_token", "memb_commit_token")
@@ -67,9 +70,9 @@ class ContextMenuController:
             self._workspace.show_notice("No packet is visible. Step until a node sends a packet.")
 
     def show_faults(self, nodeid: int) -> None:
-        """Open a node's menu, in which a letter starts a search of all faults. If `nodeid` is 0, choose a node.
+        """Open a node's menu, in which typing a letter searches all faults. If `nodeid` is 0, use a default node.
 
-        A guided lesson goes straight to all faults, because that list begins with the faults of the lesson.
+        During a guided lesson, open the full fault menu instead, because it lists the lesson's faults first.
         """
         if not self._can_experiment:
             self._screen.interventions.show_fault_menu(nodeid)

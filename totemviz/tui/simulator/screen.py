@@ -297,7 +297,7 @@ class SimulatorScreen(WorkspaceScreen):
             (self.comparison.choose if choose else self.comparison.show_next)()
 
     def action_explain(self) -> None:
-        """Show the causes of the current topic. For a packet on the ring, show the Sequence view instead."""
+        """Show the causes of what is happening at the cursor. For a packet on the ring, open the Sequence view."""
         workspace = self.workspace
         workspace.playback.pause()
         is_on_ring = get_focus(workspace.layers).has_visits and self.page.view != Page.TIMELINE
@@ -307,7 +307,10 @@ class SimulatorScreen(WorkspaceScreen):
             self._show_explanation(None)
 
     def _find_packet_job(self) -> Job[int | None]:
-        """Return a job that finds the ID of the event to explain, or None if that isn't about a packet."""
+        """Return a job that finds the ID of the event to explain.
+
+        Its result is None unless the event involves a packet.
+        """
         from totemviz.model.analysis.why import choose_topic, find_packet_event
 
         session = self.workspace.session
@@ -390,7 +393,10 @@ class SimulatorScreen(WorkspaceScreen):
             self.interventions.write_value(self.selected_node)
 
     def action_inject_fault(self, search: str = "") -> None:
-        """Open a node's menu in the Cluster view. In other views, or with a text to `search` for, list all faults."""
+        """In the Cluster view, open a node's menu.
+
+        In other views, or if `search` is given, open the full fault menu.
+        """
         if not self._can_change() or (not search and self.interventions.apply_requested("fault")):
             return
         if self.page is Page.CLUSTER and not search:

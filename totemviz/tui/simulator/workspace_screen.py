@@ -247,7 +247,7 @@ class WorkspaceScreen(Screen[None]):
         playback = self.playback
         if not playback.is_stepping:
             self._wait_start_ns = workspace.session.cursor_time_ns
-        # Otherwise, the token would seem to circle during a step's wait, although a node holds it the whole time.
+        # Don't animate the token while waiting for a step if one node holds the token for the entire wait.
         is_token_resting = playback.is_stepping and workspace.state.token.since_ns <= self._wait_start_ns
         context = RenderContext(
             workspace.session,

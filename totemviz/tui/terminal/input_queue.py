@@ -22,7 +22,7 @@ MAX_SETTLE_ROUNDS = 10
 """The limit for waiting on messages, because playback never stops sending them."""
 
 HELD_KEY_COUNT = 6
-"""The number of identical keys in a row from which the repeat rate is measured."""
+"""The number of consecutive presses of the same key that are used to measure the repeat rate."""
 
 MIN_REPEAT_INTERVAL_S = 0.01
 MAX_REPEAT_INTERVAL_S = 0.1
@@ -52,7 +52,8 @@ class InputQueue:
     def is_key_held(self) -> bool:
         """Whether the latest keys came from holding one key down.
 
-        A terminal doesn't report that, so the rate decides. Typing is slower, and a burst arrives all at once.
+        Terminals don't report held keys, so this is inferred from the repeat rate. Typing is slower than auto-repeat,
+        and buffered input is faster.
         """
         keys = self._latest_keys
         if sum(event.key == keys[-1].key for event in keys) < HELD_KEY_COUNT:

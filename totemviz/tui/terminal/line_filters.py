@@ -7,8 +7,8 @@ the width of each line by truncating the end.
 symbol. The replacements come from the character tables of Debian's console fonts.
 
 `NearestColorFilter` is for terminals with 256 colors, which is the default in tmux and over SSH. The built-in themes
-name their colors for it, but Textual mixes others, such as those behind a dialog. Rich's own conversion would turn
-these dark tints into saturated colors.
+define colors for such terminals, but Textual creates more colors by blending, such as those behind a dialog. Rich's own
+conversion would turn these dark tints into saturated colors.
 """
 
 from __future__ import annotations

@@ -169,7 +169,7 @@ class CanvasWidget(Widget):
             self.tooltip = tooltip
 
     def _hide_tooltip(self) -> None:
-        """Remove the tooltip, even one that is still about to appear, until the mouse moves again."""
+        """Hide the tooltip, or cancel a pending one, until the mouse moves again."""
         if self.tooltip is not None:
             self.tooltip = None
 

@@ -47,7 +47,7 @@ class CodePanel(ScrollingPage):
 
 
 def _choose_top_row(listing: Listing, rows: list[Row], height: int) -> int:
-    """Return the first row to show, so that the faulty line is visible, or else the last line that ran."""
+    """Return the scroll position that shows the faulty line or, if there is none, the last executed line."""
     if listing.starts_at_end:
         return len(rows) - height
     line = listing.faulty_line or max(listing.executed_lines, default=-1)

@@ -18,7 +18,7 @@ Action: TypeAlias = Callable[[], object]
 
 
 class Surroundings(NamedTuple):
-    """The regions of the screen that decide where a menu opens.
+    """The regions of the screen that determine where a menu opens.
 
     Attributes:
         anchor: The region beside which the menu opens.
@@ -31,7 +31,7 @@ class Surroundings(NamedTuple):
     top: int
 
     def measure_covered_share(self, place: Region) -> float:
-        """Return the sum of the fractions of the obstacles that a menu in the region `place` would cover."""
+        """Return a score for how much a menu at `place` would hide: the sum of each obstacle's covered fraction."""
         return sum(place.intersection(obstacle).area / obstacle.area for obstacle in self.obstacles)
 
 
@@ -43,7 +43,7 @@ class ContextMenu(Dialog[Action | None]):
         entries: The actions in display order, keyed by label.
         shortcuts: A mapping from Textual key names to additional actions.
         locate: Returns the current surroundings of the target, which change when the terminal is resized.
-        tab_caption: What the shortcut Tab does, such as "next node", or "" to leave it unmentioned.
+        tab_caption: The caption for the Tab key, such as "next node", or "" for no caption.
     """
 
     AUTO_FOCUS = "OptionList"
@@ -73,7 +73,7 @@ class ContextMenu(Dialog[Action | None]):
         self._move_beside_target()
 
     def on_resize(self) -> None:
-        self.call_after_refresh(self._move_beside_target)  # The screen below needs its new layout first.
+        self.call_after_refresh(self._move_beside_target)  # Wait until the underlying screen has been laid out.
 
     def _move_beside_target(self) -> None:
         region = self._choose_region()

@@ -88,7 +88,10 @@ def _explain_model(name: str, title: str, width: int, *, has_own_title: bool) ->
 
 
 def _put_kind(canvas: Canvas, context: RenderContext, kind: str, term: str, left: int, right: int) -> int:
-    """Draw the kind of run, linked to the glossary's `term`, before column `right`, and return its first column."""
+    """Draw a label for the kind of run, right-aligned at column `right`, and return the label's first column.
+
+    The label links to the glossary entry `term`.
+    """
     is_unrealistic = context.state.is_article_model
     kind = choose_label(filter(None, (f"{kind} ", kind, term, kind.partition(" ")[0])), right - left - 1)
     right -= len(kind)

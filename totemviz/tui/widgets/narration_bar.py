@@ -59,14 +59,14 @@ def _wrap(text: str, width: int, max_lines: int | None = None) -> list[str]:
 
 
 def _get_room(width: int) -> int:
-    """Return the length of a line, without the indent and the right margin."""
+    """Return the width available for text, excluding the indent and the right margin."""
     return width - (4 if width >= _MIN_INDENTED_WIDTH else 2)
 
 
 class NarrationBar(CanvasWidget):
     """The two-line widget above the views that describes what is happening at the cursor.
 
-    An outcome is never cut short, so the widget can grow for it.
+    The description of a run's outcome is never truncated. The widget grows to fit it if necessary.
 
     Attributes:
         revealed: The layers that the narration can mention.
@@ -92,7 +92,8 @@ class NarrationBar(CanvasWidget):
     def sentences(self) -> list[str]:
         """All sentences of the narration, even if they don't fit.
 
-        If `self.notice` is set, it replaces everything after the first sentence, or follows an outcome.
+        If `self.notice` is set, it replaces everything after the first sentence. If the narration describes an outcome,
+        the notice is appended instead.
         """
         sentences = [self.headline] if self.headline else self._narrate()
         if self.notice:
@@ -111,7 +112,10 @@ class NarrationBar(CanvasWidget):
         return step is not None and step.kind is StepKind.OUTCOME
 
     def fit_outcome(self, width: int) -> None:
-        """Grow by as many lines as an outcome needs on a screen of this width, or return to the usual height."""
+        """Resize the widget to fit the outcome text at this screen width.
+
+        If there is none, restore the normal height.
+        """
         line_count = len(self._wrap_outcome(_get_room(width))) if self._shows_outcome else 0
         if line_count != self._outcome_line_count:
             self._outcome_line_count = line_count

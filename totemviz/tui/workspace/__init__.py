@@ -1,1 +1,1 @@
-"""The `state` that all features work on, the `playback` that advances it, and the `notices` about where it stops."""
+"""The shared `state` of the UI, the `playback` that moves the cursor, and the `notices` shown when playback stops."""

@@ -65,7 +65,7 @@ def describe_event_limit(workspace: WorkspaceApi, event_count: int) -> str:
 
 
 def describe_partial_capture(state: ClusterState) -> str:
-    """Return a notice that lists the nodes with captured token visits if a full lap omits any node, or ""."""
+    """If a capture shows token visits at only some nodes, return a notice that lists them. Otherwise, return ""."""
     seen = [nodeid for nodeid, node in state.nodes.items() if node.last_token_ns >= 0]
     has_made_lap = sum(state.multicasts.hops.values()) > len(seen)
     if not (state.is_recorded and has_made_lap and len(seen) < len(state.nodes)):

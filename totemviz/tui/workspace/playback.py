@@ -43,10 +43,10 @@ MAX_EVENTS_PER_PLAY = 2_000_000
 """Playback and "Go to" pause after this many new events, which take about half a gigabyte of memory."""
 
 MAX_UNPLAYED_WAIT_NS = SECOND
-"""A step that is at most this far away is shown immediately."""
+"""The longest wait for a step, in virtual time, that is skipped instead of animated."""
 
 MAX_UNPLAYED_DELAY_NS = SECOND // 10
-"""The limit while the token is in flight. It is lower, so that the user sees a token delay."""
+"""The longest wait that is skipped while the token is in flight. It is shorter so that token delays are visible."""
 
 
 class Motion(Enum):
@@ -68,10 +68,10 @@ class Motion(Enum):
 
 
 class Playback:
-    """Moves the cursor of a workspace by stepping, playing, or seeking. Nothing else starts or stops a motion.
+    """Moves the cursor of a workspace by stepping, playing, or seeking. Only this class changes `motion`.
 
     Args:
-        workspace: The workspace whose session moves.
+        workspace: The workspace whose cursor is moved.
         now_s: Returns the real time in seconds.
 
     Attributes:
@@ -87,7 +87,7 @@ class Playback:
         self.motion = Motion.PAUSED
         self.is_lagging = False
         self._pacer: Pacer | None = None
-        """The pace of the forward motion, or None if the cursor isn't moving forward."""
+        """The pacer for forward playback, or None if the cursor isn't moving forward."""
         self._frame_timer: Timer | None = None
         self._last_frame_s = 0.0
         self._event_count_at_start = 0
@@ -181,7 +181,7 @@ class Playback:
         self._workspace.show_notice(pause or notices.describe_demo_start(self._workspace), is_optional=not pause)
 
     def _return_to_first_step(self) -> None:
-        """If a fault has just toppled several dominoes at once, go back to the first one."""
+        """If a fault has just caused several cascade steps at the same time, move the cursor to the first one."""
         now_ns = self._workspace.session.cursor_time_ns
         steps = self._workspace.session.cascade.iter_after(Moment(now_ns, -1))
         first = next(filter(self._workspace.stepper.focus.stops_at, steps), None)
@@ -191,7 +191,7 @@ class Playback:
     # Stepping
 
     def step_forward(self, *, is_key_held: bool = False) -> None:
-        """Go to the next step. A long wait plays quickly, and another call skips the rest of it.
+        """Go to the next step. A long wait is fast-forwarded, and a second call skips the rest of the wait.
 
         Further calls are queued. If `is_key_held` is true, they are dropped instead, so that the cursor doesn't keep
         moving after the key is released.
@@ -262,7 +262,10 @@ class Playback:
         self._workspace.refresh()
 
     def hold(self) -> None:
-        """Let the user read the step at the cursor. Forward playback then continues, and any other motion stops."""
+        """Give the user time to read the current step.
+
+        Forward playback resumes afterward, and any other motion stops.
+        """
         if self.motion is Motion.PLAYING:
             self._pacer = self._create_pacer()
             self._pacer.hold(self._workspace.stepper)
@@ -271,7 +274,7 @@ class Playback:
             self.pause()
 
     def follow_picture(self) -> None:
-        """Continue any forward motion with the steps of the picture that the user has just switched to."""
+        """Update forward playback to use the steps of the newly selected picture (the ring or the cards)."""
         if self._pacer is not None:
             self._pacer = self._create_pacer()
 
@@ -364,7 +367,10 @@ class Playback:
         return Pacer(self._workspace.stepper) if run is None else run.create_pacer()
 
     def play_frame(self) -> None:
-        """Move the cursor by the real time since the last frame, unless a dialog is open. A timer calls this method."""
+        """Move the cursor according to the real time since the last frame, unless a dialog is open.
+
+        A timer calls this method.
+        """
         if self.is_moving and self._workspace.screen.is_active:
             self._finish_frame(self._advance())
 

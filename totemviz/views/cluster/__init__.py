@@ -1,4 +1,4 @@
-"""The Cluster view, which shows the nodes on a ring, for the token, or as cards, for writes and faults.
+"""The Cluster view, which shows the nodes on a ring (to follow the token) or as cards (to follow writes and faults).
 
 A picture is made in three steps:
 

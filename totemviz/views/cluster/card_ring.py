@@ -171,14 +171,14 @@ def draw_captions(canvas: Canvas, captions: Sequence[tuple[Label, str]], x: int,
 
 
 class _Loop(NamedTuple):
-    """The line of a ring, counterclockwise from its bottom left corner, with the region that it encloses."""
+    """The outline of a ring, counterclockwise from its bottom left corner, and the region that it encloses."""
 
     path: Sequence[PathCell]
     frame: Region
 
 
 def _trace_ring(scene: ClusterScene, ring: RingScene, layout: CardLayout) -> _Loop:
-    """Return the line of a ring, which passes over the cards of other nodes that lie between its members."""
+    """Return the outline of a ring. It detours above the cards of any non-members that lie between its members."""
     plan = layout.plan
     columns = layout.columns
     y = plan.rows[LayoutRow.RING]

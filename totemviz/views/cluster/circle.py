@@ -91,7 +91,10 @@ def trace_hop(circle: Circle, source: int, target: int) -> Curve:
 
 @lru_cache(maxsize=128)
 def trace_route(circle: Circle, source: int, target: int) -> Curve:
-    """Return a message's path between two places. On a crowded circle, it bends inward, away from the token's path."""
+    """Return a message's path between two node positions.
+
+    If there are many nodes, the path bends inward to stay clear of the token's path.
+    """
     start = circle.locate(source)
     end = circle.locate(target)
     if circle.place_count <= _MAX_PLACES_WITH_STRAIGHT_ROUTES:

@@ -56,7 +56,7 @@ _OTHER_COLUMNS = (
     Column("QDevice", 10, 10, lambda scene, node: node.qdevice if scene.qdevice else NO_LABEL),
     Column("network", 14, 2, lambda _, node: node.link),
 )
-"""The columns for what has no row of its own on a full card."""
+"""The columns for information that doesn't have its own row on a full card."""
 
 
 def draw_node_rows(canvas: Canvas, scene: ClusterScene, selected: int) -> None:
@@ -66,7 +66,8 @@ def draw_node_rows(canvas: Canvas, scene: ClusterScene, selected: int) -> None:
     """
     focus = selected if selected in scene.nodes else _choose_focus(scene)
     card_width = next((width for minimum, width in _CARD_WIDTHS if canvas.width >= minimum), 0)
-    area = Region(2, 0, max(0, canvas.width - 4), max(0, canvas.height - 1))  # The trail gets the last line.
+    # The last line is reserved for the trail of causes.
+    area = Region(2, 0, max(0, canvas.width - 4), max(0, canvas.height - 1))
     card_area = Region(area.right - card_width, 0, card_width, area.height)
     plan = lay_out_single_card(scene, card_area)
     right = card_area.x - 3 if plan else canvas.width
@@ -117,7 +118,7 @@ def _draw_focus_card(
 def _choose_columns(labels: dict[Column, dict[int, Label]], width: int) -> list[Column]:
     """Return the columns that fit in `width` cells.
 
-    The first column has priority. Next are the columns with a problem, or with a change that only some nodes have.
+    The first column has priority. Next are the columns with a problem, or with a change that affects only some nodes.
     """
 
     def rank(column: Column) -> tuple[bool, bool, int]:

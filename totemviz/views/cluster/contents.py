@@ -41,7 +41,7 @@ CARD_ROWS: tuple[CardRow, ...] = (
     high_availability.WATCHDOG,
     high_availability.GUESTS,
 )
-"""The rows below the ring's line. A delivered change moves straight down from corosync to the disk."""
+"""The rows below the ring's line, ordered so that a delivered change moves straight down from corosync to the disk."""
 
 PANELS: tuple[Panel, ...] = (
     kept_copies.COPIES,

@@ -80,7 +80,8 @@ class CorosyncLabels:
             activity = statuses.label_wait_for_peers() or self._label_forming(timer)
             return LayerLabels(self._label_phase(), activity, queue)
         problem = statuses.label(Part.TOKEN) or statuses.label_if_unknown(Part.COROSYNC)
-        if timer and problem.kind == State.TOKEN_LATE:  # The node itself is healthy, and its timer says the same.
+        # The node itself is healthy, and its countdown already shows that the token is late.
+        if timer and problem.kind == State.TOKEN_LATE:
             problem = NO_LABEL
         if problem or timer:
             return LayerLabels(problem, timer, queue)

@@ -39,13 +39,13 @@ def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span], now
         return status._replace(wordings=(*wordings, status.wordings[-1]))
     if not running:
         return NO_LABEL
-    if state.nodes[nodeid].is_powered_off:  # The guests' outage has a step of its own.
+    if state.nodes[nodeid].is_powered_off:  # A separate step reports that the guests are down.
         return create_label("guests", Tone.FAINT, *_list_names(running))
     return create_label("guests", Tone.TEXT, *_list_names(running)).add_prefix("● ")
 
 
 def _list_hosts(state: ClusterState, guest: GuestSnapshot) -> Collection[int]:
-    """Return the nodes on which to show a guest. A guest that has stopped stays until a step reports its outage."""
+    """Return the nodes on which to show a guest. A stopped guest stays visible until a step reports its outage."""
     span = state.spans.get_current(WORLD, Part.GUEST, guest.name)
     return guest.runs_on or (span.status.peers if span and span.state is State.OK else ())
 

@@ -23,9 +23,9 @@ MARKER = "» "
 
 
 class _Place(NamedTuple):
-    """A label of `NodeScene`, or one `line` of a group of labels, and the layer that draws it.
+    """The position of a label: a field of `NodeScene`, or one `line` of such a field, and the layer that draws it.
 
-    `is_standalone` says that no name of the part is drawn next to the label.
+    `is_standalone` is true if the part's name isn't drawn next to the label.
     """
 
     layer: Layer | None
@@ -97,7 +97,7 @@ def _list_nodes(scene: ClusterScene, span: Span) -> Iterable[int]:
     nodeids = [span.node] if span.node else latest.status.peers
     if span.intervention is not None and not nodeids:
         arguments = span.intervention.arguments
-        group = arguments.get("nodes")  # A file of events can have any arguments.
+        group = arguments.get("nodes")  # Events that were loaded from a file can have arguments of any type.
         named = arguments.get("source"), arguments.get("target"), *(group if isinstance(group, list | tuple) else ())
         nodeids = [nodeid for nodeid in scene.nodes if nodeid in named]
     return [nodeid for nodeid in nodeids if nodeid in scene.nodes] or scene.nodes

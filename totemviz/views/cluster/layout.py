@@ -44,7 +44,7 @@ class LayoutRow(IntEnum):  # The members of a plain `Enum` are slow to hash.
     """A line of the Cluster view that isn't one of the `CARD_ROWS` or `PANELS`, in top-down order.
 
     The members from `TITLE` to `RING` are inside the cards, and the card rows follow them. The panels precede `TRAIL`,
-    which also has the guarantees.
+    which also shows the guarantees.
     """
 
     QDEVICE = auto()
@@ -150,7 +150,7 @@ def _list_panels(scene: ClusterScene) -> Iterator[_Candidate]:
 
 
 def _list_all_rows(scene: ClusterScene) -> Iterator[_Candidate]:
-    # The trail gives way if a lesson is only about messages, or about a single write.
+    # The trail of causes has a low priority if a lesson is only about messages or about a single write.
     yield _Candidate(LayoutRow.TRAIL, 1 if scene.layers & _TRAIL_LAYERS else 4)
     yield from _list_card_rows(scene)
     yield _Candidate(LayoutRow.STEMS, 4)
@@ -191,7 +191,7 @@ def _stack(selected: dict[_Part, int], y: int) -> dict[_Part, range]:
 
 
 def _omit_storage(selected: dict[_Part, int]) -> dict[_Part, int]:
-    """Give the lines of config.db to the watchdog's bar and to pmxcfs, so that the card keeps its size."""
+    """Reassign the lines of the config.db rows to the watchdog's bar and to pmxcfs, so that the card keeps its size."""
     heights = Counter(selected)
     spare = heights.pop(storage.CACHE, 0) + heights.pop(storage.LINE, 0) + heights.pop(storage.DISK, 0)
     bar = min(spare, 2 - heights[high_availability.WATCHDOG])

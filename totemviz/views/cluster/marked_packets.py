@@ -14,7 +14,7 @@ from totemviz.views.drawing.palette import Blend, Paint, Tone
 from totemviz.views.drawing.text import choose_fitting_wording
 
 LANE_SPACING = 3
-"""The columns between the ends of two lanes above the same card."""
+"""The number of columns between the ends of two lanes above the same card."""
 
 
 def draw_marked_packets(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:

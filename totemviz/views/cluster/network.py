@@ -79,7 +79,7 @@ def _draw_copies(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
 
 
 def _draw_copy(canvas: Canvas, scene: ClusterScene, packet: PacketScene, target: int, slot: Region) -> None:
-    """Draw a copy with the names of its sender and its recipient, so that it doesn't seem to be relayed."""
+    """Draw one copy of a multicast. Its label names the sender and the recipient, so that it doesn't look relayed."""
     order = list(scene.nodes)
     goes_right = order.index(packet.source) < order.index(target)
     sender = scene.nodes[packet.source].short_name

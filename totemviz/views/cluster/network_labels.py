@@ -114,7 +114,8 @@ def _list_latest_join(state: ClusterState, now_ns: int) -> Iterator[PacketScene]
 def find_splits(problems: Sequence[Span], node_order: Sequence[int]) -> tuple[tuple[int, int], ...]:
     """Return the pairs of adjacent nodes in `node_order` that a network partition separates."""
     isolated = [span for span in problems if span.state is State.ISOLATED]
-    if len(isolated) == 1:  # A line to one neighbor would look like a single cut link, so the node has a label.
+    # A divider next to an isolated node would look like a single cut link, so the node gets a label instead.
+    if len(isolated) == 1:
         return ()
     cuts = [*isolated, *(span for span in problems if span.state is State.CUT)]
     pairs = {frozenset((span.node, peer)) for span in cuts for peer in span.status.peers}

@@ -20,7 +20,7 @@ FULL_CARD_WIDTH = 35
 """From this width on, a card has room for the long wordings and for the names of all stages."""
 
 BRANCH_INDENT = 2
-"""The columns at the left of config.db, in which the line between pmxcfs and its clients passes it."""
+"""The indentation of the config.db rows, in columns. It leaves room for the line from pmxcfs to its clients."""
 
 
 class Space(NamedTuple):
@@ -53,14 +53,14 @@ class Column(NamedTuple):
 
 @dataclass(frozen=True, eq=False)
 class CardRow:
-    """A horizontal section that all cards have at the same height, such as the watchdog.
+    """A horizontal section of a card, such as the watchdog. It has the same vertical position on all cards.
 
     Attributes:
-        layers: The row is shown if all of these layers are.
-        spaces: The lines that the row wants. The first request is the minimum, and each further one adds lines.
+        layers: The layers that must all be visible for the row to be shown.
+        spaces: The row's height requirements. The first entry is the minimum, and each further entry adds lines.
         draw: Draws the row on one card, in the lines from `card.y` to `card.y + card.height`.
         column: The row's compact form, or None if it has none.
-        unless: A layer whose row includes this row, or None.
+        unless: A layer that hides this row because another row then shows the same content, or None.
     """
 
     layers: set[Layer]
@@ -75,9 +75,9 @@ class Panel:
     """A drawing below the cards that spans their full width, such as the order log.
 
     Attributes:
-        layers: The panel has its place if one of these layers is shown, even while it has nothing to draw.
-        measure: Returns the lines that the panel wants for a number of nodes.
-        draw: Draws the panel in the region that it was granted.
+        layers: If any of these layers is visible, space is reserved for the panel, even while it is empty.
+        measure: Returns the panel's height requirements for a given number of nodes.
+        draw: Draws the panel in its allocated region.
     """
 
     layers: set[Layer]
@@ -86,7 +86,7 @@ class Panel:
 
 
 def draw_timeout_bar(canvas: Canvas, timeout: Label, line: Region) -> None:
-    """Draw a bar in `line` that drains as a node's timeout approaches. `NO_LABEL` has no bar."""
+    """Draw a bar in `line` that shrinks as a node's timeout approaches. If `timeout` is `NO_LABEL`, draw nothing."""
     if timeout.share is None:
         return
     length = round(line.width * (1 - timeout.share))
@@ -107,7 +107,7 @@ class Card:
         x: The first column inside the border.
         width: The number of columns inside the border.
         y: The first line of the row that is being drawn.
-        height: The number of lines that this row was granted.
+        height: The number of lines allocated to this row.
         rows: The lines of each row that the card shows.
         has_neighbors: Whether the cards of all nodes are side by side, so that a row can compare them.
         has_highlight: Whether a row has drawn the highlight of the current step.
@@ -193,8 +193,9 @@ class Card:
             self.canvas.explain(x, y, width, term)
 
     def put_rail(self) -> None:
-        """Draw the line between pmxcfs and its client in all lines of the row. It lights up while it is in use."""
-        has_fuse_row = any(Layer.FUSE in row.layers for row in self.rows)  # Its label explains the line.
+        """Draw the current row's part of the vertical line from pmxcfs to its client, highlighted if it is in use."""
+        # Highlight the line only if the FUSE row is there to explain why.
+        has_fuse_row = any(Layer.FUSE in row.layers for row in self.rows)
         fuse = self.node.fuse if has_fuse_row else NO_LABEL
         stroke, tone = ("┃", fuse.tone) if fuse else ("│", Tone.LINE)
         has_client = Layer.CLIENT in self.scene.layers and (self.node.client.state or self.scene.is_lesson)
@@ -203,7 +204,10 @@ class Card:
                 self.canvas.put(self.x + 1, y, stroke, tone)
 
     def put_connector(self, label: Label, term: str) -> int:
-        """Draw a label between two layers, and return the column after it. `term` is the entry for the tooltip."""
+        """Draw a label between two layers, and return the column after it.
+
+        `term` names the tooltip's glossary entry.
+        """
         text = label.fit(self.width - 2)
         self.has_highlight |= label.is_highlight
         self.canvas.explain(self.x + 1, self.y, len(text), term)

@@ -34,7 +34,7 @@ class RoundRingLayout(NamedTuple):
 
     Attributes:
         area: The region for the ring and its labels.
-        boxes: The region of the node at each place of the circle.
+        boxes: The region of the node at each position on the circle.
         panel: The region of the stage panel, which is empty if there is none.
     """
 

@@ -73,7 +73,7 @@ def _choose_background(node: NodeScene) -> Paint:
 
 
 def _draw_title(canvas: Canvas, scene: ClusterScene, node: NodeScene, box: Region, is_selected: bool) -> Region:
-    """Draw a node's name and its phase of a membership change. Return the space that is left for a bar."""
+    """Draw a node's name and, during a membership change, its phase. Return the space left for the timeout bar."""
     title = find_title(scene, box)
     phase = node.corosync.state
     is_acting = node.has_turn or (node.is_forming and phase.solid)

@@ -101,7 +101,10 @@ class LayerLabels(NamedTuple):
 
 
 class PlaceLabels(NamedTuple):
-    """The watched line in pmxcfs, in the page cache, and on the disk. A place that is unknown has `NO_LABEL`."""
+    """The watched line's value in pmxcfs, in the page cache, and on the disk.
+
+    A value that isn't shown is `NO_LABEL`.
+    """
 
     memory: Label = NO_LABEL
     cache: Label = NO_LABEL
@@ -119,13 +122,14 @@ class NodeScene:
         problem: One label for all of the node's problems, for pictures without cards.
         feed: The connection from the watchdog to the HA lock. `fuse` and `cpg` connect pmxcfs to its clients and to
             corosync.
-        pmxcfs: Its status, the temporary file that it has, and what it waits for.
-        disk: Its status, its type, and the words on the fsync line.
-        corosync: Its status, what it is doing, and its send queue.
+        pmxcfs: The status of pmxcfs, its temporary file, and what it is waiting for.
+        disk: The disk's status, its type, and the label on the fsync line.
+        corosync: The status of corosync, what it is doing, and its send queue.
         timeout: The running token timeout or consensus timeout, which is faint while the ring is healthy.
-        gap: The messages that the node is missing, and those that wait for them.
+        gap: The messages that the node is missing, and the messages that are held back as a result.
         stop: The current stage of the token visit or of the membership change, from 1. It is 0 if there is none.
-        values: The watched line in each place. `value_notice` says whether it differs or was lost.
+        values: The watched line's value in each storage location. `value_notice` shows whether the value differs
+            between nodes or was lost.
         version: The node's version of /etc/pve, and its role in a resync.
         link: A problem with the packets that this node sends or receives.
         qdevice: The node's connection to the QDevice.
@@ -271,7 +275,7 @@ class RingScene:
         might_have_more_nodes: Whether the token might visit unknown nodes between those that are drawn.
         token: The ring's token, or None if it has none or its position is unknown.
         token_fields: The visible fields of that token, such as its seq.
-        captions: What is written on the ring, with the most important label first.
+        captions: The labels on the ring, starting with the most important one.
     """
 
     nodeids: tuple[int, ...]
@@ -303,11 +307,11 @@ class ClusterScene:
         splits: The pairs of neighboring nodes between which the network is cut in two.
         qdevice: The state of the QDevice, or `NO_LABEL` if none is shown.
         write: The write whose progress is shown, or None.
-        watched: The line that the cards show, or None.
+        watched: The line of a file in /etc/pve whose value the cards show, or None.
         guarantees: The verdict on each guarantee.
         shows_storage: Whether the cards draw config.db. It is left out during an unrelated fault.
         trail: The causes that have led to the current step.
-        sender_tones: The shade of blue for the data that each node has written, by node ID.
+        sender_tones: The color of the data that each node has written, by node ID.
         marked_packets: In a puzzle, the packets that are drawn in place of the network. Otherwise None.
     """
 

@@ -63,7 +63,10 @@ _INVITATION = create_label("invitation", Tone.DATA, "click a node")
 _HA_PARTS = frozenset({Part.WATCHDOG, Part.LOCK, Part.HA})
 _STORAGE_PARTS = frozenset({Part.DISK, Part.FSYNC, Part.PMXCFS})
 _MESSAGE_STEPS = (StepKind.WRITE, StepKind.VISIT, StepKind.ARRIVAL, StepKind.SYNC)
-"""The steps that follow a message. The chain of waits from the watchdog to pmxcfs would distract from them."""
+"""The kinds of steps that track a message.
+
+During these steps, the labels for the HA lock and HA's waits would be distracting, so they are hidden.
+"""
 _WRITE_PATH = (*PMXCFS_PARTS, Part.QUORUM, Part.COROSYNC, Part.TOKEN)
 """The parts that a write to /etc/pve can wait for. Renewing the HA lock is such a write."""
 
@@ -73,7 +76,7 @@ def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, p
 
     Args:
         context: The session and the playback state.
-        layers: The parts to show. With `ALL_LAYERS`, these are the parts of the picture that suits the run.
+        layers: The parts to show. With `ALL_LAYERS`, the layers of the session's default picture are used.
         phase: The wall-clock time in seconds, which moves the token during fast playback.
     """
     if layers == ALL_LAYERS:
@@ -83,7 +86,10 @@ def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, p
 
 
 def _find_absent_layers(session: Session) -> set[Layer]:
-    """Return the layers that the cluster isn't known to have. For HA, all of a recording counts, so no node moves."""
+    """Return the layers for components that the cluster isn't known to have.
+
+    The entire recording is searched for HA activity, so that the layout doesn't change during playback.
+    """
     state = session.cursor.state
     absent: set[Layer] = set()
     cascade = session.cascade
@@ -128,7 +134,8 @@ class _SceneBuilder:
         troubled = {span.status.part for span in self._problems}
         self._has_ha_trouble = not troubled.isdisjoint(_HA_PARTS)
         self._shows_ha_chain = context.step is None or context.step.kind not in _MESSAGE_STEPS
-        # Without a write, the values don't explain a fault. Only a fault of a disk or of pmxcfs needs their places.
+        # If nothing was written, file values don't help to explain a fault. The storage rows are then shown only for
+        # faults that involve a disk or pmxcfs.
         self._is_about_fault = bool(troubled) and state.files.watched is None and not self._is_lesson
         self._shows_storage = not self._is_about_fault or any(map(self._concerns_storage, self._problems))
         displayed_line = self._watched if Layer.FILE in layers and self._shows_storage else None
@@ -261,7 +268,7 @@ class _SceneBuilder:
     def _label_fuse(self, write: WriteLabels, statuses: StatusLabels) -> Label:
         """Return the label for the FUSE row, which shows the client's call or the reason that a write waits."""
         ha_parts = [Part.LOCK, Part.WATCHDOG] if self._shows_ha_chain and Layer.LOCK in self._layers else []
-        # These labels name who is waiting, because the disk is directly above them.
+        # These labels name the waiting component. Otherwise, they would seem to refer to the disk directly above them.
         labels = (
             write.label_fuse() if Layer.CLIENT in self._layers else NO_LABEL,
             statuses.label_wait("▲", [Part.CLIENT], _WRITE_PATH, "write"),
@@ -363,7 +370,10 @@ def _label_disk_as_cause(statuses: StatusLabels) -> Label:
 
 
 def _choose_guarantees(state: ClusterState) -> dict[Guarantee, Verdict]:
-    """Return the verdicts to show. An earlier loss is omitted, because it would seem to be about the latest write."""
+    """Return the verdicts to show.
+
+    An earlier lost write is omitted, because it could be mistaken for the latest one.
+    """
     verdicts = dict(check_guarantees(state))
     if state.files.lost_writes and find_displayed_loss(state) is None:
         del verdicts[Guarantee.NOTHING_LOST]

@@ -141,7 +141,7 @@ def _label_gather(state: ClusterState, node: NodeSnapshot) -> Iterator[Label]:
     yield from _label_nodes(state, "failed", Tone.PROBLEM, f"{{}} {counts} as failed", node.failed)
     if len(node.ring_members) > 1:
         yield from _label_nodes(state, "agreed", Tone.TEXT, "{} agree", node.ring_members)
-    elif node.state == GATHER and state.is_simulated:  # A recording might lack the answers.
+    elif node.state == GATHER and state.is_simulated:  # A recording might not include the other nodes' replies.
         name = get_short_label(state, node.info.nodeid)
         yield from _label_nodes(state, "unanswered", Tone.TEXT, f"{name} waits for {{}}", node.unanswered)
         peers = node.answered - {node.info.nodeid}

@@ -57,7 +57,10 @@ class _Contents(NamedTuple):
 
 
 def draw_stage_panel(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
-    """Draw the panel for the scene's `active_ring` in a region that has one of the `ring_layout.PANEL_HEIGHTS`."""
+    """Draw the panel for the scene's `active_ring`.
+
+    The height of `region` must be one of `round_ring_layout.PANEL_HEIGHTS`.
+    """
     assert scene.active_ring is not None
     contents = _describe(scene, scene.active_ring)
     canvas.fill(region, Tone.BOX)

@@ -87,7 +87,7 @@ class StatusLabels:
         return label_span(self._state, span, self._now_ns)._replace(solid=False)
 
     def find_wait_for_disk(self) -> Span | None:
-        """Return the span of the daemon that is itself blocked in a call to the disk, or None."""
+        """Return the span of a daemon that is blocked directly on disk I/O, or None."""
         blocked = (
             span for span in self._problems.values() if span.state in (State.PMXCFS_BLOCKED, State.COROSYNC_BLOCKED)
         )

@@ -1,4 +1,7 @@
-"""The labels for the watched line on each node: its value in each place, and whether it differs or was lost."""
+"""The labels for the watched line, which is the line of a file in /etc/pve that the Cluster view tracks.
+
+They show the line's value in each storage location, and whether the value differs between nodes or was lost.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +76,7 @@ class ValueLabels:
         self._lost = find_displayed_loss(state)
 
     def label_places(self, nodeid: int) -> PlaceLabels:
-        """Return the value in each place of a node."""
+        """Return the labels for a node's value in pmxcfs, in the page cache, and on the disk."""
         if self._watched is None:
             return PlaceLabels()
         memory, cache, disk = map(self._label_value, self._places[nodeid])
@@ -87,7 +90,7 @@ class ValueLabels:
         return PlaceLabels(memory, cache or _UNKNOWN, disk)
 
     def is_unflushed(self, nodeid: int) -> bool:
-        """Return whether a node's page cache has a value that its disk lacks."""
+        """Return whether a node's page cache holds a value that hasn't been flushed to disk."""
         return nodeid in self._places and self._places[nodeid].is_unflushed
 
     def _label_value(self, value: WatchedValue) -> Label:
@@ -101,10 +104,11 @@ class ValueLabels:
         label = create_label(
             "new_value", self._tones.get(value.writer, Tone.DATA), *_list_shortened_lines(text), solid=True
         )
-        return label if self._state.is_simulated else label.add_prefix("≈ ")  # Only the message was seen.
+        # In a recording, the value is inferred from a message.
+        return label if self._state.is_simulated else label.add_prefix("≈ ")
 
     def label_notice(self, nodeid: int) -> Label:
-        """Return a label if the value in a node's pmxcfs differs or was lost, or `NO_LABEL` otherwise."""
+        """Return a label if the value in a node's pmxcfs differs from other nodes or was lost, or else `NO_LABEL`."""
         if self._watched is None or self._places[nodeid].memory.presence is Presence.UNKNOWN:
             return NO_LABEL
         return self._label_difference(nodeid) or self._label_loss(nodeid)

@@ -30,7 +30,7 @@ _SQLITE_CALLS = {
     (True, True): ("fsync",),
     (True, False): ("checkpoint fsync", "checkpoint", "fsync"),
 }
-"""The names of the call that SQLite is in, by (whether it is an fsync, whether it is for the write-ahead log)."""
+"""The wordings for SQLite's current I/O call, keyed by (is an fsync, targets the write-ahead log)."""
 
 
 def label_disk_type(node: NodeSnapshot) -> Label:
@@ -143,7 +143,7 @@ class WriteLabels:
         return NO_LABEL
 
     def label_temporary_file(self) -> Label:
-        """Return the content of the temporary file of a save, until it is renamed."""
+        """Return a label with the content of a save's temporary file, or `NO_LABEL` once the file has been renamed."""
         write = self._write
         if write is None or write.failed or self._watched is None or not self._watched.matches(write.path):
             return NO_LABEL
@@ -156,7 +156,10 @@ class WriteLabels:
         return create_label("temporary", Tone.DATA, *wordings, "temp file", solid=self._stage is WriteStage.APPLIED)
 
     def label_fsync_line(self, statuses: StatusLabels, *, is_unflushed: bool) -> Label:
-        """Return the call that crosses the line between the page cache and the disk, or that none has yet."""
+        """Return the label for the line between the page cache and the disk.
+
+        It names the current or just completed I/O call, or shows that cached data hasn't been flushed yet.
+        """
         node = self._node
         is_syncing = node.fsync_since_ns >= 0
         calls = _SQLITE_CALLS[is_syncing, node.last_wrote_wal]
@@ -173,7 +176,7 @@ class WriteLabels:
         return create_label("cached", Tone.DIM, "no fsync yet", "no fsync") if is_unflushed else NO_LABEL
 
     def label_cpg(self) -> Label:
-        """Return what is passing between pmxcfs and corosync, or is waiting for pmxcfs."""
+        """Return a label for the change that is passing between pmxcfs and corosync, or for pmxcfs's backlog."""
         write = self._write
         if write is None or not write.changes or self._node.is_powered_off:
             return self._label_backlog("")
@@ -190,7 +193,10 @@ class WriteLabels:
         return NO_LABEL
 
     def _label_backlog(self, content: str) -> Label:
-        """Return the messages that wait for a pmxcfs that doesn't respond. `content` names the user's change."""
+        """Return a label for the messages that are queued for a stalled pmxcfs, or `NO_LABEL`.
+
+        `content` describes the user's change if it is among these messages, and is "" otherwise.
+        """
         count = self._state.files.count_backlog(self._nodeid)
         if not count or not find_stall(self._state.spans, self._nodeid, Part.PMXCFS):
             return NO_LABEL

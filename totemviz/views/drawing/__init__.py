@@ -1,1 +1,1 @@
-"""The tools that all views draw with: a canvas, geometry, colors, and text that fits its space."""
+"""The drawing tools that all views share: a canvas, geometry, colors, and text fitting."""

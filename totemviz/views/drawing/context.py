@@ -29,7 +29,7 @@ class RenderContext(msgspec.Struct, frozen=True):
         hides_cause: Whether a lesson asks the user to diagnose an outage. If so, only logs and status output can be
             shown.
         in_lesson: Whether a lesson is guiding the user, which hides branches and takes over Enter.
-        invites_click: Whether the Cluster view says that the nodes can be clicked.
+        invites_click: Whether the Cluster view shows a hint that the nodes can be clicked.
         event_filter: The predicate for the user's event filter, or None.
         picked_event_id: The event that the user explicitly jumped to, or -1.
         only_stage_changed: Whether the previous frame showed another stage of the same token visit. A visit takes no

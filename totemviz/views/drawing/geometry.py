@@ -71,7 +71,7 @@ class Region(NamedTuple):
         return self.x <= x < self.right and self.y <= y < self.bottom
 
     def overlaps(self, other: Region) -> bool:
-        """Return whether two regions that aren't empty have a cell in common."""
+        """Return whether two non-empty regions have a cell in common."""
         shares_columns = self.x < other.right and other.x < self.right
         return shares_columns and self.y < other.bottom and other.y < self.bottom
 
@@ -106,6 +106,6 @@ class Region(NamedTuple):
         return Region(self.x - left, self.y - top, width, height)
 
     def shrink(self, margin: Margin) -> Region:
-        """Return what is left of the region inside a margin."""
+        """Return the region with a margin removed from its edges."""
         top, right, bottom, left = margin
         return self.grow((-top, -right, -bottom, -left))

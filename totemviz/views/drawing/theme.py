@@ -27,7 +27,7 @@ class ColorDepth(StrEnum):
 
 
 class Theme(NamedTuple):
-    """A built-in theme. Its `colors` have the form `#rrggbb`, and the names that they have in `theme.toml`."""
+    """A built-in theme. `colors` maps the color names in `theme.toml` to values of the form `#rrggbb`."""
 
     name: str
     is_light: bool

@@ -65,7 +65,7 @@ def _is_one_ring(tokens: list[Row]) -> bool:
 
 
 def _summarize(rows: list[Row]) -> Iterator[Row]:
-    """Yield a line for each kind of packet among hidden rows."""
+    """Yield a summary row for each kind of packet in the folded rows."""
     # A brief wait that ends within the fold must not seem to last for all of its laps.
     lifelines = {
         nodeid: line._replace(
@@ -79,7 +79,10 @@ def _summarize(rows: list[Row]) -> Iterator[Row]:
 
 
 def _describe_packets(rows: list[Row]) -> list[str]:
-    """Describe each kind of packet among hidden rows. Messages precede the tokens that count them."""
+    """Return a description of each kind of packet in the folded rows.
+
+    Messages are listed before tokens, unless the messages were sent after the last token hop.
+    """
     texts = []
     if seqs := [row.seq for row in rows if row.kind is RowKind.MESSAGE]:
         texts.append(_describe_messages(seqs))

@@ -1,1 +1,1 @@
-"""The contents of the source panel: the function that decides a step, and the values of that step."""
+"""The contents of the source panel: the function responsible for a step, and the values that it used."""

@@ -1,4 +1,4 @@
-"""Looks up the function that decides the current step, and the event that has its values."""
+"""Looks up the function responsible for the current step, and the event that provides the values to display."""
 
 from __future__ import annotations
 
@@ -51,14 +51,14 @@ _EVENTS_BEHIND_PACKETS: dict[str, type] = {"memb_join": totem.StateEntered, "orf
 
 
 class Decision(NamedTuple):
-    """The function that decides a step, or None if there is no such function, and the values of the step."""
+    """The function responsible for a step, or None if there is no such function, and the values to display."""
 
     function: Function | None = None
     values: tuple[Value, ...] = ()
 
 
 def create_listing(context: RenderContext) -> Listing | None:
-    """Return the code and the values for the cursor's position, or None if no function decides what happens there."""
+    """Return the code and the values for the cursor's position, or None if there is no function to show."""
     function, values = find_decision(context)
     if function is None:
         return None
@@ -69,7 +69,7 @@ def create_listing(context: RenderContext) -> Listing | None:
 
 
 def find_decision(context: RenderContext) -> Decision:
-    """Return what decides the current step or, between two steps, the event at the cursor."""
+    """Return the function and the values for the current step. Between steps, use the event at the cursor."""
     state = context.state
     step = context.step
     event = state.last_event
@@ -84,7 +84,8 @@ def find_decision(context: RenderContext) -> Decision:
         return Decision(functions.BY_RESYNC_STAGE[stage], list_resync_values(state, event))
     if kind in functions.BY_STEP_KIND:
         return Decision(functions.BY_STEP_KIND[kind], list_event_values(state, event))
-    if isinstance(event.body, ev.DatagramSent):  # A step waits until the packet is visible.
+    # The step ends when the packet is sent, so look for the earlier event that caused the packet.
+    if isinstance(event.body, ev.DatagramSent):
         event = _find_origin(context, event, _EVENTS_BEHIND_PACKETS.get(event.body.kind))
     return Decision(_choose_function(context, event), list_event_values(state, event))
 
@@ -108,7 +109,7 @@ def _explain_span(context: RenderContext, span: Span, kind: StepKind) -> Decisio
 
 
 def _find_timeout(context: RenderContext, span: Span) -> Event | None:
-    """Return the timeout that has just led to a span, or None if there was none, as after a clean shutdown."""
+    """Return the timeout event that just caused a span, or None if there is none, as after a clean shutdown."""
     since_ns = span.start_ns - _MAX_FORMATION_NS
     for event in takewhile(lambda other: other.time_ns >= since_ns, context.timeline.iter_before(span.id)):
         match event.body:
@@ -122,7 +123,7 @@ def _find_origin(context: RenderContext, event: Event, body_type: type | None) -
     """Return the latest event of a type that precedes `event` in the same instant, or else `event` itself."""
     instant = takewhile(lambda other: other.time_ns == event.time_ns, context.timeline.iter_before(event.id))
     matches = [other for other in instant if type(other.body) is body_type]
-    # Another node counts only if the event's own node has no match, as when that node is removed.
+    # Prefer a match on the event's own node. There might be none, for example if that node is being removed.
     return max(matches, key=lambda other: other.node == event.node, default=event)
 
 

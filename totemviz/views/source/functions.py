@@ -1,7 +1,8 @@
-"""The tables of the functions that decide steps.
+"""Tables that map each step to the function responsible for it.
 
-A step that isn't listed has no rule behind it, as with the user's action or a lost packet, or can have several. Each
-function must fit the source panel. The functions are only displayed and never called, so private ones are listed too.
+A step isn't listed if no protocol rule causes it, as with a user action or a lost packet, or if several rules could
+cause it. Each function must fit in the source panel. The functions are only displayed and never called, so private
+functions are listed too.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ Function: TypeAlias = Callable[..., object]
 
 
 class Case(Enum):
-    """A situation that the type of an event doesn't identify by itself."""
+    """A situation that can't be identified from the event type alone."""
 
     WHOLE_VISIT = auto()
     REQUEST = auto()
@@ -141,7 +142,7 @@ BY_SIMULATED_STATE: dict[State, Function] = {
     State.LOCK_EXPIRED: LockTimers.check_expired,
     State.FENCED: WatchdogDevice._check_timeout,
 }
-"""Adds the states whose exact cause only a simulation knows. In a recording, the function would be a guess."""
+"""`BY_STATE`, extended with the states whose exact cause is known only in a simulation."""
 
 BY_ENDED_STATE: dict[State, Function] = {
     State.REMOVED: recovery._switch_membership,

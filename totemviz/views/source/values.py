@@ -1,4 +1,4 @@
-"""The values below the code, which are named as in the code where possible.
+"""The values that the source panel shows below the code. Where possible, they use the code's variable names.
 
 A value that a recording doesn't show is left out.
 """
@@ -52,7 +52,7 @@ def list_resync_values(state: ClusterState, event: Event) -> tuple[Value, ...]:
 
 
 def get_incoming_token(state: ClusterState, passed: totem.TokenPassed) -> totem.TokenReceived | totem.TokenPassed:
-    """Return the token with which the visit that `passed` ends began, or `passed` if its arrival wasn't captured."""
+    """Return the `TokenReceived` event of the visit that ended with `passed`, or `passed` if none was captured."""
     visit = state.visit
     return visit.received if visit and visit.received and visit.passed == passed else passed
 
@@ -102,7 +102,7 @@ def _read_pass(state: ClusterState, event: Event, passed: totem.TokenPassed) -> 
 
 
 def _read_phase(state: ClusterState, event: Event, entered: totem.StateEntered) -> _Fields:
-    if not entered.proc:  # A log doesn't have the lists.
+    if not entered.proc:  # Logs don't include the lists of known and failed nodes.
         return {}
     if entered.state != GATHER:
         return {"ring_id": entered.ring_id, "candidates": _format_nodes(state, {*entered.proc} - {*entered.failed})}
@@ -152,7 +152,7 @@ _FIELD_NAMES: dict[type, dict[str, str]] = {
     ev.WriteFinished: {"result": "result"},
     ev.WatchdogExpired: {"silent_s": "silent_s"},
 }
-"""For events whose fields are shown unchanged, the event's field for each name in the code."""
+"""Maps variable names in the code to event fields, for the event types whose fields are shown unchanged."""
 
 _CONSTANTS: dict[type, _Fields] = {
     pmxcfs.LockExpired: {"LOCK_TIMEOUT_S": LOCK_TIMEOUT_S},

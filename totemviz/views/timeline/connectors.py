@@ -1,4 +1,4 @@
-"""The drawing of the lines that lead from each tile to its time, and down to its lane."""
+"""Draws the lines that connect each tile to its time on the axis and to its lane."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from totemviz.views.timeline.run_canvas import RunCanvas, tint
 
 
 class Connector(NamedTuple):
-    """A line that leads from the tile of an incident's step down to its time on the axis. See `draw_connectors`.
+    """A line from a tile down to its time on the axis. See `draw_connectors`.
 
     Attributes:
         tile_x: The canvas column at which the line leaves the bottom of the tile.
-        time_x: The canvas column of the step's time, down which the line continues.
-        badge_y: The canvas row in which the step's number is drawn, where the line ends.
+        time_x: The canvas column of the tile's time, where the line continues downward.
+        badge_y: The canvas row in which the tile's number is drawn, where the line ends.
         tone: The color of the line.
     """
 
@@ -42,9 +42,9 @@ _SIDES = {(0, 1): (_Side.DOWN, _Side.UP), (1, 0): (_Side.RIGHT, _Side.LEFT), (-1
 
 
 def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[Connector]) -> None:
-    """Draw the lines that connect the tile of each step of an incident to the step's number in the rows below.
+    """Draw the lines that connect each tile to its number in the lanes below.
 
-    A line that would run into the line to another time is left out, because neither could be followed.
+    A line is omitted if it would overlap a line that leads to a different time, because both would be ambiguous.
 
     Args:
         surface: The drawing area of the run.

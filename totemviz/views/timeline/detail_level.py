@@ -10,15 +10,15 @@ class DetailLevel(NamedTuple):
     """How much of each run the Timeline view draws. The defaults give the smallest picture.
 
     Attributes:
-        tile_height: The rows of a tile, which is 2 or 3.
-        arc_height: The rows for the arrows that pass over a tile, which is 0 or 1.
-        connector_height: The rows for the lines from the tiles to the lanes.
+        tile_height: The height of a tile in rows, which is 2 or 3.
+        arc_height: The number of rows for the arrows that pass over a tile, which is 0 or 1.
+        connector_height: The number of rows for the lines from the tiles to the lanes.
         lane_count: The maximum number of lanes.
-        token_height: The rows of the token plot.
+        token_height: The height of the token plot.
         plot_count: The maximum number of other plots.
-        plot_height: The rows of each other plot.
-        section_gap: The empty rows above the tiles, and between nodes and plots.
-        lane_gap: The empty rows between the lanes of one node.
+        plot_height: The height of each of the other plots.
+        section_gap: The number of empty rows above the tiles, and between nodes and plots.
+        lane_gap: The number of empty rows between the lanes of one node.
     """
 
     tile_height: int = 2

@@ -72,7 +72,7 @@ def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
 
 
 def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
-    """Name the states of a lane where there is room. Labels avoid other text, so draw the tiles' numbers first."""
+    """Label the states of a lane where there is room. Labels avoid other text, so draw the tiles' numbers first."""
     unnamed = []
     named: set[State] = set()
     for segment in lane.problems:
@@ -91,7 +91,7 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
     for segment in lane.segments:
         if segment.span.state is State.OK:
             healthy_color = surface.shade(Tone.SUCCESS, 0.8, segment.columns.start)
-            # A pointer ends with a piece of the line, which has to stay between the two labels.
+            # A label that points to a bar ends with a line segment, which must remain to separate the two labels.
             start = max((end for end in pointer_ends if end in segment.columns), default=segment.columns.start)
             rest = segment._replace(columns=range(start, segment.columns.stop))
             _label_inside(surface, y, rest, _list_labels(surface, lane, segment.span), healthy_color)
@@ -123,7 +123,7 @@ def _label_inside(surface: RunCanvas, y: int, segment: Segment, labels: list[str
 
 
 def _label_from_right(surface: RunCanvas, y: int, lane: Lane, segment: Segment) -> range:
-    """Draw a label that points to a short bar, and return its columns, which are none if the next bar is too close."""
+    """Draw a label that points to a short bar, and return its columns. The range is empty if there is no room."""
     start = segment.columns.stop
     following = (other.columns.start for other in lane.problems if other.columns.start >= start)
     rooms = surface.list_rooms(y, range(start, min(following, default=surface.axis.width)))

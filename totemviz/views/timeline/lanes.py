@@ -22,7 +22,7 @@ _CALM_PARTS = (Part.COROSYNC, Part.QUORUM)
 """The lanes of a run without problems."""
 
 _ECHOES = (Part.TOKEN, Part.KNET, Part.HA)
-"""The parts that react to a problem on any node. Without a tile, their lanes would only repeat that problem."""
+"""The parts that react to a problem on any node. Their lanes are redundant unless a tile refers to them."""
 
 
 class LaneKey(NamedTuple):
@@ -120,7 +120,10 @@ def _collect_visible_spans(surface: RunCanvas) -> dict[LaneKey, list[Span]]:
 
 
 def _rank_keys(surface: RunCanvas, spans: dict[LaneKey, list[Span]]) -> list[LaneKey]:
-    """Return the lanes of the tiles, each followed by its context, and then the other lanes that have a problem."""
+    """Return the lane keys in order of importance.
+
+    The lanes that tiles refer to come first, each followed by its related lanes. Other lanes with a problem come last.
+    """
     scene = surface.scene
     keys = []
     for tile in scene.rank_tiles(surface.run):

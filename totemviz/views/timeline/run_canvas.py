@@ -39,7 +39,7 @@ def tint(tone: Tone, share: float) -> Blend:
 
 
 def choose_tone(span: Span) -> Tone:
-    """Return the color of the tile and the bar of a span that isn't neutral."""
+    """Return the color for a span's tile and bar. The span must not be neutral."""
     default = Tone.DIM if span.row.severity is Severity.INFO else Tone.PROBLEM
     return _STATE_TONES.get(span.state) or _PART_TONES.get(span.status.part, default)
 

@@ -55,8 +55,9 @@ class Explanation(NamedTuple):
 
     Attributes:
         title: The heading, such as `Causes of “C fenced”`.
-        reasons: The lines of text. Their tiles are the only ones that are drawn.
-        rerun_progress: The progress of the reruns that test the user's actions, from 0 to 1, or None if none runs.
+        reasons: The lines of text. Only the tiles that they refer to are drawn.
+        rerun_progress: The progress of the reruns that test the user's actions, from 0 to 1, or None if no rerun is in
+            progress.
     """
 
     title: str
@@ -80,7 +81,7 @@ class TimelineScene:
         explanation: If set, the first run shows the causes of one event instead of the whole incident.
         lists_all_steps: Whether all tiles of the first run's incident are listed below the axis.
         scroll: The number of rows by which the text below the axis is scrolled down.
-        in_lesson: Whether a lesson is running, which needs less room for the future.
+        in_lesson: Whether a lesson is running. If so, the axis reserves less room for future events.
         is_behind: Whether the first run's history has yet to read some events, as after a long jump.
     """
 

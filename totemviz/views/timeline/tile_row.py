@@ -19,14 +19,17 @@ FULL_HEIGHT = 3
 
 MAX_TEXT_WIDTH = 28
 _SPACINGS = ((2, 3), (2, 2), (2, 1), (1, 1), (0, 1))
-"""The columns of padding in a tile and of the gap between two tiles, from the most to the least generous."""
+"""The possible (padding inside a tile, gap between tiles) pairs in columns, from widest to narrowest."""
 
 _ARROWS = {1: "▸", 2: "─▶", 3: " ▶"}
 
 
 @dataclass(eq=False)
 class TileBox:
-    """A tile with its `lines` of text, from the canvas column `x`. Its number precedes the last line."""
+    """The layout of a tile that starts at canvas column `x`.
+
+    The tile's number is drawn before the last of its `lines`.
+    """
 
     tile: Tile
     lines: list[str]
@@ -68,7 +71,7 @@ def format_repeats(tile: Tile) -> str:
 
 
 def draw_number(surface: RunCanvas, x: int, y: int, tile: Tile) -> None:
-    """Draw a tile's number in the tile's color at a position of the canvas. A click on it selects the tile."""
+    """Draw a tile's number at (`x`, `y`) in the tile's color. Clicking the number selects the tile."""
     tone = choose_tile_tone(tile)
     if tile.time_ns > surface.cursor_ns:
         end = surface.canvas.put(x, y, str(tile.number), tone, tint(tone, 0.2), bold=True)
@@ -87,11 +90,11 @@ def _add_hotspot(surface: RunCanvas, region: Region, tile: Tile) -> None:
 
 
 class TileRow:
-    """The most important tiles of a run that fit side by side if each is `height` rows tall.
+    """A row with as many of a run's most important tiles as fit. Each tile is `height` rows tall.
 
     Attributes:
         boxes: The tiles from left to right.
-        arcs: The (cause, effect) of the arrows that pass over another tile. They need the row above the tiles.
+        arcs: A (cause, effect) pair for each arrow that passes over another tile, in the row above the tiles.
     """
 
     def __init__(self, surface: RunCanvas, height: int) -> None:

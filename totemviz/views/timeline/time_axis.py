@@ -165,7 +165,7 @@ def fit_axis_to_incident(scene: TimelineScene, width: int) -> TimeAxis:
 
 
 def list_tile_times(scene: TimelineScene) -> list[int]:
-    """Return the times on the axis of all occurrences of the scene's tiles."""
+    """Return the axis time of every state change that the scene's tiles represent."""
     return [
         locate(span, tile.edge)[0] - run.origin_ns
         for run in scene.runs

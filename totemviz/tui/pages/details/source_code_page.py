@@ -9,7 +9,7 @@ from totemviz.views.source.decision import create_listing
 
 
 class SourcePanel(CodePanel):
-    """Shows the function that decides the current step, and the step's values. Without such a function, it is empty.
+    """A panel that shows the function responsible for the current step, if there is one, and the step's values.
 
     Assign to `render_context` to draw the panel.
     """
@@ -20,7 +20,7 @@ class SourcePanel(CodePanel):
 
 
 class SourceCodePage(SourcePanel):
-    """The source panel as a whole page, which says why it is empty."""
+    """The source panel as a full page. If there is no code to show, the page explains why."""
 
     help_text = "The function in totemviz that decides the current step, and the values of that step."
 

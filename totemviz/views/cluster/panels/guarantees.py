@@ -35,7 +35,10 @@ def draw_broken_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) 
 
 
 def draw_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
-    """Draw the broken guarantees in one line, and the others if the scene shows them. Return the next free column."""
+    """Draw the violated guarantees on one line, and return the next free column.
+
+    The other guarantees are also drawn if their layer is visible.
+    """
     x = draw_broken_guarantees(canvas, scene, region)
     if Layer.GUARANTEES not in scene.layers:
         return x

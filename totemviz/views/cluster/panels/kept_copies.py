@@ -92,7 +92,7 @@ def _draw_readings(card: Card, message: MulticastProgress, status: CopyStatus | 
         elif aru >= 0:
             covered = max(0, min(2, aru - message.seq + 2))
             columns = range(left, first_x + covered * cell_width - 1)
-            # This is what the node read. Its own aru, and the one that it passes on, can be lower.
+            # This is the aru that the node read from the token. Its own aru and the aru that it passes on can be lower.
             labels = f" read aru {aru}", f" aru {aru}"
             _draw_bar(card, y, columns, choose_label(labels, len(columns) - 1) or str(aru), is_acting=is_acting)
     for x, seq in (first_x, message.seq - 1), (first_x + cell_width, message.seq):

@@ -1,4 +1,4 @@
-"""The last line of the Cluster view, which has the guarantees and the trail of causes."""
+"""The last line of the Cluster view, which shows the guarantees and the trail of causes for the current step."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _TONES = {Severity.FAULT: Tone.PROBLEM, Severity.WARNING: Tone.PROBLEM, Severity
 
 
 def _iter_shortenings(trail: Sequence[Crumb]) -> Iterator[list[str]]:
-    """Yield the texts of a trail, and then ever shorter forms. The roots and the latest entry are kept the longest."""
+    """Yield progressively shorter versions of a trail. The root causes and the latest entry are kept the longest."""
     full_texts = [_join(crumb.text, crumb.other_root) for crumb in trail]
     yield full_texts
     texts = [_join(crumb.short_text or crumb.text, crumb.other_root) for crumb in trail]
@@ -41,7 +41,7 @@ def _fit(trail: Sequence[Crumb], width: int) -> list[str]:
 
 
 def draw_trail(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
-    """Draw the guarantees in a region of one line, followed by the trail, whose last entry stands out."""
+    """Draw the guarantees and then the trail of causes in a one-line region. The trail's last entry is highlighted."""
     x = draw_guarantees(canvas, scene, region) + 1
     if not scene.trail:
         return

@@ -20,7 +20,7 @@ def _draw_guests(card: Card) -> None:
 
 
 def _draw_watchdog(card: Card) -> None:
-    """Draw the watchdog with a bar that drains to its deadline. If it has one line, the bar is behind the text."""
+    """Draw the watchdog with a countdown bar. If the row has only one line, the bar is drawn behind the text."""
     watchdog = card.node.watchdog
     if watchdog.share is None:
         _draw_header(card, "watchdog", watchdog)
@@ -34,7 +34,10 @@ def _draw_watchdog(card: Card) -> None:
 
 
 def _draw_feed(card: Card) -> None:
-    """Draw why the watchdog isn't updated. If a client has taken the row of the HA lock, draw the lock instead."""
+    """Draw the reason that the watchdog isn't updated.
+
+    If a client occupies the HA lock's row, draw the lock instead.
+    """
     if card.node.lock and is_client_active(card):
         draw_lock(card)
     else:

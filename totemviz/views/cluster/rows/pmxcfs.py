@@ -16,7 +16,7 @@ from totemviz.views.drawing.text import choose_label
 
 
 def _name_part(card: Card, name: str) -> Label:
-    """Return the label of an idle part, if a lesson asks for the names."""
+    """Return a label with the name of an idle part, or `NO_LABEL` if names are hidden or the node is offline."""
     is_named = Layer.NAMES in card.scene.layers and not card.node.is_offline
     return create_label("idle", Tone.FAINT, name) if is_named else NO_LABEL
 
@@ -52,7 +52,8 @@ def _draw_fuse(card: Card) -> None:
     card.put_rail()
     label = card.node.fuse or _name_part(card, "│ FUSE" if Layer.CLIENT in card.scene.layers else "")
     end = card.put_connector(label, "FUSE")
-    # The name is normally in the CPG row. Below the log, it would look like the name of the main file.
+    # The file name is normally in the CPG row. Directly below the write-ahead log, it would look like the name of the
+    # main database file.
     if card.rows.keys().isdisjoint((CPG, LOG)) and not card.node.fuse:
         _draw_file_name(card, end)
 
@@ -74,7 +75,7 @@ def _draw_header(card: Card) -> None:
 
 
 def _draw_note(card: Card) -> None:
-    """Draw the most urgent fact about pmxcfs and its files."""
+    """Draw the highest-priority status label for pmxcfs and its files."""
     card.put_rail()
     state, activity, wait = card.node.pmxcfs
     own_state = NO_LABEL if _is_state_in_header(card) else state

@@ -1,6 +1,6 @@
 """The rows of config.db: the page cache, the fsync line, the disk, and the write-ahead log.
 
-A power failure erases everything above the line, and a reboot restores what is below it. These rows are indented,
+A power failure erases everything above the fsync line, and a reboot restores what is below it. These rows are indented,
 because a call doesn't pass through them on its way between a client and pmxcfs.
 """
 
@@ -21,7 +21,10 @@ _DISK_BACKGROUND = Blend(Tone.BLOCK, Tone.TEXT, 0.08)
 
 
 def _draw_place(card: Card, names: tuple[str, ...], value: Label, tone: Tone, background: Paint) -> None:
-    """Draw a name and a value. The first of `names` is the glossary entry."""
+    """Draw a storage location, such as the page cache, and its value.
+
+    `names` contains the glossary term, followed by the alternative wordings of the location's name.
+    """
     card.put_rail()
     line = Region(card.x + BRANCH_INDENT, card.y, card.width - BRANCH_INDENT, 1)
     card.canvas.fill(line, background)
@@ -41,7 +44,7 @@ def _draw_cache(card: Card) -> None:
 
 
 def _choose_line_label(node: NodeScene) -> Label:
-    """Return the words on the fsync line. A call that hangs says more than the state of the disk."""
+    """Return the label for the fsync line. A blocked call normally takes priority over the state of the disk."""
     fault, _, call = node.disk
     is_call_urgent = call.tone is Tone.PROBLEM and not fault.is_highlight
     return call if is_call_urgent or call.is_highlight else fault or call
@@ -77,7 +80,7 @@ def _draw_disk(card: Card) -> None:
 
 
 def _draw_log(card: Card) -> None:
-    """Draw the write-ahead log as a gauge, and under it the main file, into which a checkpoint copies the log."""
+    """Draw the write-ahead log as a gauge. Below it, draw the main database file, which checkpoints write to."""
     card.put_rail()
     node = card.scene.state.nodes[card.node.nodeid]
     if node.is_powered_off:

@@ -1,4 +1,7 @@
-"""Draws the watched line in a place of a card, and the row with the order in which its values arrived."""
+"""Draws the values of the watched line on a card, and the order in which they arrived.
+
+The watched line is the line of a file in /etc/pve that the Cluster view tracks.
+"""
 
 from __future__ import annotations
 
