@@ -109,7 +109,7 @@ MUTANTS = (
     Mutant("token loss is ignored", membership.handle_token_loss_in_operational, "enter_gather(", "id or (", scenarios.invalid_commit_token),
     Mutant("the first token is never sent", transitions._handle_commit_token_in_recovery, "token.send_initial_token(node)", "pass", scenarios.restart_increments_ring_id),
     Mutant("the wrong node is expelled", token._check_aru_progress, "mark_failed(node, [token.aru_addr])", "mark_failed(node, [node.new_members[0]])", scenarios.failed_to_receive),
-    Mutant("a commit token of an older ring is accepted", membership.handle_commit_token_in_gather, "token.ring_id.seq > node.ring_id.seq and ", "", scenarios.invalid_commit_token),
+    Mutant("a commit token of an older ring is accepted", membership.handle_commit_token_in_gather, "is_newer and ", "", scenarios.invalid_commit_token),
     Mutant("stale joins from members are processed", membership.handle_join_in_operational, "and not stale", "", scenarios.ignored_joins),
     Mutant("joins from failed nodes are processed", membership.process_join, "or sender in my_failed", "", scenarios.ignored_joins),
     # totempg

@@ -19,8 +19,9 @@ from totemviz.sim.scenario import ClusterSpec, Scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.pages.view_switcher import SOURCE_WIDTH
 from totemviz.tui.widgets.scrolling_page import SCROLLBAR_WIDTH
+from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext
-from totemviz.views.listing import GUTTER_WIDTH, read_function
+from totemviz.views.listing import GUTTER_WIDTH, Value, list_value_rows, read_function
 from totemviz.views.source import functions
 from totemviz.views.source.decision import find_decision
 
@@ -116,3 +117,19 @@ def test_every_event_has_a_listed_function_or_none(open_session):
         session.cursor.move_to(position)
         decision = find_decision(RenderContext(session, session.cursor.state.time_ns))
         assert decision.function in {*FUNCTIONS, None}
+
+
+def test_the_function_belongs_to_the_node_and_the_process_that_act():
+    session = started()
+    session.intervene(do.CutPower(node=3))
+    shown = {(each.function, each.values[0].new) for _, each in iter_decisions(session, 14) if each.values}
+    assert (membership.handle_commit_token_in_gather, "B") in shown
+    assert (membership._record_agreement, "B") not in shown
+
+
+def test_names_and_paths_cannot_control_the_terminal():
+    values = (Value("node", "\x1b[2J"), Value("path", "\x9b5m\u202e", "\x07"))
+    canvas = Canvas(60, 2)
+    for y, row in enumerate(list_value_rows(values, canvas.width)):
+        canvas.put_line(0, y, row)
+        assert canvas.get_text(y).isprintable() and "\\u" in canvas.get_text(y)

@@ -12,17 +12,17 @@ from totemviz.protocols.totem.states import GatherReason, MembershipState
 _ANSWERS_JOIN = "{node} received a join message and answers with its own"
 _FINDS_OTHER_MEMBERSHIP = "{node} heard from a node in another membership"
 
-_GATHER_CLAUSES = {
-    GatherReason.TOKEN_LOST_OPERATIONAL.text: "the token timed out, so {node} starts to form a new membership",
-    GatherReason.INTERFACE_CHANGE.text: "{node} has just started and is looking for other nodes",
-    GatherReason.JOIN_OPERATIONAL.text: _ANSWERS_JOIN,
-    GatherReason.JOIN_COMMIT.text: _ANSWERS_JOIN,
-    GatherReason.JOIN_RECOVERY.text: _ANSWERS_JOIN,
-    GatherReason.MERGE_JOIN.text: _ANSWERS_JOIN,
-    GatherReason.MERGE_OPERATIONAL.text: _FINDS_OTHER_MEMBERSHIP,
-    GatherReason.MERGE_GATHER.text: _FINDS_OTHER_MEMBERSHIP,
-    GatherReason.FOREIGN_MESSAGE_OPERATIONAL.text: _FINDS_OTHER_MEMBERSHIP,
-    GatherReason.FOREIGN_MESSAGE_GATHER.text: _FINDS_OTHER_MEMBERSHIP,
+_GATHER_CLAUSES: dict[int, str] = {
+    GatherReason.TOKEN_LOST_OPERATIONAL: "the token timed out, so {node} starts to form a new membership",
+    GatherReason.INTERFACE_CHANGE: "{node} has just started and is looking for other nodes",
+    GatherReason.JOIN_OPERATIONAL: _ANSWERS_JOIN,
+    GatherReason.JOIN_COMMIT: _ANSWERS_JOIN,
+    GatherReason.JOIN_RECOVERY: _ANSWERS_JOIN,
+    GatherReason.MERGE_JOIN: _ANSWERS_JOIN,
+    GatherReason.MERGE_OPERATIONAL: _FINDS_OTHER_MEMBERSHIP,
+    GatherReason.MERGE_GATHER: _FINDS_OTHER_MEMBERSHIP,
+    GatherReason.FOREIGN_MESSAGE_OPERATIONAL: _FINDS_OTHER_MEMBERSHIP,
+    GatherReason.FOREIGN_MESSAGE_GATHER: _FINDS_OTHER_MEMBERSHIP,
 }
 """Why a node has entered the gather state, by the reason that corosync logs."""
 
@@ -33,7 +33,7 @@ def describe_membership_step(state: ClusterState, nodeid: int) -> list[str]:
     match node.state:
         case MembershipState.GATHER:
             clause = _explain_gather(state, node)
-            if node.state_text == GatherReason.CONSENSUS_TIMEOUT.text:
+            if node.gather_reason == GatherReason.CONSENSUS_TIMEOUT:
                 return [f"Gather: {clause}.", "A node that hasn't agreed by then counts as failed."]
             return [f"Gather: {clause}.", "The nodes exchange join messages until they agree on who is online."]
         case MembershipState.COMMIT:
@@ -49,11 +49,11 @@ def describe_membership_step(state: ClusterState, nodeid: int) -> list[str]:
 def _explain_gather(state: ClusterState, node: NodeSnapshot) -> str:
     name = format_node(state, node.info.nodeid)
     excluded = sorted(node.added_to_sets.intersection(node.failed))
-    if excluded and node.state_text == GatherReason.CONSENSUS_TIMEOUT.text:
+    if excluded and node.gather_reason == GatherReason.CONSENSUS_TIMEOUT:
         return f"the consensus timeout expired, so {name} excludes {format_nodes(state, excluded)}"
     if excluded:
         return f"{name} now excludes {format_nodes(state, excluded)} from the next membership"
-    return _GATHER_CLAUSES.get(node.state_text, "{node} starts to form a new membership").format(node=name)
+    return _GATHER_CLAUSES.get(node.gather_reason, "{node} starts to form a new membership").format(node=name)
 
 
 def _describe_recovery(state: ClusterState, node: NodeSnapshot) -> list[str]:

@@ -35,6 +35,7 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
     node.ring_id = body.ring_id
     node.corosync_alive = True
     node.enter(body.state, body.text, event.time_ns)
+    node.gather_reason = body.gather_reason
     if was_installed and state.is_recorded:
         _note_formed_ring(state, node, body.ring_id)
 

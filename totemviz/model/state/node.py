@@ -57,6 +57,7 @@ class NodeSnapshot(msgspec.Struct):
 
     state: MembershipState | DaemonState = DaemonState.UNKNOWN
     state_text: str = ""
+    gather_reason: int = UNKNOWN
     """The reason why the node entered its state."""
     state_since_ns: int = 0
     is_inferred: bool = False
@@ -170,6 +171,7 @@ class NodeSnapshot(msgspec.Struct):
         """Set the state of corosync."""
         self.state = state
         self.state_text = reason
+        self.gather_reason = UNKNOWN
         self.state_since_ns = time_ns
         self.is_inferred = False
 

@@ -149,7 +149,7 @@ def is_first_to_gather(state: ClusterState, node: NodeSnapshot) -> bool:
     """Return whether a node begins a membership change, or is the first to mark a set of nodes as failed."""
     others = [other for other in state.nodes.values() if other is not node and other.state in FORMING_STATES]
     if node.added_to_sets.isdisjoint(node.failed):
-        return not others and node.state_text != GatherReason.INTERFACE_CHANGE.text
+        return not others and node.gather_reason != GatherReason.INTERFACE_CHANGE
     has_partner = len(set(node.proc).difference(node.failed)) > 1
     return has_partner and all(other.failed != node.failed for other in others)
 

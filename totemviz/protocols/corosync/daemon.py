@@ -62,7 +62,7 @@ class CorosyncDaemon:
     Args:
         nodeid: The ID of this node.
         conf: The node's corosync.conf.
-        totem: The node's Totem state machine.
+        machine: The node's Totem state machine.
         wall_ms: Converts a virtual time in nanoseconds to the host's Unix time in milliseconds. It is used only in one
             log message.
         read_conf: Reads and validates the host's corosync.conf for a reload. If it is None, a reload uses `conf` again.
@@ -235,7 +235,7 @@ class CorosyncDaemon:
         return error, self._finish()
 
     def cpg_join(self, now_ns: int, client: int, pid: int, group: str) -> tuple[CpgError, list[totem.Output]]:
-        """Handle a local client's `cpg_join`. The join takes effect when the ring delivers it.
+        """Handle a local client's `cpg_join`. The join takes effect when Totem delivers it.
 
         Args:
             now_ns: The current virtual time.
@@ -256,7 +256,7 @@ class CorosyncDaemon:
         return error, self._finish()
 
     def cpg_leave(self, now_ns: int, client: int) -> tuple[CpgError, list[totem.Output]]:
-        """Handle `cpg_leave` on the connection with the number `client`. It takes effect when the ring delivers it.
+        """Handle `cpg_leave` on the connection with the number `client`. It takes effect when Totem delivers it.
 
         Returns:
             The result and the effects for the host. The result is TRY_AGAIN during a sync or while the send queue is
@@ -341,7 +341,7 @@ class CorosyncDaemon:
         self._submit(*GROUP_SYNC_PARTS, body)
 
     def _submit(self, *parts: bytes) -> None:
-        """Add a message to the ring's send queue. If the queue is full, drop it, as corosync does."""
+        """Add a message to Totem's send queue. If the queue is full, drop it, as corosync does."""
         try:
             outputs = self.totem.submit(self._now_ns, *parts)
         except OverflowError:
@@ -375,10 +375,10 @@ class CorosyncDaemon:
         """Make the daemon exit after it has handled the current input, and emit `event` when it does."""
         self._pending_exit = event
 
-    # Outputs of the ring
+    # Outputs of Totem
 
     def _process_totem_outputs(self, outputs: Iterable[totem.Output]) -> None:
-        """Pass each output of the ring to its handler, or forward it to the host if it has none."""
+        """Pass each output of Totem to its handler, or forward it to the host if it has none."""
         out = self._out
         consumers = self._consumers
         for output in outputs:
@@ -474,7 +474,7 @@ class CorosyncDaemon:
         self._out.append(log_messages.SYNC_COMPLETED)
         self.connections_allowed = True
         self.flow.in_sync = False
-        # The ring runs ahead of this code. If these deliveries are the last of the old ring, the ring has already
+        # Totem runs ahead of this code. If these deliveries are the last of the old ring, Totem has already
         # installed a new one and is waiting for its sync. Corosync would acknowledge first and then revoke the
         # acknowledgment.
         if self.sync.ring_id == self.totem.ring_id:

@@ -136,7 +136,7 @@ class HaDaemon:
         start_s = self.host.now_s
         for attempt in range(LOCK_RETRIES + 1):
             if (yield from self.fs.acquire_lock(self._lock)):
-                # A node that can't renew its lock doesn't get here, so it is fenced
+                # If the renewals keep failing, the watchdog fences this node
                 # before another node can take the lock and start its guests.
                 yield from self.feed_watchdog()
                 return True

@@ -10,7 +10,7 @@ Each membership change that leaves at least two members therefore starts a state
     START, or a membership change
         │
         ▼
-    START_SYNC ───────────┐    Each member multicasts its state, and the newest one leads.
+    START_SYNC ───────────┐    Each member multicasts its state, and the highest version leads.
         │ same state      │ different state
         │ as the leader   ▼
         │               UPDATE    The leader multicasts the entries that differ.
@@ -23,8 +23,8 @@ Why it works:
   (`dcdb.select_leader`), so all choose the same leader.
 - The states stay valid. While a member compares states or waits for updates, it queues changes instead of applying
   them (`_on_normal`), and its writers block.
-- An outdated member misses nothing in the meantime. After the updates, it first applies the changes that the synced
-  members have already applied (`_deliver_sync_queue`).
+- An outdated member catches up. After the updates, it first applies the changes that the synced members have sent in
+  the meantime (`_deliver_sync_queue`). For an exception, see `PmxcfsQuirks.synced_applies_unsynced_messages`.
 - Two exchanges can't mix. Each has an ID, its *epoch*, and states and updates from another epoch are ignored.
 
 Nothing is merged. A change that the leader doesn't have is lost, which is why a node without quorum refuses writes.

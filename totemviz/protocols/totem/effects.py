@@ -14,7 +14,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.protocols.totem.states import MembershipState
+from totemviz.protocols.totem.states import GatherReason, MembershipState
 
 
 class LogLevel(StrEnum):
@@ -330,6 +330,13 @@ class StateEntered(Observation, frozen=True, gc=False, tag="state_entered"):
     ring_id: RingId
     proc: tuple[int, ...]
     failed: tuple[int, ...]
+
+    @property
+    def gather_reason(self) -> int:
+        """The `GatherReason` that describes what happened, or -1 if there is none or it is unknown."""
+        # If no commit token arrives, corosync first logs the code 0. Stored events mark that case only in `text`.
+        is_without_commit_token = self.text == GatherReason.CONSENSUS_EXPIRED.text
+        return GatherReason.CONSENSUS_EXPIRED if is_without_commit_token else self.reason
 
 
 class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_installed", omit_defaults=True):

@@ -27,7 +27,8 @@ Why it works:
   token only if it names exactly that node's candidates (`handle_commit_token_in_gather`).
 - GATHER ends. The lists grow instead of starting over, and the number of nodes is finite. A node that doesn't agree in
   time is marked as failed (`handle_consensus_timeout`). At worst, a node forms a ring by itself.
-- Rings can't be confused. Each ring gets a higher sequence number, which its members store on disk (`enter_commit`).
+- Rings can't be confused. A ring's ID combines its lowest node ID with a sequence number that only grows, because the
+  members store it on disk (`enter_commit`).
 
 A node that counts as failed might still be running, and each partition forms its own ring. Quorum, which isn't part of
 Totem, decides which of them can write.
@@ -386,15 +387,16 @@ def _create_commit_token(node: TotemInstance) -> None:
 
 
 def handle_commit_token_in_gather(node: TotemInstance, token: CommitToken) -> None:
-    """Enter COMMIT if the commit token proposes the membership that `node` expects, and otherwise ignore it.
+    """Enter COMMIT if the commit token proposes the expected membership.
 
-    The token must list exactly the known nodes that haven't failed, have a newer ring ID, and still lack this node's
-    entry.
+    Source: `totemsrp.c: message_handler_memb_commit_token`.
     """
-    # A complete token has no entry left for this node. Corosync would write past its end.
+    # A complete token has no entry left. Corosync would write past its end.
     complete = token.memb_index >= len(token.addr)
+    is_newer = token.ring_id.seq > node.ring_id.seq
     candidates = get_membership_candidates(node)
-    if set(token.addr) == set(candidates) and token.ring_id.seq > node.ring_id.seq and not complete:
+    # A node that disagrees drops the token, so the ring can't form.
+    if set(token.addr) == set(candidates) and is_newer and not complete:
         node.commit_token = token
         enter_commit(node)
 

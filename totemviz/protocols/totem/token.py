@@ -243,7 +243,7 @@ def _resend_requested(
         can_resend = len(resent) < allowance and ring_id == node.ring_id
         if can_resend and not queue.in_range(seq):
             node.log(LogLevel.DEBUG, "sq not in range")
-        # Any node that has a copy answers, because the sender might have failed.
+        # The first node that has a copy answers, even if it isn't the sender.
         slot = queue.slots.get(seq) if can_resend else None
         if slot is None:
             remaining.append(entry)
@@ -324,6 +324,7 @@ def _update_aru(node: TotemInstance, token: Token) -> None:
     """
     # Any node can lower the aru, and then puts its ID in `aru_addr`. Only that
     # node can raise the aru again, because another node would hide the gap.
+    # If no node has lowered the aru, any node can raise it.
     if seq_lt(node.aru, token.aru) or token.aru_addr in (node.nodeid, 0):
         token.aru = node.aru
         token.aru_addr = 0 if token.aru == token.seq else node.nodeid

@@ -163,7 +163,7 @@ COMMANDS = (
             "source.beside",
             "Show or hide the code beside the cluster",
             "toggle('wants_source')",
-            description="Needs 170 columns",
+            description="Needs 170 columns or more",
         ),
         Command("tab.files", "Show the files", "show('files')", description="/etc/pve, compared between nodes"),
         Command("tab.node", "Show the node's details", "show('node')"),

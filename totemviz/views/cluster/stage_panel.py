@@ -35,9 +35,9 @@ _TOKEN_TITLES = {
     TokenMotion.LOST: "✕ token lost, last at {}",
     TokenMotion.CIRCLING: "◆ token",
 }
-_TIMEOUTS = {
-    GatherReason.TOKEN_LOST_OPERATIONAL.text: "token timeout",
-    GatherReason.CONSENSUS_TIMEOUT.text: "consensus timeout",
+_TIMEOUTS: dict[int, str] = {
+    GatherReason.TOKEN_LOST_OPERATIONAL: "token timeout",
+    GatherReason.CONSENSUS_TIMEOUT: "consensus timeout",
 }
 """Maps the gather reasons that corosync logs to the names of the corresponding timeouts."""
 
@@ -97,7 +97,7 @@ def _describe_membership(scene: ClusterScene, ring: RingScene) -> _Contents:
     witness = state.nodes[ring.witness]
     text = "forming a new membership" if ring.status is RingStatus.FORMING else "the membership has formed"
     fields = []
-    if timeout := _TIMEOUTS.get(witness.state_text):
+    if timeout := _TIMEOUTS.get(witness.gather_reason):
         wordings = f"{timeout} on {format_node(state, ring.witness)}", timeout
         fields.append(create_label("timed_out", Tone.MEMBERSHIP, *wordings, term=timeout))
     title = create_label("membership", Tone.MEMBERSHIP, text)

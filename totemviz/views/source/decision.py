@@ -15,7 +15,7 @@ from totemviz.model.steps.step import StepKind
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.pmxcfs import effects as pmxcfs
 from totemviz.protocols.totem import effects as totem
-from totemviz.protocols.totem.states import GATHER, RECOVERY, TOKEN_LOSS_REASONS, GatherReason
+from totemviz.protocols.totem.states import COMMIT, GATHER, RECOVERY, TOKEN_LOSS_REASONS, GatherReason
 from totemviz.units import MS
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.listing import Listing, Value, read_function
@@ -73,8 +73,10 @@ def find_decision(context: RenderContext) -> Decision:
     state = context.state
     step = context.step
     event = state.last_event
-    if step is None and context.is_time_lapse:  # The stages change too quickly for the user to read their code.
-        return Decision() if state.spans.list_problems(context.now_ns) else Decision(BY_CASE[Case.WHOLE_VISIT])
+    if step is None and (context.playing or context.is_time_lapse):
+        # The events change too quickly to read their code, and the headline can still describe the previous step.
+        is_idle = state.experiment is None and not state.spans.list_problems(context.now_ns)
+        return Decision(BY_CASE[Case.WHOLE_VISIT]) if is_idle else Decision()
     kind = StepKind.EVENT if step is None else step.kind
     if event is None or kind in (StepKind.OUTCOME, StepKind.LATE_TOKEN):
         return Decision()
@@ -82,8 +84,10 @@ def find_decision(context: RenderContext) -> Decision:
         return _explain_span(context, step.spans[0], kind)
     if kind is StepKind.SYNC and (stage := find_resync_stage(state)):
         return Decision(functions.BY_RESYNC_STAGE[stage], list_resync_values(state, event))
-    if kind in functions.BY_STEP_KIND:
-        return Decision(functions.BY_STEP_KIND[kind], list_event_values(state, event))
+    if kind is StepKind.ARRIVAL:
+        return Decision(functions.BY_EVENT[totem.PacketDelivered], list_event_values(state, event))
+    if kind is StepKind.UNAFFECTED_TOKEN:
+        return Decision(BY_CASE[Case.SHARED_THREAD])
     # The step ends when the packet is sent, so look for the earlier event that caused the packet.
     if isinstance(event.body, ev.DatagramSent):
         event = _find_origin(context, event, _EVENTS_BEHIND_PACKETS.get(event.body.kind))
@@ -161,6 +165,8 @@ def _find_case(context: RenderContext, event: Event) -> Case | None:
             return Case.REQUEST
         case totem.TokenPassed() as passed if passed.aru_addr or passed.aru != get_incoming_token(state, passed).aru:
             return Case.ARU_UPDATE
+        case totem.StateEntered(state=phase, ring_id=ring_id) if (phase, ring_id.rep) == (COMMIT, event.node):
+            return Case.COMMIT_TOKEN_CREATED
         case totem.TokenReleased(reason=totem.RETRANSMIT_TIMEOUT):
             return Case.TOKEN_RESEND
         case totem.MessagesMulticast() | ev.DatagramSent(kind="mcast") if state.nodes[event.node].state == RECOVERY:

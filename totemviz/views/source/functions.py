@@ -14,7 +14,6 @@ from typing import TypeAlias
 from totemviz.events import events as ev
 from totemviz.events.status import State
 from totemviz.model.steps.resync import ResyncStage
-from totemviz.model.steps.step import StepKind
 from totemviz.protocols.corosync.votequorum import Votequorum
 from totemviz.protocols.ha import service_transitions
 from totemviz.protocols.ha.daemon_base import HaDaemon
@@ -45,6 +44,7 @@ class Case(Enum):
     RESEND = auto()
     ARU_UPDATE = auto()
     TOKEN_RESEND = auto()
+    COMMIT_TOKEN_CREATED = auto()
     RECOVERY_RESEND = auto()
     WRITE_CONFIRMED = auto()
     SHARED_THREAD = auto()
@@ -52,11 +52,6 @@ class Case(Enum):
 
 
 _THREADS: Function = vars(HostModel)["threads"].fget
-
-BY_STEP_KIND: dict[StepKind, Function] = {
-    StepKind.ARRIVAL: ordering.deliver_messages,
-    StepKind.UNAFFECTED_TOKEN: _THREADS,
-}
 
 BY_EVENT: dict[type, Function] = {
     totem.MessageSubmitted: TotemStateMachine.submit,
@@ -79,6 +74,7 @@ BY_CASE: dict[Case, Function] = {
     Case.RESEND: token._resend_requested,
     Case.ARU_UPDATE: token._update_aru,
     Case.TOKEN_RESEND: token.retransmit_token,
+    Case.COMMIT_TOKEN_CREATED: membership._record_agreement,
     Case.RECOVERY_RESEND: recovery._queue_old_messages,
     Case.WRITE_CONFIRMED: Dfsm._apply,
     Case.SHARED_THREAD: _THREADS,
@@ -103,7 +99,7 @@ BY_GATHER_REASON: dict[int, Function] = {
 }
 
 BY_PHASE: dict[MembershipState, Function] = {
-    MembershipState.COMMIT: membership._record_agreement,
+    MembershipState.COMMIT: membership.handle_commit_token_in_gather,
     MembershipState.RECOVERY: recovery._plan_recovery,
     MembershipState.OPERATIONAL: recovery._switch_membership,
 }
@@ -129,7 +125,6 @@ BY_STATE: dict[State, Function] = {
     State.CAUGHT_UP: Dcdb.commit,
     State.TREE_REPLACED: select_leader,
     State.LOCK_LOST: HaDaemon.acquire_lock,
-    State.WATCHDOG_OVERDUE: HaDaemon.acquire_lock,
     State.AWAITING_LOCK: NodeStatusTracker.fence,
     State.GUEST_REASSIGNED: service_transitions._next_state_recovery,
 }

@@ -48,7 +48,9 @@ def list_resync_values(state: ClusterState, event: Event) -> tuple[Value, ...]:
     sync = state.find_file_sync(event.node, state.time_ns)
     assert sync is not None
     trees = sorted(sync.versions.items())
-    return _format_fields({f"version on {format_node(state, nodeid)}": tree.version for nodeid, tree in trees})
+    return _format_fields(
+        {f"version announced by {format_node(state, nodeid)}": tree.version for nodeid, tree in trees}
+    )
 
 
 def get_incoming_token(state: ClusterState, passed: totem.TokenPassed) -> totem.TokenReceived | totem.TokenPassed:

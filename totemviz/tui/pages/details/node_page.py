@@ -190,7 +190,7 @@ def _draw_membership(node: NodeSnapshot, state: ClusterState) -> Line:
 def _draw_state(node: NodeSnapshot, context: RenderContext) -> Line:
     text, tone = node_glyphs.draw_state_name(node)
     if node.state_text and node.state != OPERATIONAL:
-        text += f": {GATHER_REASONS.get(node.state_text, node.state_text)}"
+        text += f": {GATHER_REASONS.get(node.gather_reason, node.state_text)}"
     if node.is_inferred:
         text += " (inferred)"
     elif node.state and context.state.is_from_logs:
