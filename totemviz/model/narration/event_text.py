@@ -108,7 +108,6 @@ def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | No
             packet=_name_packet(event.body, state, timeline),
             is_current=_get_current_node(event.body, state) is not None,
             is_inferred=event.inferred,
-            event_body=event.body,
             is_duplicate=timeline is not None and _brings_duplicate_token(event, timeline),
         )
     return f"{text} (inferred)" if event.inferred else text

@@ -18,7 +18,7 @@ In addition to Jinja2's built-in filters, templates can use these:
     ranges                    sequence numbers           39–44 and 47
     aru                       a token's aru              39
     errno                     system call result         Permission denied (EACCES)
-    gather_reason             a StateEntered event       the token timed out
+    gather_reason(default)    a GatherReason code        the token timed out
     disk_fault                name of a disk fault       hangs
     rule_names                names of rules             recovery and state transfer
     quantity("byte")          count or collection        12 bytes
@@ -82,7 +82,7 @@ ENGINE = TemplateEngine(
         "disk_fault": lambda fault: DISK_FAULT_LABELS.get(fault, fault),
         "duration": format_duration,
         "errno": formatting.format_errno,
-        "gather_reason": lambda entered: GATHER_REASONS.get(entered.gather_reason, entered.text),
+        "gather_reason": GATHER_REASONS.get,
         "guest": formatting.format_guest,
         "percent": format_percent,
         "pluralize": lambda items, singular, plural: singular if _count(items) == 1 else plural,
