@@ -243,3 +243,16 @@ def test_stalled_disk_delays_only_local_writes() -> None:
     took_s = {event.node: body.took_ns / 1e9 for event, body in find_events(world.timeline, ev.WriteFinished)}
     assert took_s[3] == pytest.approx(11, abs=0.2)
     assert max(took_s[1], took_s[2]) < 0.1
+
+
+def test_fsync_that_began_just_before_the_disk_hung_completes() -> None:
+    """A user who stops at the start of an fsync injects the fault at the same virtual time."""
+    world = World(Scenario(), build_cluster_conf(Scenario()))
+    world.run_until(seconds(2))
+    world.intervene(do.WriteFile(node=1))
+    thread = world.hosts[1].processes.threads["pmxcfs"]
+    while thread.wait is None:
+        world.step()
+    world.intervene(do.InjectDiskFault(node=1, fault="stuck"))
+    world.run_until(seconds(3))
+    assert thread.wait is None or thread.long_wait is not None  # A wait that lasts has to be reported.

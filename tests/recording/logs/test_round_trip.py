@@ -10,9 +10,10 @@ import pytest
 
 from tests.session.explain.reading import open_logs
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.events.events import NodeInfo
+from totemviz.events.events import Event, NodeInfo
 from totemviz.events.status import Part, State
 from totemviz.model.state.spans import Span, SpanLog
+from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.session.explain.incidents import RecordedIncidents
 from totemviz.session.export.logfiles import LogLine, format_log_line, iter_log_lines
 from totemviz.sim.world import World
@@ -87,9 +88,20 @@ def read_back(lines: list[LogLine], epoch_s: int) -> Iterator[tuple[Span, NodeIn
             yield span, nodes.get(span.node), started.epoch_ns - epoch_s * SECOND
 
 
-def has_occurred(truth: list[Span], span: Span, node: NodeInfo | None, shift_ns: int) -> bool:
+def identify(node: NodeInfo | None) -> int:
     # The name counts, so that a wrong match of a host and a node ID is noticed.
-    nodeid = 0 if node is None else int(node.name.removeprefix("pve").removeprefix("node "))
+    return 0 if node is None else int(node.name.removeprefix("pve").removeprefix("node "))
+
+
+def was_left_out(memberships: list[Event], span: Span, node: NodeInfo | None, shift_ns: int) -> bool:
+    """Return whether other nodes formed a membership without a node just then. A booting node has no span for that."""
+    formed = [each.body.members for each in memberships if abs(each.time_ns - span.start_ns - shift_ns) < 2 * MS]
+    is_missing = all(len(members) > 1 and identify(node) not in members for members in formed)
+    return span.state is State.REMOVED and bool(formed) and is_missing
+
+
+def has_occurred(truth: list[Span], span: Span, node: NodeInfo | None, shift_ns: int) -> bool:
+    nodeid = identify(node)
     states = {span.state, *ALSO_TRUE_IF.get(span.state, ())}
     end_ns = span.end_ns if span.state in LAST_UNTIL_EVIDENCE and span.end_ns else span.start_ns
     # The HA master logs an expired lock only when it takes the lock in its next round.
@@ -115,6 +127,7 @@ def test_every_state_in_the_logs_occurred(nodes: int, faults: str, duration_s: i
     for event in world.timeline:
         spans.apply(event)
     truth = [span for span in spans if not span.is_neutral]
+    memberships = [event for event in world.timeline if isinstance(event.body, MembershipInstalled)]
     lines = list(iter_log_lines(world.timeline))
 
     assert expected in {span.state for span, _, _ in read_back(lines, world.epoch_s)}
@@ -122,6 +135,6 @@ def test_every_state_in_the_logs_occurred(nodes: int, faults: str, duration_s: i
         f"excerpt {number}: {span.state} on {node and node.name} at {(span.start_ns + shift_ns) / SECOND} s"
         for number, excerpt in enumerate([lines, *iter_excerpts(lines)])
         for span, node, shift_ns in read_back(excerpt, world.epoch_s)
-        if not has_occurred(truth, span, node, shift_ns)
+        if not has_occurred(truth, span, node, shift_ns) and not was_left_out(memberships, span, node, shift_ns)
     ]
     assert not invented, "; ".join(invented)

@@ -138,8 +138,20 @@ def _read_round(attempt: _Round, logs: Logs, ids: Mapping[str, int]) -> dict[int
         suspects -= requester
     elif not requester <= suspects:
         return {}  # The request is sent right after the member list, so its line is just missing from the input.
-    is_hang = attempt.is_hang and not _has_finished_elsewhere(attempt, logs, ids)
+    have_all_answered = _has_passed_promptly(change, nearby) or _has_finished_elsewhere(attempt, logs, ids)
+    is_hang = attempt.is_hang and not have_all_answered
     return infer_statuses(suspects, {ids[change.host]}, is_hang=is_hang)
+
+
+def _has_passed_promptly(change: LogLine, nearby: list[LogLine]) -> bool:
+    """Return whether a host logged the member list of `change`, and then the leader, which requires all states."""
+    member_lists = {}
+    for line in select_lines(filter(_is_related, nearby), LogEvent.PMXCFS_MEMBERS, LogEvent.PMXCFS_LEADER):
+        if line.event is LogEvent.PMXCFS_MEMBERS:
+            member_lists[line.host] = line.text
+        elif member_lists.get(line.host) == change.text:
+            return True
+    return False
 
 
 def _has_finished_elsewhere(attempt: _Round, logs: Logs, ids: Mapping[str, int]) -> bool:

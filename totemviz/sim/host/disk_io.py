@@ -157,7 +157,9 @@ class HostStorage:
         resume = self._processes.block(wait, cost_ns, reason, disk, cause, done)
         self._waiting[resume] = io
         if cost_ns is not None:
-            self._processes.scheduler.after(cost_ns, self._complete_wait, resume, self._processes.now_ns)
+            # If the disk still works, this request precedes any fault that has the same timestamp.
+            began_ns = self._processes.now_ns if is_stalled else self._processes.now_ns - 1
+            self._processes.scheduler.after(cost_ns, self._complete_wait, resume, began_ns)
 
     def _complete_wait(self, resume: Callable[[], None], began_ns: int) -> None:
         """End a wait, unless it began during a stall that another fault has prolonged."""
