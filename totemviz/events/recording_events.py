@@ -25,7 +25,7 @@ class CaptureGap(Observation, frozen=True, gc=False, tag="not_recorded", omit_de
 
 
 class StallEnded(Observation, frozen=True, gc=False, tag="stall_ended"):
-    """The ring's longest stall so far has ended. `lasted_ns` is how long a node waited for the token.
+    """The token moved again after its longest stall so far. `lasted_ns` is how long a node waited for the token.
 
     A wait counts only if it reaches the retransmit timeout, so the pauses of an idle ring aren't stalls.
     """

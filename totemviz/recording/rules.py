@@ -79,10 +79,10 @@ class Rule(Enum):
         "If a related line shows that a pmxcfs synchronization hasn't ended within 5 s, and the ring has had no "
         "trouble, the synchronization has stalled. After 20 s, pmxcfs is blocked on the only member that isn't known "
         "to have received the request. If no request was logged, it is blocked on the member with the lowest ID, "
-        "provided that only this member didn't log the member list. However, if another member received all states "
-        "more than 5 s before the wait ended, every member has answered, so none is reported as blocked. After more "
-        "than 10 minutes without a related line, the log might continue with another excerpt. The next line then "
-        "counts only if it shows that the same pmxcfs process has received all states.",
+        "provided that only this member didn't log the member list. However, no member is reported as blocked if "
+        "another member logged `received all states` more than 5 s before the stall ended. That line proves that "
+        "every member answered. After more than 10 minutes without a related line, the log might continue with another "
+        "excerpt. The next line then counts only if it shows that the same pmxcfs process has received all states.",
         "`dfsm.c`, and the `one-disk-fences-all` recording",
     )
     PACKET_HEADERS = (

@@ -344,7 +344,7 @@ class _TileBuilder:
         return [self._place(Tile(Edge.END, [span], list(dict.fromkeys(causes))))]
 
     def _place(self, tile: Tile) -> Tile:
-        """Add a new tile to its incident, or merge it into an equivalent tile. Return the tile that has its span."""
+        """Add a new tile to its incident, or merge it into an equivalent tile. Return the resulting tile."""
         incident = self._choose_incident(tile)
         for earlier in reversed(incident.tiles):
             if _is_same_step(earlier, tile):

@@ -98,5 +98,5 @@ class Step:
 
 
 def get_change_ns(span: Span, kind: StepKind) -> int:
-    """Return the time of the change that a cascade step of this kind shows for a span."""
+    """Return the span's end time if `kind` is `ENDS` and the span has ended. Otherwise, return its start time."""
     return span.end_ns if kind is StepKind.ENDS and span.end_ns is not None else span.start_ns

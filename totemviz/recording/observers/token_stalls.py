@@ -1,8 +1,8 @@
 """Rule C2 detects tokens that were lost or late (`totemsrp.c: timer_function_token_retransmit_timeout`).
 
 Until the token returns, every node resends the last token that it passed on, so a retransmission alone doesn't prove a
-loss. A token was lost if its receiver did nothing until a later copy, and then continued immediately. If no capture
-shows both ends of the hop, the only sign is a ring that continues exactly when a retransmit timer expires.
+loss. A token was lost if its receiver did nothing until a later copy arrived, and then continued immediately. If no
+capture shows both ends of the hop, the only sign is that the ring resumes exactly when a retransmit timer expires.
 """
 
 from __future__ import annotations

@@ -61,7 +61,7 @@ class Button(NamedTuple):
 
 
 class PuzzleText(NamedTuple):
-    """The texts and buttons around the Cluster view.
+    """The text and buttons that a puzzle shows around the Cluster view.
 
     Attributes:
         headline: What is happening.

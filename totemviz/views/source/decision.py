@@ -124,7 +124,7 @@ def _find_timeout(context: RenderContext, span: Span) -> Event | None:
 
 
 def _find_origin(context: RenderContext, event: Event, body_type: type | None) -> Event:
-    """Return the latest event of a type that precedes `event` in the same instant, or else `event` itself."""
+    """Return the last `body_type` event before `event` with the same timestamp, or `event` if there is none."""
     instant = takewhile(lambda other: other.time_ns == event.time_ns, context.timeline.iter_before(event.id))
     matches = [other for other in instant if type(other.body) is body_type]
     # Prefer a match on the event's own node. There might be none, for example if that node is being removed.
