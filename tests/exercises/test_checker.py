@@ -155,6 +155,11 @@ def test_picture_has_the_learners_values_even_if_they_are_wrong() -> None:
     assert draw(run, run.frames[-1]).count("last_aru 42") == 1
 
 
+def test_goal_hides_the_variables_of_the_solution() -> None:
+    goal = check_quickly(WRONG["one-reading"].source, DISCARD).goal
+    assert "last_aru" not in draw(goal, goal.frames[-1])
+
+
 def test_run_of_a_lost_packet() -> None:
     story = Story(shows_variables=False)
     assert Trial(SOLUTION, DISCARD, EXERCISES[DISCARD].example, story).run() is None

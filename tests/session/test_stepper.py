@@ -201,6 +201,41 @@ def test_hops_and_laps_stop_at_arrivals_of_the_token(size: StepSize, nodes: int)
     assert stepper.back() and session.cursor.event == events[-2]
 
 
+def test_lap_ends_on_another_node_if_its_first_node_has_left() -> None:
+    session = simulate(3)
+    stepper = Stepper(session, TOKEN, StepSize.LAP, is_endless=True)
+    session.intervene(do.CutPower(node=stepper.visited_node))
+    assert stepper.forward(at(15)) is MoveResult.STEP
+    assert len(session.cursor.state.nodes[stepper.visited_node].members) == 2
+
+
+def test_stepping_back_stops_at_the_latest_of_several_outcomes() -> None:
+    tour = Tour(Stepper(simulate(3), FAULT))
+    for action in do.CutLinks(nodes=(3,)), do.RestoreLinks():
+        tour.act(action)
+        tour.finish(MAX_STEPS)
+    outcome = tour.stepper.step
+    tour.session.advance(SECOND)
+    tour.back()
+    assert tour.stepper.step == outcome
+
+
+def test_problem_counts_as_recurring_the_second_time_during_an_intermittent_fault() -> None:
+    session = simulate(3)
+    session.intervene(do.SetPacketLoss(percent=20.0))
+    steps = Stepper(session, FAULT).iter_steps(at(30))
+    recurring = next(step for step in steps if step.kind is StepKind.RECURS)
+    earlier = [step.spans[0].state for step in session.cascade.iter_before(recurring.moment)]
+    assert earlier.count(recurring.spans[0].state) == 1
+
+
+def test_outcome_does_not_claim_that_a_removed_node_kept_quorum() -> None:
+    tour = Tour(Stepper(simulate(3), FAULT))
+    tour.act(do.PauseProcess(node=3, duration=at(10)))
+    tour.finish(MAX_STEPS)
+    assert "A and B kept quorum" in " ".join(tour.stepper.headline)
+
+
 def test_four_sizes_remain_and_the_old_names_still_work() -> None:
     assert list(STEP_DESCRIPTIONS) == list(StepSize) == ["step", "hop", "lap", "event"]
     assert [StepSize("activity"), StepSize("rotation")] == [StepSize.STEP, StepSize.LAP]

@@ -43,6 +43,7 @@ async def save(user: User, source: str) -> None:
 
 async def test_first_exercise(monkeypatch: pytest.MonkeyPatch) -> None:
     edited: list[str] = []
+    monkeypatch.setattr(screen, "SLIDE_S", TIMEOUT_S)  # Only keys change the slide.
     monkeypatch.setattr(TotemvizApp, "suspend", lambda _: nullcontext())
     monkeypatch.setattr(
         screen, "build_editor_command", lambda path, line: path.read_text().split("\n")[line - 2 : line]
@@ -52,6 +53,11 @@ async def test_first_exercise(monkeypatch: pytest.MonkeyPatch) -> None:
         assert course.phase is Phase.TASK and "✕" not in user.text
         await user.press("e")
         assert "Exercise 1" in edited[0]
+
+        await user.press("space")
+        assert "pause" in user.lines[-1]
+        await user.press("left")
+        assert "pause" not in user.lines[-1]
 
         for shown in "Where is node.name", "follows the last", "% len(node.members)":
             assert shown not in user.text

@@ -215,6 +215,16 @@ async def test_open_menu_follows_its_node_when_the_terminal_is_resized() -> None
             assert_menu_is_beside(user, Selection(2))
 
 
+async def test_menu_leaves_the_other_nodes_visible_if_there_is_room() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        await user.press("x")
+        nodes = [locate(user, Selection(nodeid)) for nodeid in user.workspace.state.nodes]
+        for _ in nodes:
+            menu = user.app.screen.query_one(".box").region
+            assert not any(map(menu.overlaps, nodes))
+            await user.press("tab")
+
+
 @pytest.mark.parametrize("is_click", [True, False])
 async def test_tooltip_that_is_about_to_appear_does_not_outlive_a_click_or_a_step(is_click: bool) -> None:
     async with drive(TotemvizApp(multicast_from_a()), (80, 24)) as user:

@@ -114,6 +114,13 @@ async def test_typing_keeps_a_node_that_was_chosen_after_the_search_named_anothe
         assert "Stall the disk on C" in user.text
 
 
+async def test_article_in_a_search_does_not_choose_node_a() -> None:
+    async with drive(TotemvizApp(started()), (80, 24)) as user:
+        await user.press("x", "x")
+        await user.paste("run a backup")
+        assert "Run a backup on C" in user.text
+
+
 def test_search_terms_match_only_the_beginning_of_a_word() -> None:
     change_clock = next(fault for fault in ALL_FAULTS if fault.contains(["change", "clock"], ""))
     assert not change_clock.contains(["hang"], "")

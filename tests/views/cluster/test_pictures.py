@@ -19,6 +19,7 @@ from tests.views.cluster.situations import (
     CUT,
     SITUATIONS,
     at,
+    open_files,
     render,
     seek,
     simulate,
@@ -29,6 +30,7 @@ from totemviz.events import events as ev
 from totemviz.events.state_table import get_row
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
+from totemviz.lessons.recordings import find_recording
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.model.steps.layers import ALL_LAYERS, PICTURE_LAYERS, SHOW_NAMES, Picture, resolve_layers
 from totemviz.protocols.totem import effects as totem
@@ -36,7 +38,7 @@ from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.views.cluster.layout import lay_out_cards
 from totemviz.views.cluster.rows.storage import CHECKPOINT_BYTES
-from totemviz.views.cluster.scene import MarkedPacket, PacketScene, TokenMotion, create_label
+from totemviz.views.cluster.scene import ClusterScene, MarkedPacket, PacketScene, TokenMotion, create_label
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
 from totemviz.views.drawing.context import RenderContext
@@ -125,14 +127,44 @@ def test_nodes_hold_still_through_a_write_an_isolation_and_a_reset():
     assert session.cursor.state.nodes[2].is_powered_off
 
 
+def build_final_scene(session: Session) -> ClusterScene:
+    session.cursor.move_to(len(session.timeline) - 1)
+    return build_scene(RenderContext(session, session.cursor_time_ns), PICTURE_LAYERS[Picture.CARDS])
+
+
+def record(*reports) -> Session:
+    """Return a recording of two nodes. Each report is a (node ID, event body) pair, and they are one second apart."""
+    timeline = Timeline()
+    nodes = ev.NodeInfo(1, "pve1"), ev.NodeInfo(2, "pve2")
+    timeline.append(0, ev.WORLD, ev.NO_CAUSE, ev.RunStarted("recorded", "", nodes, {}))
+    for time_s, (nodeid, body) in enumerate(reports):
+        timeline.append(at(time_s), nodeid, ev.NO_CAUSE, body)
+    return Session(timeline)
+
+
+def test_only_the_latest_ha_master_is_labeled():
+    guest = ev.HaStateChanged("service", "vm:100", "stopped", "started")
+    promotion = ev.HaStateChanged("crm", "", "slave", "master")
+    scene = build_final_scene(record((1, promotion), (1, guest), (2, promotion)))
+    assert [node.nodeid for node in scene.nodes.values() if node.status.kind == "ha_master"] == [2]
+
+
+def test_part_with_two_problems_shows_the_worse_one():
+    isolation = Status(Part.NETWORK, State.ISOLATED, "first", peers=(2,))
+    cut = Status(Part.NETWORK, State.CUT, "second", peers=(2,))
+    assert build_final_scene(record((1, cut), (1, isolation))).nodes[1].link.kind is State.ISOLATED
+
+
+def test_value_from_a_capture_is_marked_as_inferred():
+    directory = find_recording("one-write").directory
+    scene = build_final_scene(open_files(directory / "pve1.pcap.gz", directory / "authkey"))
+    assert {node.values.memory.wordings[0] for node in scene.nodes.values()} == {"≈ memory: 2048"}
+
+
 @pytest.mark.parametrize("part", Part)
 def test_any_state_of_any_part_gets_its_label_from_the_table(part):
-    timeline = Timeline()
-    timeline.append(0, ev.WORLD, ev.NO_CAUSE, ev.RunStarted("recorded", "", (ev.NodeInfo(1, "pve1"),), {}))
-    timeline.append(0, 1, ev.NO_CAUSE, Status(part, State.DISK_FULL, "vm:100", peers=(1,)))
-    session = Session(timeline)
-    session.cursor.move_to(1)
-    node = build_scene(RenderContext(session, 0)).nodes[1]
+    status = Status(part, State.DISK_FULL, "vm:100", peers=(1,))
+    node = build_final_scene(record((1, status))).nodes[1]
     assert any(get_row(State.DISK_FULL).labels[0] in label.wordings[0] for label in node.labels)
 
 
