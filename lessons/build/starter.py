@@ -51,9 +51,8 @@ def multicast(node, token):
     pass
 
 
-# Stage 4
+# Stage 4, which you extend in exercise 5
 def update_and_pass(node, token):
-    # Exercise 5 goes here later.
     # Exercise 1: Pass the token.
     pass
 

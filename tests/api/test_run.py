@@ -169,6 +169,7 @@ def test_notebook_shows_the_timeline_after_a_problem(isolated: totemviz.Run, tmp
     assert "pve3" in "".join(ElementTree.parse(tmp_path / "cluster.svg").getroot().itertext())
 
 
+@pytest.mark.slow
 def test_events_of_a_headless_run_can_be_loaded(isolated: totemviz.Run, tmp_path: Path) -> None:
     options = "--no-ha", "--fault", "partition nodes=C", "--for", "30s"
     run_totemviz("export", *options, "--out", "run.jsonl", cwd=tmp_path)

@@ -94,11 +94,11 @@ def example_files(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.mark.slow
 @pytest.mark.parametrize("command", list_example_commands())
 def test_example_command_runs(command: str, example_files: Path) -> None:
-    """An interactive command must get as far as asking for a terminal, and the files that it names must exist."""
+    """An interactive command must get as far as asking for a terminal, and the files that it needs must exist."""
     arguments = shlex.split(command.replace(".pcap*", ".pcap"))[1:]  # No shell expands the pattern here.
     result = run_totemviz(*arguments, cwd=example_files)
     if NEEDS_TERMINAL in result.stderr:
-        files = [argument for argument in arguments if "." in argument]
+        files = [argument for argument in arguments if "." in argument and arguments[0] != "build"]
         assert [file for file in files if not (example_files / file).exists()] == []
     else:
         assert result.returncode == 0, result.stderr

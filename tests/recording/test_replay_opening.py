@@ -103,6 +103,7 @@ def test_outcome_names_the_longest_stall_and_only_a_known_timeout(has_conf: bool
         assert ("3125 ms" in summary) is has_conf
 
 
+@pytest.mark.slow
 def test_files_of_a_wrapped_ring_buffer_give_the_same_events(tmp_path: Path) -> None:
     for number, capture in enumerate(CAPTURES):
         frames = read_frames(capture)

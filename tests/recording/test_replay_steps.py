@@ -46,7 +46,7 @@ def list_links(steps: list[Step], state: State) -> list[Step]:
 
 @pytest.mark.parametrize(
     "captures",
-    mark_all_but([SUBSETS[0], SUBSETS[-1]], SUBSETS, pytest.mark.slow),
+    mark_all_but([SUBSETS[0]], SUBSETS, pytest.mark.slow),
     ids=lambda paths: "+".join(path.name[:4] for path in paths),
 )
 def test_three_losses_and_their_repairs_take_few_presses(captures: tuple[Path, ...]) -> None:

@@ -96,6 +96,7 @@ def test_power_cut_on_all_nodes_is_one_step_that_leaves_only_the_old_value() -> 
     assert read_scene(tour).nodes[1].client.state.kind == "client_ok"
 
 
+@pytest.mark.slow
 def test_write_that_is_still_in_flight_survives_a_reboot_of_its_writer() -> None:
     tour = start(Picture.CARDS)
     write(tour, 1)
@@ -252,6 +253,7 @@ def test_trail_of_a_failed_write_ends_with_the_failure() -> None:
     assert last.severity is Severity.FAULT and len(stages) > 1
 
 
+@pytest.mark.slow
 def test_trail_of_a_flush_does_not_end_with_the_earlier_failure_of_the_client() -> None:
     tour = start(Picture.CARDS, ha=False)
     write(tour, 1)
@@ -390,6 +392,7 @@ def test_trail_of_the_moving_token_ignores_a_later_fault_on_another_node() -> No
     assert list_named_nodes(tour) == ["B", "B", ""]
 
 
+@pytest.mark.slow
 def test_recovery_of_two_nodes_is_not_credited_to_a_cause_of_only_one() -> None:
     tour = kill_pmxcfs_on_a_while_b_is_blocked()
     step_to(tour, StepKind.SYNC)

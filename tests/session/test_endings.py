@@ -121,7 +121,8 @@ def test_entry_of_the_node_menu(entry: int, stage: int, backward: int, is_holder
 
 
 @pytest.mark.parametrize("entry", range(4))
-@pytest.mark.parametrize("kind", ["mcast", pytest.param("orf_token", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("kind", ["mcast", "orf_token"])
+@pytest.mark.slow
 def test_entry_of_the_packet_menu(entry: int, kind: str) -> None:
     tour = start()
     tour.act(do.SendMessage(node=3))

@@ -109,6 +109,7 @@ def test_node_boots_with_the_value_of_its_disk_row(story: str, model: HostModel)
         assert shown == restart(session, do.CutPower(node=NODE), do.RepairDisk(node=NODE), do.StartNode(node=NODE))
 
 
+@pytest.mark.slow
 @EVERY_STORY
 @pytest.mark.parametrize("model", HostModel)
 def test_restarted_pmxcfs_loads_the_value_of_its_page_cache_row(story: str, model: HostModel) -> None:

@@ -106,6 +106,7 @@ def decode_cell(cell: object) -> object:
     return raw if cell[0] == "B" else raw.decode(errors="surrogateescape")
 
 
+@pytest.mark.slow
 def test_databases_are_accepted_or_rejected_as_recorded():
     lines = Counter()
     for number, record in enumerate(load_records("databases.jsonl.gz")):
