@@ -300,3 +300,4 @@ async def test_click_in_the_row_above_or_below_a_packet_selects_it() -> None:
             await user.click(x, row)
             assert view.selected_packet == packet
             await user.press("escape")
+            assert view.selected_packet is None

@@ -121,6 +121,16 @@ async def test_article_in_a_search_does_not_choose_node_a() -> None:
         assert "Run a backup on C" in user.text
 
 
+async def test_starting_all_nodes_skips_the_nodes_that_are_online() -> None:
+    session = started()
+    session.intervene(do.CutPower(node=3))
+    async with drive(TotemvizApp(session), (80, 24)) as user:
+        await user.press("x", "x", "right")
+        await user.paste("start again")
+        await user.click_text("Start every node")
+        assert [(type(each), each.node) for each in list_applied(session)] == [(do.CutPower, 3), (do.StartNode, 3)]
+
+
 def test_search_terms_match_only_the_beginning_of_a_word() -> None:
     change_clock = next(fault for fault in ALL_FAULTS if fault.contains(["change", "clock"], ""))
     assert not change_clock.contains(["hang"], "")

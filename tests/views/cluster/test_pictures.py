@@ -155,6 +155,14 @@ def test_part_with_two_problems_shows_the_worse_one():
     assert build_final_scene(record((1, cut), (1, isolation))).nodes[1].link.kind is State.ISOLATED
 
 
+@pytest.mark.parametrize("is_inferred", [False, True])
+def test_state_is_marked_only_if_it_is_inferred(is_inferred):
+    session = record()
+    session.timeline.append(0, 1, ev.NO_CAUSE, Status(Part.HOST, State.OFF), inferred=is_inferred)
+    status = build_final_scene(session).nodes[1].status
+    assert {wording.startswith("≈") for wording in status.wordings} == {is_inferred}
+
+
 def test_value_from_a_capture_is_marked_as_inferred():
     directory = find_recording("one-write").directory
     scene = build_final_scene(open_files(directory / "pve1.pcap.gz", directory / "authkey"))
