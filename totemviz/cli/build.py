@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from totemviz.cli.output import print_line
+from totemviz.cli.output import print_line, warn
 from totemviz.cli.tui_launch import require_terminal, wait_for_tui
 from totemviz.errors import UserError
 
@@ -63,7 +63,7 @@ async def _check_once(file: Path) -> int:
                 _print_failure(file, update, update.failure)
                 return 1
             else:
-                click.echo("The quick tests and the finale have passed. Running more tests…", err=True)
+                warn("The quick tests and the finale have passed. Running more tests…")
     print_line(f"{file} passed {test_count:,} tests and the finale.")
     return 0
 
