@@ -103,6 +103,7 @@ def test_full_search_finds_what_the_quick_one_misses() -> None:
         ("node.aru = lambda: 0", "node.aru must be"),
         ("token.lowered_by = node", "not <node A>"),
         ("token.rtr = token.rtr.append(1)", "token.rtr must be"),
+        ("node.copy", "Did you mean copies?"),
         ("node.last_aru", "in start"),
         ("node.deliver(42)", "takes a message"),
         ("node.pass_token(1)", "next member is 'B'"),

@@ -253,6 +253,8 @@ def test_fsync_that_began_just_before_the_disk_hung_completes() -> None:
     thread = world.hosts[1].processes.threads["pmxcfs"]
     while thread.wait is None:
         world.step()
+    fsync = thread.wait
     world.intervene(do.InjectDiskFault(node=1, fault="stuck"))
     world.run_until(seconds(3))
+    assert thread.wait is not fsync
     assert thread.wait is None or thread.long_wait is not None  # A wait that lasts has to be reported.

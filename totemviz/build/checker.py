@@ -90,7 +90,7 @@ class Checker:
         try:
             yield from self._search(code, definitions)
         except _UnrepeatableError:
-            text = "A test had another result when it was repeated. Does your code use a clock or shared state?"
+            text = "A test gave a different result when it was repeated. Does your code use a clock or shared state?"
             yield Abort(Mistake(text))
 
     def _search(self, code: CodeType, definitions: list[Definition]) -> Iterator[Update]:
@@ -186,6 +186,6 @@ def _describe_function(function: ast.FunctionDef) -> Definition:
 
 
 def _find_unwritten_exercise(definitions: list[Definition]) -> int:
-    """Return the first exercise whose function is empty or missing, or else the last exercise."""
+    """Return the first exercise whose function exists but is empty, or else the last exercise."""
     is_written = {definition.name: bool(definition.names) for definition in definitions}
-    return next((number for number, each in EXERCISES.items() if not is_written.get(each.function)), DISCARD)
+    return next((number for number, each in EXERCISES.items() if is_written.get(each.function) is False), DISCARD)

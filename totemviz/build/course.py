@@ -8,7 +8,7 @@ from pathlib import Path
 from totemviz.build import slides
 from totemviz.build.attacks import Attack
 from totemviz.build.exercises import DISCARD, EXERCISES, FINALE_TEXTS, PASS
-from totemviz.build.reports import Abort, Progress, Report, Request, Update
+from totemviz.build.reports import Abort, Progress, Report, Request, Run, Update
 from totemviz.build.slides import Slide, SourceFile
 from totemviz.views.listing import Excerpt, Listing
 
@@ -170,12 +170,18 @@ class Course:
         if failure is None:
             assert report.finale is not None
             self._show(Phase.FINALE, slides.list_finale_slides(self._file, report.finale))
-        elif report.goal and not (is_attempt or self._file.is_started(self.exercise)):
+        elif report.goal and not is_attempt and self._is_only_unwritten(failure):
             self._show(Phase.TASK, slides.list_goal_slides(self._file, report.goal))
         else:
             self._failed_attacks[self.exercise] = failure.attack
             self._show(Phase.FAILED, slides.list_run_slides(self._file, failure))
             self.go_to(len(self.slides))
+
+    def _is_only_unwritten(self, failure: Run) -> bool:
+        """Return whether the exercise has no code yet, and the file has no load error or missing function."""
+        last_call = failure.frames[-1]
+        is_broken = last_call.function == "start" or not last_call.lines
+        return not is_broken and not self._file.is_started(self.exercise)
 
     def _show(self, phase: Phase, new_slides: list[Slide]) -> None:
         self.phase = phase

@@ -162,6 +162,6 @@ def _describe_error(error: BaseException, default_line: int) -> Mistake:
 def _suggest_fix(owner: object, missing_name: str) -> str:
     names = [name for name in dir(owner) if not name.startswith("_")]
     # The token has a fixed set of fields, so even a weak match is probably the intended name.
-    for name in get_close_matches(missing_name, names, n=1, cutoff=0.5 if isinstance(owner, Token) else 0.75):
+    for name in get_close_matches(missing_name, names, n=1, cutoff=0.5 if isinstance(owner, Token) else 0.6):
         return f" Did you mean {name}?"
     return " Set your own variables in start." if isinstance(owner, Node) else ""
